@@ -35,7 +35,7 @@ impl Sandbox {
     }
 
     /// Starts the server and waits for its "nacre serves" log line.
-    fn serve(&self, arguments: &[&str]) -> Server {
+    fn start_server(&self, arguments: &[&str]) -> Server {
         let mut command = self.command();
         let mut child = command.args(arguments).stderr(Stdio::piped()).spawn().expect("spawn");
         let mut log = BufReader::new(child.stderr.take().expect("a pipe"));
@@ -56,10 +56,10 @@ struct Server {
 
 impl Server {
     fn get(&self, path: &str) -> Response {
-        self.get_from(8848, path)
+        self.get_on_port(8848, path)
     }
 
-    fn get_from(&self, port: u16, path: &str) -> Response {
+    fn get_on_port(&self, port: u16, path: &str) -> Response {
         send(SocketAddr::new(self.host.parse().expect("an IP address"), port), "GET", path)
     }
 
@@ -104,15 +104,15 @@ fn startup_errors_have_exit_codes_and_messages() {
     assert_fails(&sandbox.run(&["--config", "/does/not/exist"]), 3, "/does/not/exist");
     let file = sandbox.directory.path().join("file");
     std::fs::write(&file, "").expect("a file");
-    let mut in_the_way = Command::new(env!("CARGO_BIN_EXE_nacre"));
-    let output = in_the_way.args(["--host", &sandbox.host, "--data"]).arg(&file).output();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_nacre"));
+    let output = command.args(["--host", &sandbox.host, "--data"]).arg(&file).output();
     assert_fails(&output.expect("it runs"), 5, "cannot be created");
 }
 
 #[test]
 fn serves_health_and_metrics_and_stops_gracefully() {
     let sandbox = Sandbox::new(2);
-    let server = sandbox.serve(&[]);
+    let server = sandbox.start_server(&[]);
     let ready = server.get("/nacos/v1/console/health/readiness");
     assert_eq!((ready.status, ready.text()), (200, "OK"));
     let metrics = server.get("/nacos/actuator/prometheus").ok_text().expect("the metrics");
@@ -133,13 +133,13 @@ fn serves_health_and_metrics_and_stops_gracefully() {
 fn busy_console_port_is_fatal_only_if_configured() {
     let sandbox = Sandbox::new(7);
     let state = "/v3/console/server/state";
-    let server = sandbox.serve(&[]);
-    assert_eq!(server.get_from(8080, state).status, 200);
+    let server = sandbox.start_server(&[]);
+    assert_eq!(server.get_on_port(8080, state).status, 200);
     let (status, log) = server.stop("TERM");
     assert!(status.success() && log.contains("console="), "{log}");
 
     let occupied = TcpListener::bind((sandbox.host.as_str(), 8080)).expect("a free port");
-    let server = sandbox.serve(&[]);
+    let server = sandbox.start_server(&[]);
     assert_eq!(server.get(state).status, 200, "the HTTP port serves the console too");
     let (status, log) = server.stop("TERM");
     let warnings = log.lines().filter(|line| line.contains("the console port is disabled"));
@@ -148,11 +148,11 @@ fn busy_console_port_is_fatal_only_if_configured() {
     let explicit = ["-D", "nacos.console.port=8080"];
     assert_fails(&sandbox.run(&explicit), 6, "nacos.console.port");
     drop(occupied);
-    let server = sandbox.serve(&explicit);
-    assert_eq!(server.get_from(8080, state).status, 200);
+    let server = sandbox.start_server(&explicit);
+    assert_eq!(server.get_on_port(8080, state).status, 200);
     assert!(server.stop("TERM").0.success());
     assert_fails(&sandbox.run(&["-D", "nacos.console.port=9848"]), 3, "gRPC");
-    let server = sandbox.serve(&["-D", "nacos.deployment.type=server"]);
+    let server = sandbox.start_server(&["-D", "nacos.deployment.type=server"]);
     assert!(TcpListener::bind((sandbox.host.as_str(), 8080)).is_ok(), "the port is unused");
     assert!(server.stop("TERM").0.success());
 }
@@ -160,7 +160,7 @@ fn busy_console_port_is_fatal_only_if_configured() {
 #[test]
 fn second_process_cannot_share_directory_or_address() {
     let sandbox = Sandbox::new(3);
-    let server = sandbox.serve(&[]);
+    let server = sandbox.start_server(&[]);
     let pid = server.child.id();
     assert_fails(&sandbox.run(&[]), 5, &format!("in use by process {pid}"));
     let elsewhere = sandbox.directory.path().join("elsewhere");
@@ -172,16 +172,16 @@ fn second_process_cannot_share_directory_or_address() {
     let (status, _) = server.stop("INT");
     assert_eq!(status.code(), Some(0));
     // The directory and the address are reusable immediately, despite TIME_WAIT.
-    let (status, _) = sandbox.serve(&[]).stop("TERM");
+    let (status, _) = sandbox.start_server(&[]).stop("TERM");
     assert_eq!(status.code(), Some(0));
 }
 
 #[test]
 fn killed_server_leaves_no_stale_lock() {
     let sandbox = Sandbox::new(4);
-    let (status, _) = sandbox.serve(&[]).stop("KILL");
+    let (status, _) = sandbox.start_server(&[]).stop("KILL");
     assert_eq!(status.code(), None);
-    let (status, _) = sandbox.serve(&[]).stop("TERM");
+    let (status, _) = sandbox.start_server(&[]).stop("TERM");
     assert_eq!(status.code(), Some(0));
 }
 
@@ -193,7 +193,7 @@ fn properties_file_is_read_and_unknown_keys_are_logged_once() {
     let text = "nacos.core.auth.admin.enabled=true\nnacos.nonsense=1\n\
                 server.servlet.contextPath=${CONTEXT:/registry}\nmanagement.x=1\n";
     std::fs::write(&file, text).expect("a file");
-    let server = sandbox.serve(&[]);
+    let server = sandbox.start_server(&[]);
     let ready = server.get("/registry/v3/admin/core/state/readiness");
     assert!(ready.text().contains(r#""code":0"#), "{ready:?}");
     let (_, log) = server.stop("TERM");
@@ -204,7 +204,7 @@ fn properties_file_is_read_and_unknown_keys_are_logged_once() {
 #[test]
 fn json_log_has_one_object_per_line() {
     let sandbox = Sandbox::new(6);
-    let (_, log) = sandbox.serve(&["-D", "nacre.log.format=json"]).stop("TERM");
+    let (_, log) = sandbox.start_server(&["-D", "nacre.log.format=json"]).stop("TERM");
     for line in log.lines() {
         assert!(serde_json::from_str::<serde_json::Value>(line).is_ok(), "{line}");
     }

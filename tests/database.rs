@@ -4,11 +4,11 @@
 mod nacos;
 mod support;
 
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 
 /// Runs a test on an empty database with Nacos' tables, or skips it if that kind is not installed.
-fn with_tables(kind: Kind, test: impl FnOnce(&mut Engine)) {
-    if let Some(mut engine) = Engine::start(kind) {
+fn with_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
+    if let Some(mut engine) = DatabaseServer::start(kind) {
         engine.create_tables();
         test(&mut engine);
     }
@@ -58,7 +58,7 @@ use stalls::*;
 use starts::*;
 
 for_each_engine! {
-    a_publish_is_written_as_nacos_writes_it
+    publish_writes_the_same_rows_as_nacos
         a_batch_is_one_transaction
     node_with_an_approval_policy_does_not_start
     external_changes_arrive_within_a_second
@@ -66,7 +66,7 @@ for_each_engine! {
     ai_writes_succeed_on_a_node_with_stale_state
     gray_releases_sync_both_ways
     empty_and_public_tenant_are_one_namespace
-    history_is_read_from_the_table
+    history_is_read_from_the_database
     namespaces_and_quotas_sync_both_ways
     users_and_permissions_sync_both_ways
     restoring_the_user_tables_revokes_no_token
@@ -83,12 +83,12 @@ for_each_engine! {
     servers_whose_clocks_differ_see_each_others_changes
     constraint_violation_is_rejected_with_the_reason
     starting_and_reading_leave_the_tables_unchanged
-    a_deletion_by_nacos_2_is_served_without_a_write
-    a_panic_in_the_client_only_drops_the_connection
+    deletion_by_nacos_2_takes_effect_without_a_database_write
+    database_driver_panic_only_drops_the_connection
     a_restored_row_survives_a_restart
     sql_edits_are_served_and_do_not_block_publishes
     invalid_rows_are_reported_and_affect_no_others
-    a_restore_does_not_delete_configs_from_clients
+    configs_stay_served_during_a_database_restore
     a_locked_row_blocks_only_its_own_config
     changes_arrive_during_and_after_a_table_lock
     sql_edit_never_sends_listeners_older_content

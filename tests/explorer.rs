@@ -11,7 +11,7 @@ mod run;
 mod violation;
 
 use plan::Plan;
-use run::Run;
+use run::ExplorerRun;
 use std::fs;
 use std::io::Write;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -31,7 +31,7 @@ fn env_number(name: &str, default: usize) -> usize {
 }
 
 /// Parses `NACRE_EXPLORER_SEEDS`, such as `7` or `1-200,305`.
-fn seeds() -> Vec<u64> {
+fn parse_seeds() -> Vec<u64> {
     let text = std::env::var("NACRE_EXPLORER_SEEDS").unwrap_or_else(|_| DEFAULT_SEEDS.into());
     let seed = |text: &str| text.parse::<u64>().expect("NACRE_EXPLORER_SEEDS, such as 1-200,305");
     let range = |part: &str| {
@@ -47,7 +47,7 @@ fn report(text: &str) {
 }
 
 /// Runs one seed and reports its outcome. Returns `false` if it failed.
-fn explore(seed: u64, operations: usize) -> bool {
+fn run_seed(seed: u64, operations: usize) -> bool {
     let plan = Plan::generate(seed, operations);
     let old_binary = std::env::var_os("NACRE_OLD_BIN").map(PathBuf::from);
     if plan.upgrades && old_binary.is_none() {
@@ -57,7 +57,7 @@ fn explore(seed: u64, operations: usize) -> bool {
         return true;
     }
     let started_at = Instant::now();
-    let mut run = Run::new(&plan, old_binary.filter(|_| plan.upgrades));
+    let mut run = ExplorerRun::new(&plan, old_binary.filter(|_| plan.upgrades));
     let failure = match catch_unwind(AssertUnwindSafe(|| run.execute(&plan.actions))) {
         Ok(Ok(summary)) => {
             report(&format!("seed {seed} passed in {:.0?}: {summary}", started_at.elapsed()));
@@ -87,13 +87,13 @@ fn explore(seed: u64, operations: usize) -> bool {
 #[test]
 fn operator_actions_and_faults_preserve_the_invariants() {
     let operations = env_number("NACRE_EXPLORER_OPERATIONS", DEFAULT_OPERATIONS);
-    let (queue, failed) = (Mutex::new(seeds().into_iter()), Mutex::new(Vec::new()));
+    let (queue, failed) = (Mutex::new(parse_seeds().into_iter()), Mutex::new(Vec::new()));
     let next = || queue.lock().expect("a lock").next();
     std::thread::scope(|scope| {
         for _ in 0..env_number("NACRE_EXPLORER_JOBS", DEFAULT_JOBS).max(1) {
             scope.spawn(|| {
                 while let Some(seed) = next() {
-                    if !explore(seed, operations) {
+                    if !run_seed(seed, operations) {
                         failed.lock().expect("a lock").push(seed);
                     }
                 }

@@ -33,7 +33,7 @@ const BINARY_TOKENS: [&str; 5] =
 /// An encoded instance, 10.0.0.1:80 with metadata. No test connects to it.
 const INSTANCE: &[u8] = b"\x07\x0810.0.0.1\x50\x00\x01\x00\0\0\0\0\0\0\xf0\x3f\x09{\"a\":\"b\"}";
 
-fn peer_messages() -> Vec<Vec<u8>> {
+fn peer_message_corpus() -> Vec<Vec<u8>> {
     let service = ServiceKey::new("public", "g", "orders").unwrap();
     let host = Host::decode(&mut nacre_shards::codec::Reader::new(INSTANCE)).unwrap();
     let origin = Origin { core: 1, slot: 2, generation: 3 };
@@ -75,7 +75,7 @@ fn peer_messages() -> Vec<Vec<u8>> {
 
 #[test]
 fn fuzz_peer_messages() {
-    fuzz(peer_messages(), &BINARY_TOKENS, |input| {
+    fuzz(peer_message_corpus(), &BINARY_TOKENS, |input| {
         let bytes = || Bytes::copy_from_slice(input);
         let _ = (item::decode(input), item::unpack(&mut bytes()), Control::decode(&bytes()));
         let _ = (message::decode(bytes()), SyncResponse::decode(bytes()), Hello::decode(bytes()));
@@ -87,7 +87,7 @@ fn fuzz_peer_messages() {
     });
 }
 
-fn commands() -> Vec<Vec<u8>> {
+fn command_corpus() -> Vec<Vec<u8>> {
     let limits = b"\x05\x0a\x64\x90\x4e\x00";
     let (config, service) = (b"\x01d\x01g\x01n", b"\x01n\x01g\x01s");
     let content = [&[0; 17][..], b"\x04yaml\0\0\0\0\0\0\0\0\0\x03a\"b"].concat();
@@ -121,8 +121,8 @@ fn fuzz_commands_and_records() {
         state.apply(0, command, &mut Vec::new());
         state.revision() > before
     };
-    assert!(commands().iter().filter(changes).count() >= 6, "the corpus has valid commands");
-    fuzz(commands(), &BINARY_TOKENS, |command| {
+    assert!(command_corpus().iter().filter(changes).count() >= 6, "the corpus has valid commands");
+    fuzz(command_corpus(), &BINARY_TOKENS, |command| {
         STATES.with_borrow_mut(|[state, loaded]| {
             let mut records = Vec::new();
             let _ = AdmissionControl::default().admit(state.tables(), command);

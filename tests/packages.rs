@@ -16,20 +16,20 @@ fn repo_path(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
-fn text(bytes: &[u8]) -> String {
+fn to_text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
 fn run(command: &mut Command) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let Output { status, stdout, stderr } = output;
-    let printed = text(&stdout);
-    assert!(status.success(), "{command:?}: {status}\n{printed}{}", text(&stderr));
+    let printed = to_text(&stdout);
+    assert!(status.success(), "{command:?}: {status}\n{printed}{}", to_text(&stderr));
     printed
 }
 
 /// Whether the programs are installed and this user may create namespaces.
-fn can_run(programs: &[&str]) -> bool {
+fn can_run_isolated(programs: &[&str]) -> bool {
     if !has_programs(programs) {
         return false;
     }
@@ -54,7 +54,7 @@ fn build_package(script: &str, dir: &Directory) -> PathBuf {
     PathBuf::from(printed.lines().last().expect("its path"))
 }
 
-fn repack_as_older(package: &Path, dir: &Path) {
+fn repack_as_older_version(package: &Path, dir: &Path) {
     let files = dir.join("files");
     run(Command::new("dpkg-deb").arg("-R").args([package, &files]));
     let control = files.join("DEBIAN/control");
@@ -66,12 +66,12 @@ fn repack_as_older(package: &Path, dir: &Path) {
 
 #[test]
 fn debian_package_installs_upgrades_and_uninstalls() {
-    if !can_run(&["dh", "dpkg-buildpackage", "systemctl", "curl", "man", "ip"]) {
+    if !can_run_isolated(&["dh", "dpkg-buildpackage", "systemctl", "curl", "man", "ip"]) {
         return;
     }
     let dir = Directory::new("debian");
     let package = build_package("deb", &dir);
-    repack_as_older(&package, dir.path());
+    repack_as_older_version(&package, dir.path());
     let inputs = dir.path().join("given");
     fs::create_dir(&inputs).expect("a folder");
     fs::rename(package, inputs.join("new.deb")).expect("moved");
@@ -84,7 +84,7 @@ fn debian_package_installs_upgrades_and_uninstalls() {
         .output()
         .expect("it runs");
     let log = fs::read_to_string(inputs.join("log")).unwrap_or_default();
-    assert!(output.status.success(), "{}\n{log}{}", output.status, text(&output.stderr));
+    assert!(output.status.success(), "{}\n{log}{}", output.status, to_text(&output.stderr));
 }
 
 fn run_in_netns(python: &Path, script: &str, arguments: &[&Path]) {
@@ -95,7 +95,7 @@ fn run_in_netns(python: &Path, script: &str, arguments: &[&Path]) {
 
 #[test]
 fn image_accepts_nacos_environment_variables() {
-    if !can_run(&["skopeo", "unshare", "ip", "python3"]) {
+    if !can_run_isolated(&["skopeo", "unshare", "ip", "python3"]) {
         return;
     }
     let dir = Directory::new("image");
@@ -112,7 +112,7 @@ fn image_accepts_nacos_environment_variables() {
 /// Returns the directory with helm and the manifest validator, or `None` if the test is skipped.
 fn prepare_tools() -> Option<PathBuf> {
     let output = Command::new(repo_path("tests/packages/prepare")).output().expect("it runs");
-    let printed = text(&output.stdout);
+    let printed = to_text(&output.stdout);
     let last = printed.lines().last().unwrap_or_default();
     match output.status.code() {
         Some(0) => Some(PathBuf::from(last)),
@@ -120,7 +120,7 @@ fn prepare_tools() -> Option<PathBuf> {
             skipped(last.trim_start_matches("skipped: "));
             None
         }
-        _ => panic!("prepare: {printed}{}", text(&output.stderr)),
+        _ => panic!("prepare: {printed}{}", to_text(&output.stderr)),
     }
 }
 
@@ -137,8 +137,8 @@ fn agent_pod_manifest_is_valid() {
 }
 
 #[test]
-fn the_manifests_are_valid_and_form_a_cluster() {
-    if !can_run(&["unshare", "ip"]) {
+fn kubernetes_manifests_are_valid_and_start_a_cluster() {
+    if !can_run_isolated(&["unshare", "ip"]) {
         return;
     }
     let Some(tools) = prepare_tools() else { return };
@@ -175,7 +175,7 @@ fn the_manifests_are_valid_and_form_a_cluster() {
 
 #[test]
 fn the_dockerfile_matches_the_image_and_the_compose_services_run() {
-    if !can_run(&["unshare", "ip"]) {
+    if !can_run_isolated(&["unshare", "ip"]) {
         return;
     }
     let Some(tools) = prepare_tools() else { return };
@@ -218,7 +218,7 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     let binary = PathBuf::from(shell("realpath ../nacre-*/nacre").trim_end());
     let mut node =
         Server::spawn_with_binary(binary.clone(), nacre_testkit::server::free_port(), &[]);
-    node.wait();
+    node.wait_ready();
     let url = format!("{}/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP", node.address());
     assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:+blue'")), "true");
     assert_eq!(shell(&format!("curl -sS '{url}'")), "color: blue");
@@ -236,7 +236,7 @@ fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
         let mut command = Command::new(repo_path("tuning/packages").join(script));
         command.args(options).arg(dir.path()).env("NACRE_BIN", "/bin/sh");
         let output = command.output().expect("it runs");
-        let message = text(&output.stderr);
+        let message = to_text(&output.stderr);
         assert!(!output.status.success() && message.contains(expected), "{script}: {message}");
     }
 }

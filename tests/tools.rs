@@ -85,7 +85,7 @@ fn h2spec_finds_no_failure_over_tls() {
     if !has_tool("h2spec") {
         return;
     }
-    let server = Server::start_with(&as_strs(&Certificates::generate().grpc()));
+    let server = Server::start_with(&as_strs(&Certificates::generate().grpc_arguments()));
     let (tests, passed, skipped, _) = run_h2spec(&server, &["--strict", "--tls", "--insecure"]);
     assert_eq!((tests, passed, skipped), (H2SPEC_CASES, H2SPEC_CASES, 0));
 }
@@ -96,7 +96,7 @@ fn grpcurl_uses_tls_and_is_rejected_without_a_certificate() {
         return;
     }
     let certificates = Certificates::generate();
-    let server = Server::start_with(&as_strs(&certificates.mutual_grpc()));
+    let server = Server::start_with(&as_strs(&certificates.mutual_grpc_arguments()));
     let address = format!("localhost:{}", server.grpc_address().port());
     let file = |name| certificates.path(name);
     let [ca, cert, key] = [file("authority"), file("client"), file("client-key")];
@@ -148,7 +148,7 @@ fn h2load_health_and_grpc_requests_all_succeed() {
 
 /// Makes one call with grpcurl in protobuf's text format, the only format that can express an `Any`
 /// without a type URL.
-fn grpcurl(server: &Server, method: &str, request: &str) -> (bool, String) {
+fn grpcurl_call(server: &Server, method: &str, request: &str) -> (bool, String) {
     let address = server.grpc_address().to_string();
     let proto = proto_path();
     let (dir, file) = proto.rsplit_once('/').expect("a path with a folder");
@@ -164,7 +164,7 @@ fn grpcurl_calls_succeed_with_the_proto_file() {
     }
     let server = Server::start();
     let check = r#"metadata { type: "ServerCheckRequest" } body { value: "{}" }"#;
-    let (is_ok, output) = grpcurl(&server, "Request/request", check);
+    let (is_ok, output) = grpcurl_call(&server, "Request/request", check);
     assert!(is_ok, "{output}");
     assert!(output.contains(r#"type: "ServerCheckResponse""#), "{output}");
     assert!(output.contains(r#"\"resultCode\":200"#), "{output}");
@@ -172,7 +172,7 @@ fn grpcurl_calls_succeed_with_the_proto_file() {
 
     // For an unknown type the call succeeds, and the error is inside the envelope.
     let unknown = r#"metadata { type: "NoSuchRequest" } body { value: "{}" }"#;
-    let (is_ok, output) = grpcurl(&server, "Request/request", unknown);
+    let (is_ok, output) = grpcurl_call(&server, "Request/request", unknown);
     assert!(is_ok, "{output}");
     assert!(output.contains(r#"type: "ErrorResponse""#), "{output}");
     assert!(output.contains(r#"\"errorCode\":302"#), "{output}");

@@ -67,7 +67,7 @@ impl ConfinedServer {
     }
 
     /// Exports configs, which starts a background thread to build the archive.
-    fn export(&self) {
+    fn export_configs(&self) {
         let address = SocketAddr::new(self.host.parse().expect("an IP address"), 8848);
         send_ok(address, "GET", "/nacos/v3/admin/cs/config/export");
     }
@@ -94,7 +94,7 @@ impl Drop for ConfinedServer {
 fn assert_priority_is_lowered(profile: &Path, number: u8) {
     let server = ConfinedServer::start(profile, number);
     let is_lowered = (0..EXPORTS_MAX).any(|_| {
-        server.export();
+        server.export_configs();
         server.has_low_priority_thread()
     });
     assert!(is_lowered, "no thread has nice {BACKGROUND_NICE}: setpriority is refused");
@@ -122,7 +122,7 @@ fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     fs::write(&profile, text).expect("written");
 
     let server = ConfinedServer::start(&profile, 2);
-    server.export();
+    server.export_configs();
     assert!(server.log.contains("seccomp") && server.log.contains("engine=\"epoll\""));
     let mut status = Command::new(env!("CARGO_BIN_EXE_nacre"));
     let status = status.args(["status", "--data"]).arg(&server.data).output().expect("it starts");
@@ -142,7 +142,7 @@ fn server_falls_back_to_epoll_if_io_uring_is_blocked() {
     fs::remove_file(&profile).expect("it was there");
 }
 
-fn syscall_sets() -> HashMap<String, Vec<String>> {
+fn systemd_syscall_sets() -> HashMap<String, Vec<String>> {
     let output = Command::new("systemd-analyze").arg("syscall-filter").output().expect("it runs");
     let output = String::from_utf8_lossy(&output.stdout).into_owned();
     let mut sets: HashMap<String, Vec<String>> = HashMap::new();
@@ -170,7 +170,7 @@ fn systemd_filter_allows_lowering_thread_priority() {
     if !has_programs(&["python3", "cc", "systemd-analyze"]) {
         return;
     }
-    let sets = syscall_sets();
+    let sets = systemd_syscall_sets();
     let mut allowed = expand_syscalls("@default", &sets);
     for line in unit_values("SystemCallFilter") {
         let (names, is_denied) = match line.strip_prefix('~') {

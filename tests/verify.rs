@@ -49,7 +49,7 @@ impl DataDir {
     }
 
     /// Starts a Raft group, commits 100 commands, and stops it.
-    fn run_node(&self) {
+    fn populate(&self) {
         let disk =
             StorageThreads::start(Arc::new(Directory::new(&self.0.join(DIR)).unwrap())).unwrap();
         CoreRuntime::new(1).block_on(async {
@@ -82,7 +82,7 @@ fn output_text(output: &Output) -> String {
 #[test]
 fn intact_directory_verifies_and_is_not_modified() {
     let data = DataDir::new("whole");
-    data.run_node();
+    data.populate();
     let read = || ["log.wal", "state.redb"].map(|name| fs::read(data.0.join(DIR).join(name)));
     let before = read().map(Result::unwrap);
     let verified = data.run_command(&["verify"]);
@@ -101,7 +101,7 @@ fn intact_directory_verifies_and_is_not_modified() {
 #[test]
 fn corrupt_byte_is_reported_with_its_file() {
     let data = DataDir::new("flipped");
-    data.run_node();
+    data.populate();
     for name in ["log.wal", "state.redb"] {
         let path = data.0.join(DIR).join(name);
         let original = fs::read(&path).unwrap();
@@ -121,9 +121,9 @@ fn corrupt_byte_is_reported_with_its_file() {
 }
 
 #[test]
-fn garbage_is_reported_without_a_crash() {
+fn garbage_in_state_file_is_reported_without_a_crash() {
     let data = DataDir::new("nonsense");
-    data.run_node();
+    data.populate();
     let path = data.0.join(DIR).join("state.redb");
     let original = fs::read(&path).unwrap();
     let noise: Vec<u8> = (0..original.len()).map(|at| (at * 31 % 251) as u8).collect();
@@ -144,7 +144,7 @@ fn missing_or_locked_directory_exits_with_2() {
     assert!(!data.0.exists(), "the directory was created");
     fs::create_dir_all(&data.0).unwrap();
     assert_eq!(data.run_command(&["verify"]).status.code(), Some(2), "no files");
-    data.run_node();
+    data.populate();
     let lock = nacre::startup::data::DataDirectory::open(&data.0).unwrap();
     let rejected = data.run_command(&["inspect"]);
     assert_eq!(rejected.status.code(), Some(2));

@@ -1,7 +1,8 @@
 //! Tests of the agent's child process.
 
 use crate::agent::support::{
-    assert_contains, child_pids, delete, is_root, listed_ports, publish, start, wait_listed,
+    assert_contains, child_pids, delete_config, is_root_or_skip, listed_ports, publish, start,
+    wait_for_listed_ports,
 };
 use nacre_testkit::agent::{APPLICATION, send_signal};
 use nacre_testkit::http;
@@ -15,7 +16,7 @@ use std::os::unix::fs::symlink;
 const IDLE_LOOP: &str = "while :; do sleep 0.1; done";
 
 #[test]
-fn documented_command_line_starts_child_once_its_config_exists() {
+fn child_starts_only_after_its_config_exists() {
     if !has_programs(&["python3"]) {
         return;
     }
@@ -30,9 +31,9 @@ fn documented_command_line_starts_child_once_its_config_exists() {
         server.address()
     ));
     agent.wait_problem("orders.yaml does not exist");
-    assert_eq!((agent.events("child_started"), listed_ports(&server)), (0, vec![]));
+    assert_eq!((agent.event_count("child_started"), listed_ports(&server)), (0, vec![]));
     publish(&server, "orders.yaml", "a: 1");
-    wait_listed(&server, &[port]);
+    wait_for_listed_ports(&server, &[port]);
     assert_eq!(home.read("seen"), "a: 1");
 }
 
@@ -42,11 +43,11 @@ fn child_exit_deregisters_instance_and_stops_agent() {
     let line = "--service orders --port 1 --check none --timeout 30s --";
     let mut agent =
         home.start(&format!("{line} sh -c 'trap \"exit 7\" USR1; touch up; {IDLE_LOOP}'"));
-    wait_listed(&server, &[1]);
+    wait_for_listed_ports(&server, &[1]);
     until("the child has started", || home.path("up").exists());
     agent.signal(Signal::USR1);
     assert_contains(&agent.assert_exit(7), "deregistered");
-    wait_listed(&server, &[]);
+    wait_for_listed_ports(&server, &[]);
     home.start(&format!("{line} sh -c 'kill -9 $$'")).assert_exit(137);
     assert_contains(&home.start(&format!("{line} ./missing")).assert_exit(127), "./missing");
 }
@@ -67,7 +68,7 @@ fn a_forked_process_that_ignores_the_stop_signal_is_killed() {
 
 #[test]
 fn agent_as_pid_1_reaps_orphans_and_stops_on_sigterm() {
-    if !is_root() {
+    if !is_root_or_skip() {
         return;
     }
     let (_server, mut home) = start();
@@ -90,15 +91,15 @@ fn a_changed_environment_restarts_the_child() {
         "--service orders --port 1 --check none --drain 0 --env env --on-change restart \
          --restart-jitter 10ms -- sh -c '{script}'"
     ));
-    home.wait_for("seen", "1 /nowhere\n");
-    wait_listed(&server, &[1]);
-    delete(&server, "env");
+    home.wait_for_file("seen", "1 /nowhere\n");
+    wait_for_listed_ports(&server, &[1]);
+    delete_config(&server, "env");
     agent.wait_problem("the config does not exist");
     publish(&server, "env", &format!("db.url={}", "x".repeat(128 << 10)));
     agent.wait_problem("exceed 128 KiB");
-    assert_eq!((agent.limit_hits("environment_bytes"), agent.events("child_started")), (1, 1));
+    assert_eq!((agent.limit_hits("environment_bytes"), agent.event_count("child_started")), (1, 1));
     publish(&server, "env", "db.url=2");
-    home.wait_for("seen", "1 /nowhere\n2\n");
+    home.wait_for_file("seen", "1 /nowhere\n2\n");
     assert_contains(&agent.log(), "deregistered");
     agent.wait_status("/services/0/registered", true);
 }
@@ -149,7 +150,7 @@ fn env_config_is_parsed_according_to_its_format() {
     ] {
         let agent = publish_as(data_id, kind, content);
         agent.wait_problem(problem);
-        assert_eq!(agent.events("child_started"), 0);
+        assert_eq!(agent.event_count("child_started"), 0);
         assert!(!agent.log().contains("secret"));
     }
 }
@@ -169,7 +170,7 @@ while True: time.sleep(0.02)";
     let agent = home.start("--file a=a --on-change SIGUSR2 -- python3 app.py");
     until("the child has started", || home.path("up").exists());
     publish(&server, "a", "2");
-    until("the file is replaced", || agent.events("file_written") == 2);
+    until("the file is replaced", || agent.event_count("file_written") == 2);
     home.write("go", "");
     until("the child has handled the signal", || home.path("signalled").exists());
 }
@@ -188,7 +189,7 @@ fn stalled_log_reader_does_not_block_file_updates() {
         for _ in 0..50 {
             version += 1;
             publish(&server, "a", &version.to_string());
-            home.wait_for("a", &version.to_string());
+            home.wait_for_file("a", &version.to_string());
         }
         agent.limit_hits("log_lines") > 0
     });

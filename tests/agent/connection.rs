@@ -1,6 +1,6 @@
 //! Failover, authentication and TLS.
 
-use crate::agent::support::{publish, start, wait_listed};
+use crate::agent::support::{publish, start, wait_for_listed_ports};
 use nacre_testkit::agent::{AgentEnv, send_signal};
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
@@ -17,7 +17,7 @@ use std::thread;
 use std::time::Duration;
 
 pub const PASSWORD: &str = "correct-horse-battery";
-pub const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
+pub const AUTH_FLAGS: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 
 /// Runs a `nacre` subcommand with the file `input` as stdin. Returns its output if it succeeds.
 fn run_nacre(home: &AgentEnv, arguments: &[&str], input: &str) -> Option<String> {
@@ -51,21 +51,21 @@ fn agent_fails_over_from_a_frozen_server() {
         "--service orders --port 1 --check none --group g --file a=a --timeout 1s --drain 0",
     );
     until("the cluster has a leader", || cluster.publish(0, "a", "1"));
-    home.wait_for("a", "1");
+    home.wait_for_file("a", "1");
     let mut connected = None;
     until("the agent is connected", || {
         let server = agent.status()["server"].take();
         connected = addresses.iter().position(|address| server == **address);
         connected.is_some()
     });
-    let (frozen, registrations) = (connected.unwrap(), agent.events("registered"));
+    let (frozen, registrations) = (connected.unwrap(), agent.event_count("registered"));
     send_signal(cluster.nodes[frozen].pid(), Signal::STOP);
     until("another server is connected", || {
         agent.status()["server"].as_str().is_some_and(|server| server != addresses[frozen])
     });
     until("the others have a leader", || cluster.publish((frozen + 1) % 3, "a", "2"));
-    home.wait_for("a", "2");
-    until("the instance is registered again", || agent.events("registered") > registrations);
+    home.wait_for_file("a", "2");
+    until("the instance is registered again", || agent.event_count("registered") > registrations);
     agent.signal(Signal::TERM);
     agent.assert_exit(0);
 }
@@ -73,7 +73,7 @@ fn agent_fails_over_from_a_frozen_server() {
 #[test]
 fn agent_logs_in_again_when_its_token_expires() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
-    let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
+    let server = Server::start_with(&[AUTH_FLAGS, lifetime].concat());
     let home = create_admin(&server);
     home.write("password", "wrong");
     let agent = home.start(
@@ -82,10 +82,10 @@ fn agent_logs_in_again_when_its_token_expires() {
     agent.wait_problem("check the user, the password");
     home.write("password", format!("{PASSWORD}\r\n"));
     agent.wait_status("/services/0/registered", true);
-    until("a second login", || agent.events("logged_in") > 1);
+    until("a second login", || agent.event_count("logged_in") > 1);
     for content in ["1", "2"] {
         until("the config is published", || put_config(&home, content).is_some());
-        home.wait_for("a", content);
+        home.wait_for_file("a", content);
     }
     assert!(!agent.log().contains(PASSWORD));
     let anonymous = AgentEnv::new(&server.address());
@@ -95,10 +95,12 @@ fn agent_logs_in_again_when_its_token_expires() {
 #[test]
 fn supports_tls_context_path_and_token_rotation() {
     let certificates = Certificates::generate();
-    let mut server = Server::start_with(&AUTHENTICATION);
+    let mut server = Server::start_with(&AUTH_FLAGS);
     let mut home = create_admin(&server);
     server.kill();
-    server.add_arguments(&as_strs(&[certificates.http(), certificates.grpc()].concat()));
+    server.add_arguments(&as_strs(
+        &[certificates.http_arguments(), certificates.grpc_arguments()].concat(),
+    ));
     server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
     server.respawn();
     until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());
@@ -112,7 +114,7 @@ fn supports_tls_context_path_and_token_rotation() {
     let agent = home.start("--file a=b --token-file token");
     agent.wait_problem("the server rejects the token");
     home.write("token", run_nacre(&home, &["login"], "password").unwrap());
-    home.wait_for("b", "1");
+    home.wait_for_file("b", "1");
 
     let other = Certificates::generate();
     home.start(&format!("--config a --ca-file {}", other.path("authority")))
@@ -127,9 +129,9 @@ fn maximum_watches_and_instances_fit_on_one_connection() {
     let configs: String = (1..200).map(|number| format!("--config {number} ")).collect();
     let agent = home.start(&format!("--settings agent.yaml {configs} --file a=a"));
     agent.wait_status("/live", true);
-    wait_listed(&server, &Vec::from_iter(1..=50));
+    wait_for_listed_ports(&server, &Vec::from_iter(1..=50));
     publish(&server, "a", "1");
-    home.wait_for("a", "1");
+    home.wait_for_file("a", "1");
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Config files, templates, validation and reloads.
 
 use crate::agent::support::{
-    BackgroundLoad, assert_contains, change_instance, delete, is_root, publish, start, wait_listed,
+    BackgroundLoad, assert_contains, change_instance, delete_config, is_root_or_skip, publish,
+    start, wait_for_listed_ports,
 };
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -55,7 +56,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
 }
 
 #[test]
-fn candidate_is_validated_in_a_private_directory_with_its_siblings() {
+fn new_file_is_validated_in_a_private_directory_with_its_siblings() {
     let (server, home) = start();
     publish(&server, "a", "new");
     home.write("a.yaml", "old");
@@ -114,7 +115,7 @@ fn replaced_file_keeps_its_acl_and_does_not_inherit_default_acl() {
 
 #[test]
 fn old_file_is_kept_on_full_disk_and_updated_once_space_is_freed() {
-    if !is_root() {
+    if !is_root_or_skip() {
         return;
     }
     let (server, mut home) = start();
@@ -132,7 +133,7 @@ fn old_file_is_kept_on_full_disk_and_updated_once_space_is_freed() {
     agent.wait_problem(r#""component":"cache","error":"No space left"#);
     assert_eq!(home.read(&path("a")), "old");
     home.remove(&path("ballast"));
-    home.wait_for(&path("a"), &new);
+    home.wait_for_file(&path("a"), &new);
     agent.wait_status("/problems", serde_json::json!([]));
 }
 
@@ -143,16 +144,16 @@ fn rapid_changes_are_debounced_and_the_last_content_wins() {
     let reload = "--reload 'cat a b > seen'";
     let agent = home.start(&format!("--file a=a --file a=b --debounce 500ms {reload}"));
     let never_quiet = home.start("--file a=c --debounce 1h --debounce-max 100ms");
-    home.wait_for("seen", "00");
+    home.wait_for_file("seen", "00");
     never_quiet.wait_status("/files/0/state", "current");
-    let (started_at, before) = (Instant::now(), agent.events("reloaded"));
+    let (started_at, before) = (Instant::now(), agent.event_count("reloaded"));
     for number in 1..=100 {
         publish(&server, "a", &number.to_string());
     }
-    home.wait_for("seen", "100100");
-    let reloads = u128::from(agent.events("reloaded") - before);
+    home.wait_for_file("seen", "100100");
+    let reloads = u128::from(agent.event_count("reloaded") - before);
     assert!(reloads <= 2 + started_at.elapsed().as_millis() / 500, "{reloads} reloads");
-    home.wait_for("c", "100");
+    home.wait_for_file("c", "100");
 }
 
 #[test]
@@ -170,14 +171,14 @@ fn a_hanging_command_delays_neither_checks_nor_other_files() {
     let _agent = home.start("--settings agent.yaml");
     for content in ["1", "2"] {
         publish(&server, "a", content);
-        home.wait_for("a", content);
-        home.wait_for("seen", content);
+        home.wait_for_file("a", content);
+        home.wait_for_file("seen", content);
     }
     home.write("up", "");
-    wait_listed(&server, &[2]);
+    wait_for_listed_ports(&server, &[2]);
     assert!(!home.path("b").exists());
     home.remove("hold");
-    home.wait_for("b", "2");
+    home.wait_for_file("b", "2");
 }
 
 #[test]
@@ -190,7 +191,7 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
     agent.wait_problem("killed after 500ms");
     assert!(agent.limit_hits("command_timeout") > 0);
     home.remove("hold");
-    until("a reload succeeds", || agent.events("reloaded") == 1);
+    until("a reload succeeds", || agent.event_count("reloaded") == 1);
     assert_eq!(home.read("seen"), "1");
     drop(agent);
 
@@ -211,19 +212,19 @@ fn file_is_kept_when_config_is_deleted_or_server_loses_data() {
     change_instance(&server, "POST", "127.0.0.1", 1);
     home.write("t", "{{ services.orders | map(attribute='address') | join }}");
     let agent = home.start("--file a=a --watch orders --template t=b");
-    home.wait_for("a", "\u{feff}secret: 1\r\n");
-    home.wait_for("b", "127.0.0.1:1");
-    delete(&server, "a");
+    home.wait_for_file("a", "\u{feff}secret: 1\r\n");
+    home.wait_for_file("b", "127.0.0.1:1");
+    delete_config(&server, "a");
     agent.wait_problem("config DEFAULT_GROUP@@a does not exist");
 
     server.kill();
     agent.wait_status("/live", false);
     let mut empty = Server::spawn_on(server.http_port(), &[]);
-    empty.wait();
+    empty.wait_ready();
     agent.wait_problem("has 0 healthy instances");
     assert_eq!([home.read("a"), home.read("b")], ["\u{feff}secret: 1\r\n", "127.0.0.1:1"]);
     publish(&empty, "a", "2");
-    home.wait_for("a", "2");
+    home.wait_for_file("a", "2");
     assert!(!agent.log().contains("secret"));
 }
 
@@ -234,7 +235,7 @@ fn once_flag_writes_files_and_dry_run_flag_only_prints() {
     for (ip, port) in [("127.0.0.2", 1), ("::1", 2), ("127.0.0.1", 3)] {
         change_instance(&server, "POST", ip, port);
     }
-    wait_listed(&server, &[1, 2, 3]);
+    wait_for_listed_ports(&server, &[1, 2, 3]);
     let template = "{% set p = configs.p | from_properties %}{{ p['max size'] }} {{ p.name }}\
                     {% for it in services.orders %} {{ it.address }}{% endfor %}\n";
     home.write("t.html", template);
@@ -285,7 +286,7 @@ fn empty_output_and_invalid_addresses_are_not_written() {
     let (server, home) = start();
     change_instance(&server, "POST", "127.0.0.1", 0);
     change_instance(&server, "POST", "127.0.0.1", 1);
-    wait_listed(&server, &[0, 1]);
+    wait_for_listed_ports(&server, &[0, 1]);
     home.write("t", "{{ services.orders | map(attribute='address') | join }}");
     symlink("missing/real", home.path("link")).unwrap();
     home.start("--watch orders --template t=link --once").assert_exit(0);
@@ -299,7 +300,7 @@ fn empty_output_and_invalid_addresses_are_not_written() {
 }
 
 #[test]
-fn the_cache_keeps_the_last_accepted_content() {
+fn cache_keeps_last_valid_content_of_invalid_or_deleted_configs() {
     let (mut server, home) = start();
     let line = "--cache cache --file a=a --file b=b --validate 'grep -q good $NACRE_FILE'";
     for data_id in ["a", "b"] {
@@ -307,7 +308,7 @@ fn the_cache_keeps_the_last_accepted_content() {
     }
     home.start(&format!("{line} --once")).assert_exit(0);
     publish(&server, "a", "bad");
-    delete(&server, "b");
+    delete_config(&server, "b");
     let mut agent = home.start(line);
     agent.wait_problem("validation failed");
     agent.wait_problem("does not exist");

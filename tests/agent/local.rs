@@ -40,13 +40,13 @@ fn restarted_agent_serves_cache_until_the_server_is_back() {
         cache.contains("127.0.0.2") && cache.contains(r#""content":"1""#)
     });
     assert_eq!(fs::metadata(home.path("cache")).unwrap().mode() & 0o777, 0o600);
-    home.wait_for("a", "1");
+    home.wait_for_file("a", "1");
     agent.kill();
     server.kill();
     home.remove("a");
 
     let agent = home.start(&format!("{line} --config new -- sh -c 'cp a seen; exec sleep 600'"));
-    home.wait_for("seen", "1");
+    home.wait_for_file("seen", "1");
     agent.wait_status("/files/0/state", "cached");
     assert_eq!(get_text(http, &format!("{CONFIG_PATH}a")).unwrap(), "1");
     assert!(send(http, "GET", &format!("{CONFIG_PATH}a")).header("age").is_some());
@@ -59,13 +59,13 @@ fn restarted_agent_serves_cache_until_the_server_is_back() {
     publish(&server, "a", "2");
     change_instance(&server, "DELETE", "127.0.0.2", 80);
     change_instance(&server, "POST", "127.0.0.3", 80);
-    home.wait_for("a", "2");
+    home.wait_for_file("a", "2");
     until("DNS catches up", || dig(dns, "+short orders.nacos") == "127.0.0.3\n");
     agent.wait_status("/live", true);
 }
 
 #[test]
-fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
+fn cache_format_1_is_read_and_unusable_caches_are_ignored() {
     const FIXTURE: &str = include_str!("../../src/agent/cache-1.fixture");
     let (port, http) = (free_port(), free_port());
     // The cache is valid if it shares at least one server with the agent's server list.
@@ -112,7 +112,7 @@ fn the_cache_fixture_is_read_and_unusable_caches_are_ignored() {
 }
 
 #[test]
-fn http_is_read_only_and_serves_only_listed_resources() {
+fn local_http_is_read_only_and_serves_only_watched_resources() {
     let ((server, home), http) = (start(), free_port());
     publish(&server, "a", "1");
     publish(&server, "private", "secret");
@@ -161,7 +161,7 @@ fn http_is_read_only_and_serves_only_listed_resources() {
 }
 
 #[test]
-fn dns_resolves_names_reports_errors_and_truncates() {
+fn local_dns_resolves_services_and_truncates_large_responses() {
     if !has_programs(&["dig"]) {
         return;
     }

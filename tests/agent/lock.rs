@@ -1,6 +1,6 @@
 //! `nacre lock`.
 
-use crate::agent::connection::{AUTHENTICATION, PASSWORD, create_admin};
+use crate::agent::connection::{AUTH_FLAGS, PASSWORD, create_admin};
 use crate::agent::support::{assert_contains, child_pids};
 use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
@@ -57,9 +57,9 @@ fn prepare_scripts(mut home: AgentEnv) -> AgentEnv {
     home
 }
 
-fn wait_for_locks(home: &AgentEnv) {
+fn wait_until_locks_are_available(home: &AgentEnv) {
     until("a lock is granted", || {
-        home.lock("probe --timeout 30s -- touch probe").wait();
+        home.start_lock("probe --timeout 30s -- touch probe").wait();
         home.path("probe").exists()
     });
 }
@@ -67,11 +67,11 @@ fn wait_for_locks(home: &AgentEnv) {
 fn start_server_and_env() -> (Server, AgentEnv) {
     let server = Server::start();
     let home = prepare_scripts(AgentEnv::new(&server.address()));
-    wait_for_locks(&home);
+    wait_until_locks_are_available(&home);
     (server, home)
 }
 
-fn lock_state(server: &Server, name: &str) -> GetLockResponse {
+fn get_lock_state(server: &Server, name: &str) -> GetLockResponse {
     let path = "/nacre.lock.v1.LockService/GetLock";
     let mut call = GrpcStream::open(server.grpc_address(), path, &[], WAIT).unwrap();
     call.send(&GetLockRequest { key: Some(Key { name: name.into(), ..Key::default() }) }).unwrap();
@@ -122,31 +122,32 @@ impl MockLockServer {
     }
 
     fn run_ignoring_sigterm(&self, flags: &str) -> Agent {
-        let lock = self.home.lock(&format!("job {flags} -- sh stubborn"));
+        let lock = self.home.start_lock(&format!("job {flags} -- sh stubborn"));
         wait_for_lines(&self.home, "pids", 2);
         lock
     }
 }
 
 #[test]
-fn commands_run_one_at_a_time_in_order() {
+fn lock_runs_commands_one_at_a_time_in_arrival_order() {
     let (server, home) = start_server_and_env();
-    let mut locks = vec![home.lock("job --lease 5m -- sh hold")];
+    let mut locks = vec![home.start_lock("job --lease 5m -- sh hold")];
     wait_for_lines(&home, "grants", 1);
     for wait in ["0", "200ms"] {
-        let log = home.lock(&format!("job -w {wait} --timeout 30s -- touch ran")).assert_exit(75);
+        let log =
+            home.start_lock(&format!("job -w {wait} --timeout 30s -- touch ran")).assert_exit(75);
         assert_contains(&log, "lock job was not acquired: it is held by another owner");
     }
     for waiter in 1..=3 {
         let command = format!("sh -c 'echo {waiter} >> order; sh hold'");
-        locks.push(home.lock(&format!("job --lease 5m -- {command}")));
-        until("the waiter is queued", || lock_state(&server, "job").waiters.len() == waiter);
+        locks.push(home.start_lock(&format!("job --lease 5m -- {command}")));
+        until("the waiter is queued", || get_lock_state(&server, "job").waiters.len() == waiter);
     }
     let mut cancelled = locks.remove(2);
     cancelled.signal(Signal::TERM);
     cancelled.assert_exit(128 + 15);
     assert_eq!(home.read("order"), "");
-    let first = lock_state(&server, "job").holder.unwrap().fencing_token;
+    let first = get_lock_state(&server, "job").holder.unwrap().fencing_token;
 
     home.write("done", "");
     locks.iter_mut().for_each(|lock| drop(lock.assert_exit(0)));
@@ -154,7 +155,7 @@ fn commands_run_one_at_a_time_in_order() {
     let token = |line: &str| line.strip_prefix("job ").unwrap().parse().unwrap();
     let tokens: Vec<u64> = home.read("grants").lines().map(token).collect();
     assert!(matches!(tokens[..], [a, b, c] if a == first && a < b && b < c), "{tokens:?}");
-    assert_eq!(lock_state(&server, "job"), GetLockResponse::default());
+    assert_eq!(get_lock_state(&server, "job"), GetLockResponse::default());
     assert!(!home.path("ran").exists());
 }
 
@@ -172,15 +173,15 @@ fn reports_exit_codes_and_forwards_signals() {
         ("job --stop-timeout 16s -- true", 3, "at most half of --lease"),
         (&long_name, 3, "expected 1 to 512 bytes"),
     ] {
-        assert_contains(&home.lock(line).assert_exit(code), message);
-        assert_eq!(lock_state(&server, "job").holder, None, "{line}");
+        assert_contains(&home.start_lock(line).assert_exit(code), message);
+        assert_eq!(get_lock_state(&server, "job").holder, None, "{line}");
     }
     let line = format!("job -s 127.0.0.1:{} -w 0 --timeout 100ms -- true", free_port());
-    assert_contains(&home.lock(&line).assert_exit(69), "was not acquired");
+    assert_contains(&home.start_lock(&line).assert_exit(69), "was not acquired");
 
     let traps = r#"for s in HUP INT QUIT USR1 USR2 TERM; do trap "echo $s >> signals" $s; done"#;
     home.write("traps", format!("{traps}; . ./hold; exit 5"));
-    let mut lock = home.lock("job -- sh traps");
+    let mut lock = home.start_lock("job -- sh traps");
     wait_for_lines(&home, "grants", 1);
     let all = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::USR1, Signal::USR2, Signal::TERM];
     for (index, signal) in all.into_iter().enumerate() {
@@ -188,31 +189,31 @@ fn reports_exit_codes_and_forwards_signals() {
         wait_for_lines(&home, "signals", index + 1);
     }
     assert_eq!(home.read("signals"), "HUP\nINT\nQUIT\nUSR1\nUSR2\nTERM\n");
-    assert!(lock_state(&server, "job").holder.is_some());
+    assert!(get_lock_state(&server, "job").holder.is_some());
     home.write("done", "");
     lock.assert_exit(5);
 
     home.wrapper.push("nohup");
-    home.lock("job -- sh -c 'kill -HUP $$; exit 4'").assert_exit(4);
+    home.start_lock("job -- sh -c 'kill -HUP $$; exit 4'").assert_exit(4);
 }
 
 #[test]
-fn the_command_can_use_the_terminal() {
+fn locked_command_can_use_the_terminal() {
     let (server, mut home) = start_server_and_env();
     home.write("terminal.py", PTY_SCRIPT);
     home.write("ask", "trap 'exit 9' INT; echo 'name?'; read name; echo hello $name; . ./hold");
     home.wrapper.extend(["python3", "terminal.py"]);
-    home.lock("job -- sh ask").assert_exit(9);
-    assert_eq!(lock_state(&server, "job").holder, None);
+    home.start_lock("job -- sh ask").assert_exit(9);
+    assert_eq!(get_lock_state(&server, "job").holder, None);
 }
 
 #[test]
 fn leftover_descendants_are_killed_before_lock_release() {
     let (server, home) = start_server_and_env();
     home.write("leave", "sh stubborn daemon & until [ -s pids ]; do sleep 0.05; done");
-    home.lock("job --stop-timeout 100ms -- sh leave").assert_exit(0);
+    home.start_lock("job --stop-timeout 100ms -- sh leave").assert_exit(0);
     assert!(!script_is_running(&home));
-    assert_eq!(lock_state(&server, "job").holder, None);
+    assert_eq!(get_lock_state(&server, "job").holder, None);
 }
 
 #[test]
@@ -229,10 +230,10 @@ fn an_unrenewed_lease_terminates_and_then_kills_all_descendants() {
 }
 
 #[test]
-fn suspended_holders_command_is_killed_before_next_holder_starts() {
+fn command_of_suspended_holder_is_killed_before_next_holder_starts() {
     let (_server, home) = start_server_and_env();
     let command = "sh -c 'echo $$ > pids; exec sh hold'";
-    let mut first = home.lock(&format!("job --lease 8s --stop-timeout 4s -- {command}"));
+    let mut first = home.start_lock(&format!("job --lease 8s --stop-timeout 4s -- {command}"));
     wait_for_lines(&home, "grants", 1);
     // Stop the whole process group, including the command, as Ctrl-Z does.
     let group = Pid::from_raw(first.pid() as i32).unwrap();
@@ -240,7 +241,7 @@ fn suspended_holders_command_is_killed_before_next_holder_starts() {
     let session = || rustix::process::getsid(Pid::from_raw(watchdog as i32)).unwrap();
     until("the watchdog has left the process group", || session() != group);
     kill_process_group(group, Signal::STOP).unwrap();
-    home.lock("job -- sh -c '! test -e /proc/$(cat pids)'").assert_exit(0);
+    home.start_lock("job -- sh -c '! test -e /proc/$(cat pids)'").assert_exit(0);
     first.signal(Signal::CONT);
     assert_contains(&first.assert_exit(76), "could not be renewed in time");
 }
@@ -272,13 +273,13 @@ fn a_revoked_grant_kills_the_command_immediately() {
     assert!(!script_is_running(&mock.home));
     assert_eq!(mock.home.read("signals"), "");
     mock.home.write("done", "");
-    mock.home.wait_for("inherited", "survived\n");
+    mock.home.wait_for_file("inherited", "survived\n");
 }
 
 #[test]
 fn lease_starts_when_the_request_is_sent() {
     let mock = MockLockServer::start(1_000, Duration::from_millis(700));
-    mock.home.lock("job --lease 1s -w 0 --timeout 1s -- touch ran").assert_exit(69);
+    mock.home.start_lock("job --lease 1s -w 0 --timeout 1s -- touch ran").assert_exit(69);
     assert!(!mock.home.path("ran").exists());
 }
 
@@ -287,12 +288,12 @@ fn the_holder_keeps_the_lock_when_its_server_is_killed() {
     let mut cluster = Nodes::start(3);
     let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
     let mut home = prepare_scripts(AgentEnv::new(&addresses.join(",")));
-    wait_for_locks(&home);
+    wait_until_locks_are_available(&home);
     home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
-    let mut holder = home.lock("job --lease 30s --stop-timeout 0 -- sh hold");
+    let mut holder = home.start_lock("job --lease 30s --stop-timeout 0 -- sh hold");
     wait_for_lines(&home, "grants", 1);
-    let mut waiter = home.lock("job -- sh hold");
-    until("the waiter is queued", || lock_state(&cluster.nodes[0], "job").waiters.len() == 1);
+    let mut waiter = home.start_lock("job -- sh hold");
+    until("the waiter is queued", || get_lock_state(&cluster.nodes[0], "job").waiters.len() == 1);
     let mut last_server = None;
     until("the log names the server", || {
         let log = holder.log();
@@ -313,17 +314,17 @@ fn the_holder_keeps_the_lock_when_its_server_is_killed() {
 #[test]
 fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
-    let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
+    let server = Server::start_with(&[AUTH_FLAGS, lifetime].concat());
     let mut home = prepare_scripts(create_admin(&server));
-    wait_for_locks(&home);
+    wait_until_locks_are_available(&home);
     home.write("password", "wrong");
-    let log = home.lock("job --password-file password -- true").assert_exit(77);
+    let log = home.start_lock("job --password-file password -- true").assert_exit(77);
     assert_contains(&log, "check the user, the password");
-    let log = AgentEnv::new(&server.address()).lock("job -- true").assert_exit(77);
+    let log = AgentEnv::new(&server.address()).start_lock("job -- true").assert_exit(77);
     assert_contains(&log, "the server requires authentication");
 
     home.environment.push(("NACRE_LOG", "nacre::agent=debug".into()));
-    let mut lock = home.lock("job --lease 24s -- sh hold");
+    let mut lock = home.start_lock("job --lease 24s -- sh hold");
     until("a renewal after another login", || {
         let log = lock.log();
         let after_grant = log.split_once("lock acquired").unwrap_or_default().1;
@@ -336,7 +337,7 @@ fn an_expired_token_is_replaced_and_bad_credentials_fail() {
     let mut waiter = AgentEnv::new(&server.address());
     waiter.environment.push(("NACRE_TOKEN", token.as_str().unwrap().into()));
     // The waiter fails when its token expires, while the lock is still held.
-    waiter.lock("job -- true").assert_exit(77);
+    waiter.start_lock("job -- true").assert_exit(77);
 
     home.write("done", "");
     lock.assert_exit(0);

@@ -51,7 +51,7 @@ impl Nginx {
     }
 
     /// Also waits until the workers with the old config have exited.
-    fn wait_for(&self, ports: &[u16]) {
+    fn wait_for_upstreams(&self, ports: &[u16]) {
         let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(" ");
         until(&format!("nginx uses {ports}"), || {
             let workers = child_pids(self.agent.pid()).into_iter().flat_map(child_pids);
@@ -64,9 +64,9 @@ impl Nginx {
     /// needed.
     fn redeploy(&self, home: &AgentEnv, (mut old, old_port): (Agent, u16)) -> (Agent, u16) {
         let (new, port) = home.start_application("--drain 1h");
-        self.wait_for(&[old_port.min(port), old_port.max(port)]);
+        self.wait_for_upstreams(&[old_port.min(port), old_port.max(port)]);
         old.signal(Signal::TERM);
-        self.wait_for(&[port]);
+        self.wait_for_upstreams(&[port]);
         old.signal(Signal::TERM);
         old.assert_exit(0);
         (new, port)
@@ -74,7 +74,7 @@ impl Nginx {
 }
 
 #[test]
-fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
+fn no_request_fails_during_redeploys_and_cluster_restarts() {
     if !has_programs(&["nginx", "python3"]) {
         return;
     }
@@ -84,7 +84,7 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     let home =
         AgentEnv::new(&cluster.nodes.iter().map(Server::address).collect::<Vec<_>>().join(","));
     let (nginx, mut upstream) = (Nginx::start(&home), home.start_application("--drain 1h"));
-    nginx.wait_for(&[upstream.1]);
+    nginx.wait_for_upstreams(&[upstream.1]);
     let port = nginx.port;
     let load = BackgroundLoad::start(move || {
         assert!(get_text(port, "/").is_some(), "a request has failed")
@@ -103,7 +103,7 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     nginx.agent.wait_status("/live", false);
     load.wait_for_progress();
     cluster.nodes.iter_mut().for_each(Server::respawn);
-    cluster.nodes.iter_mut().for_each(Server::wait);
+    cluster.nodes.iter_mut().for_each(Server::wait_ready);
     upstream = nginx.redeploy(&home, upstream);
 
     let good = home.read("nginx.conf");
@@ -114,5 +114,5 @@ fn no_request_fails_while_upstreams_are_redeployed_and_the_cluster_restarts() {
     nginx.agent.wait_problem("has 0 healthy instances");
     load.finish();
     assert_eq!(home.read("nginx.conf"), good);
-    assert_eq!(nginx.agent.events("child_started"), 1);
+    assert_eq!(nginx.agent.event_count("child_started"), 1);
 }

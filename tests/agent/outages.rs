@@ -1,7 +1,7 @@
 //! Tests of the agent against a node without a quorum and a server that has lost its data.
 
 use crate::agent::support::{
-    change_instance, change_service_instance, healthy_hosts, publish, start, wait_listed,
+    change_instance, change_service_instance, healthy_hosts, publish, start, wait_for_listed_ports,
 };
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::send;
@@ -37,7 +37,7 @@ fn without_quorum_agent_creates_missing_files_but_replaces_none() {
     home.start(&format!("{files} --cache cache --once")).assert_exit(0);
     let child = "--env a -- sh -c 'cat plain rendered new >seen; exec sleep 600'";
     let agent = home.start(&format!("{files} --file a=new {child}"));
-    home.wait_for("seen", "v2<v2>v1");
+    home.wait_for_file("seen", "v2<v2>v1");
     agent.wait_problem("cannot confirm");
     let cached = home.start(&local);
     cached.wait_problem("cannot confirm");
@@ -46,7 +46,7 @@ fn without_quorum_agent_creates_missing_files_but_replaces_none() {
     cluster.nodes[1].respawn();
     until("the cluster accepts the write", || cluster.publish(0, "a", "v3"));
     for (name, content) in [("plain", "v3"), ("rendered", "<v3>"), ("new", "v3")] {
-        home.wait_for(name, content);
+        home.wait_for_file(name, content);
     }
     agent.wait_status("/problems", json!([]));
 }
@@ -60,13 +60,13 @@ fn without_quorum_only_files_of_ephemeral_instances_are_updated() {
     let register = format!("/nacos/v1/ns/instance?{instance}");
     until("the write succeeds", || send(&cluster.nodes[0], "POST", &register).status == 200);
     change_instance(&cluster.nodes[0], "POST", "127.0.0.1", 7);
-    wait_listed(&cluster.nodes[0], &[7]);
+    wait_for_listed_ports(&cluster.nodes[0], &[7]);
     let home = AgentEnv::new(&cluster.nodes[0].address());
     home.write("p", "{{ services.stored[0].port }}");
     home.write("e", "{{ services.orders[0].port }}");
     let files = "--watch stored --template p=stored";
     let agent = home.start(files);
-    home.wait_for("stored", &port);
+    home.wait_for_file("stored", &port);
     drop(agent);
     cluster.nodes[1..].iter_mut().for_each(Server::kill);
 
@@ -75,30 +75,30 @@ fn without_quorum_only_files_of_ephemeral_instances_are_updated() {
     let agent = home.start(&format!("{files} --template p=new"));
     // Use a second agent, because every watched service is an input of all of an agent's templates.
     let _ephemeral = home.start("--watch orders --template e=orders");
-    home.wait_for("orders", "7");
-    home.wait_for("new", &port);
+    home.wait_for_file("orders", "7");
+    home.wait_for_file("new", &port);
     agent.wait_problem("cannot confirm");
     assert_eq!(home.read("stored"), "newer");
     cluster.nodes[1].respawn();
-    home.wait_for("stored", &port);
+    home.wait_for_file("stored", &port);
 }
 
 #[test]
-fn a_lost_service_does_not_block_the_updates_of_its_group() {
+fn service_lost_by_server_does_not_block_updates_of_its_group() {
     let (mut server, home) = start();
     change_service_instance(&server, "lost", "POST", "127.0.0.1", 1);
     change_instance(&server, "POST", "127.0.0.1", 2);
-    wait_listed(&server, &[2]);
+    wait_for_listed_ports(&server, &[2]);
     home.write("t", PORTS_TEMPLATE);
     let line = "--cache cache --watch * --template t=ports";
     home.start(&format!("{line} --once")).assert_exit(0);
     assert_eq!(home.read("ports"), "12");
     server.kill();
     let mut empty = Server::spawn_on(server.http_port(), &[]);
-    empty.wait();
+    empty.wait_ready();
     change_instance(&empty, "POST", "127.0.0.1", 3);
     let agent = home.start(line);
-    home.wait_for("ports", "13");
+    home.wait_for_file("ports", "13");
     // The agent would log the data loss only once the server stops withholding the empty list.
     let log = agent.log();
     let before_update = log.split("file written").next().unwrap();
@@ -110,22 +110,22 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     let ((mut server, home), http) = (start(), free_port());
     publish(&server, "a", "mode=1\n");
     change_instance(&server, "POST", "127.0.0.1", 7);
-    wait_listed(&server, &[7]);
+    wait_for_listed_ports(&server, &[7]);
     home.write("t", PORTS_TEMPLATE);
     let files = "--cache cache --file a=a --watch * --watch orders --template t=ports";
     let child = "--env a -- sh -c 'echo $APP_MODE $(cat a ports) >seen; exec sleep 600'";
     let line = format!("{files} --http 127.0.0.1:{http} {child}");
     let mut agent = home.start(&line);
-    home.wait_for("seen", "1 mode=1 7\n");
+    home.wait_for_file("seen", "1 mode=1 7\n");
     agent.signal(Signal::TERM);
     agent.assert_exit(0);
     server.kill();
     let mut empty = Server::spawn_on(server.http_port(), &[]);
-    empty.wait();
+    empty.wait_ready();
 
     ["a", "ports", "seen"].into_iter().for_each(|name| home.remove(name));
     let agent = home.start(&line);
-    home.wait_for("seen", "1 mode=1 7\n");
+    home.wait_for_file("seen", "1 mode=1 7\n");
     agent.wait_problem("may have lost its data");
     assert_eq!(healthy_hosts(http)[0]["port"], 7);
     drop(agent);
@@ -142,7 +142,7 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     // If the server knows the service, its empty list is trusted.
     change_instance(&empty, "POST", "127.0.0.1", 8);
     change_instance(&empty, "DELETE", "127.0.0.1", 8);
-    wait_listed(&empty, &[]);
+    wait_for_listed_ports(&empty, &[]);
     let agent = home.start(&format!("--cache cache {list} --retain-instances 1h"));
     agent.wait_status("/live", true);
     assert!(healthy_hosts(http).is_empty());

@@ -1,6 +1,6 @@
 //! Byte-level tests of the Redis protocol subset that the agent serves.
 
-use crate::agent::support::{delete, publish, start};
+use crate::agent::support::{delete_config, publish, start};
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::server::free_port;
 use nacre_testkit::wait::{WAIT, until};
@@ -9,14 +9,14 @@ use std::net::TcpStream;
 
 const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
 
-struct Client(TcpStream);
+struct RedisClient(TcpStream);
 
 fn resp_array(words: &str) -> String {
     let items = words.split(' ').map(|word| format!("${}\r\n{word}\r\n", word.len()));
     format!("*{}\r\n{}", words.split(' ').count(), items.collect::<String>())
 }
 
-impl Client {
+impl RedisClient {
     fn connect(port: u16) -> Self {
         let stream = TcpStream::connect(("127.0.0.1", port)).expect("connect");
         stream.set_read_timeout(Some(WAIT)).unwrap();
@@ -41,7 +41,7 @@ impl Client {
     }
 
     #[track_caller]
-    fn skip_to(&mut self, end: &str) -> &mut Self {
+    fn read_until(&mut self, end: &str) -> &mut Self {
         let (mut bytes, mut byte) = (Vec::new(), [0]);
         while !bytes.ends_with(end.as_bytes()) {
             self.0.read_exact(&mut byte).expect(end);
@@ -60,38 +60,41 @@ fn get_returns_configs_and_subscribers_are_notified() {
     let configs = "--config a --config cut --config bar --config missing --file private=p";
     let agent = home.start(&format!("{configs} --redis 127.0.0.1:{port}"));
     agent.wait_status("/ready", true);
-    let mut client = Client::connect(port);
-    client.call("INFO server").skip_to("redis_version:6").skip_to("connected_slaves:0\r\n\r\n");
+    let mut client = RedisClient::connect(port);
+    client
+        .call("INFO server")
+        .read_until("redis_version:6")
+        .read_until("connected_slaves:0\r\n\r\n");
     client
         .send(&[resp_array("ping"), resp_array("SELECT 0")].concat())
         .expect_reply("+PONG\r\n+OK\r\n");
     client.call("CONFIG SET notify-keyspace-events Kg$xe").expect_reply("+OK\r\n");
     client.call("GET a").expect_reply(&format!("$35\r\n1||{MD5_OF_1}\r\n"));
     client.call("GET bar").expect_reply("$2\r\na|\r\n");
-    client.call("GET cut").expect_reply("-ERR the config contains ||").skip_to("\r\n");
+    client.call("GET cut").expect_reply("-ERR the config contains ||").read_until("\r\n");
     agent.wait_problem("the config contains ||");
     client.call("GET missing").call("GET private").expect_reply("$-1\r\n$-1\r\n");
     client.call("KEYS *").expect_reply(&resp_array("a bar cut"));
     for command in ["SET a 2", "HELLO 3", "CONFIG SET dir /", "GET", "SELECT 1"] {
-        client.call(command).expect_reply("-ERR ").skip_to("\r\n");
+        client.call(command).expect_reply("-ERR ").read_until("\r\n");
     }
 
     let (channel, pattern) = ("__keyspace@0__:a", "__keyspace@0__:*");
-    let (mut one, mut all) = (Client::connect(port), Client::connect(port));
-    one.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
-    all.call(&format!("PSUBSCRIBE {pattern}")).skip_to(":1\r\n");
+    let (mut one, mut all) = (RedisClient::connect(port), RedisClient::connect(port));
+    one.call(&format!("SUBSCRIBE {channel}")).read_until(":1\r\n");
+    all.call(&format!("PSUBSCRIBE {pattern}")).read_until(":1\r\n");
     publish(&server, "private", "2");
     publish(&server, "a", "2");
     one.expect_reply(&resp_array(&format!("message {channel} set")));
     all.expect_reply(&resp_array(&format!("pmessage {pattern} {channel} set")));
-    delete(&server, "a");
+    delete_config(&server, "a");
     one.expect_reply(&resp_array(&format!("message {channel} del")));
     one.call("PING").expect_reply(&resp_array("pong "));
-    one.call("UNSUBSCRIBE").skip_to(":0\r\n").call("PING").expect_reply("+PONG\r\n");
+    one.call("UNSUBSCRIBE").read_until(":0\r\n").call("PING").expect_reply("+PONG\r\n");
 
     // No client has read the changed config, so a subscriber that reconnects is notified of it.
-    let mut late = Client::connect(port);
-    late.call(&format!("SUBSCRIBE {channel}")).skip_to(":1\r\n");
+    let mut late = RedisClient::connect(port);
+    late.call(&format!("SUBSCRIBE {channel}")).read_until(":1\r\n");
     late.expect_reply(&resp_array(&format!("message {channel} del")));
 }
 
@@ -101,8 +104,8 @@ fn a_subscriber_is_notified_after_a_restart_of_the_agent() {
     publish(&server, "a", "changed while no agent ran");
     let agent = home.start(&format!("--config a --redis 127.0.0.1:{port}"));
     agent.wait_status("/ready", true);
-    let mut client = Client::connect(port);
-    client.call("SUBSCRIBE __keyspace@0__:a").skip_to(":1\r\n");
+    let mut client = RedisClient::connect(port);
+    client.call("SUBSCRIBE __keyspace@0__:a").read_until(":1\r\n");
     client.expect_reply(&resp_array("message __keyspace@0__:a set"));
 }
 
@@ -111,20 +114,20 @@ fn missing_data_bad_input_and_limits_return_errors() {
     let (home, port) = (AgentEnv::new(&format!("127.0.0.1:{}", free_port())), free_port());
     let agent = home.start(&format!("--config a --redis 127.0.0.1:{port}"));
     agent.wait_status("/ready", false);
-    let mut client = Client::connect(port);
+    let mut client = RedisClient::connect(port);
     for command in ["GET a", "KEYS *"] {
-        client.call(command).expect_reply("-LOADING").skip_to("\r\n");
+        client.call(command).expect_reply("-LOADING").read_until("\r\n");
     }
     for number in 1..=256 {
-        client.call(&format!("SUBSCRIBE {number}")).skip_to(&format!(":{number}\r\n"));
+        client.call(&format!("SUBSCRIBE {number}")).read_until(&format!(":{number}\r\n"));
     }
     client.call("SUBSCRIBE more").expect_reply("-ERR too many subscriptions");
     assert_eq!(agent.limit_hits("redis_subscriptions"), 1);
     let nested = "*1\r\n".repeat(512);
     for input in ["PING\r\n", "*0\r\n", "*1\r\n:1\r\n", "*-7\r\n", &nested] {
-        Client::connect(port).send(input).expect_reply("-ERR Protocol error");
+        RedisClient::connect(port).send(input).expect_reply("-ERR Protocol error");
     }
-    Client::connect(port).send("*999999999999\r\n$9223372036854775807\r\n");
+    RedisClient::connect(port).send("*999999999999\r\n$9223372036854775807\r\n");
     until("the limit is counted", || agent.limit_hits("redis_command_bytes") == 1);
-    Client::connect(port).call("PING").expect_reply("+PONG\r\n");
+    RedisClient::connect(port).call("PING").expect_reply("+PONG\r\n");
 }

@@ -1,7 +1,7 @@
 //! Health checks, leases and draining.
 
 use crate::agent::support::{
-    BackgroundLoad, healthy_hosts, listed_ports, request, start, wait_listed,
+    BackgroundLoad, healthy_hosts, listed_ports, request, start, wait_for_listed_ports,
 };
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
@@ -44,7 +44,7 @@ fn registration_changes_only_at_the_check_thresholds() {
         // The next check request proves that the agent has processed this result.
         pending = MockRequest::accept(&listener);
         assert_eq!(agent.status()["services"][0]["healthy"], is_healthy, "{status} {body:.20}");
-        wait_listed(&server, &[port][..usize::from(is_healthy)]);
+        wait_for_listed_ports(&server, &[port][..usize::from(is_healthy)]);
     }
     assert_eq!(agent.limit_hits("response_bytes"), 1);
 }
@@ -93,17 +93,17 @@ fn tcp_grpc_and_command_checks_control_registration() {
     );
     home.write("agent.yaml", settings);
     let agent = home.start("--settings agent.yaml");
-    wait_listed(&server, &[1]);
+    wait_for_listed_ports(&server, &[1]);
     assert_eq!(healthy_hosts(server.http_port())[0]["metadata"]["v"], "2");
     assert_eq!(get_text(agent.status_port(), "/ready"), None);
     tcp.set_open(true);
     home.write("up", "");
-    wait_listed(&server, &[1, 2, port]);
+    wait_for_listed_ports(&server, &[1, 2, port]);
     until("the agent is ready", || get_text(agent.status_port(), "/ready").is_some());
     tcp.set_open(false);
     health.store(2, SeqCst);
     home.remove("up");
-    wait_listed(&server, &[]);
+    wait_for_listed_ports(&server, &[]);
 }
 
 #[test]
@@ -113,13 +113,13 @@ fn graceful_stop_under_load_loses_no_request() {
     }
     let (server, home) = start();
     let (mut agent, port) = home.start_application("--drain 1h");
-    wait_listed(&server, &[port]);
+    wait_for_listed_ports(&server, &[port]);
     // Simulate a client that has not noticed the deregistration yet.
     let load =
         BackgroundLoad::start(move || assert_eq!(get_text(port, "/"), Some(port.to_string())));
     load.wait_for_progress();
     agent.signal(Signal::TERM);
-    wait_listed(&server, &[]);
+    wait_for_listed_ports(&server, &[]);
     assert_eq!(agent.status()["ready"], false);
     load.finish();
     agent.signal(Signal::TERM);
@@ -127,7 +127,7 @@ fn graceful_stop_under_load_loses_no_request() {
     assert_eq!(get_text(port, "/"), None);
 
     let mut agent = home.start("--service orders --port 1 --check none --drain 300ms");
-    wait_listed(&server, &[1]);
+    wait_for_listed_ports(&server, &[1]);
     let started_at = Instant::now();
     agent.signal(Signal::TERM);
     agent.assert_exit(0);
@@ -139,7 +139,7 @@ fn instance_and_operator_changes_survive_agent_restarts() {
     let (server, home) = start();
     let line = format!("{FAST_CHECKS} --port 1 --check none --lease 10m --maintenance-file out");
     let mut agent = home.start(&format!("{line} --keep-registered --weight 2"));
-    wait_listed(&server, &[1]);
+    wait_for_listed_ports(&server, &[1]);
     assert_eq!(healthy_hosts(server.http_port())[0]["weight"], 2.0);
     let instance = "ns/instance?serviceName=orders&ip=127.0.0.1&port=1";
     request(&server, "PUT", &format!("{instance}&weight=7"));
@@ -151,19 +151,19 @@ fn instance_and_operator_changes_survive_agent_restarts() {
     let mut agent = home.start(&line);
     agent.wait_status("/services/0/registered", true);
     home.write("out", "");
-    wait_listed(&server, &[]);
+    wait_for_listed_ports(&server, &[]);
     home.remove("out");
-    wait_listed(&server, &[1]);
+    wait_for_listed_ports(&server, &[1]);
     assert_eq!(healthy_hosts(server.http_port())[0]["weight"], 7.0);
     agent.kill();
     assert_eq!(listed_ports(&server), [1]);
 
     request(&server, "PUT", &format!("{instance}&enabled=false"));
-    wait_listed(&server, &[]);
+    wait_for_listed_ports(&server, &[]);
     let agent = home.start(&line);
     agent.wait_status("/services/0/registered", true);
     let _marker = home.start(&format!("{FAST_CHECKS} --port 2 --check none"));
-    wait_listed(&server, &[2]);
+    wait_for_listed_ports(&server, &[2]);
 }
 
 #[test]
@@ -172,14 +172,14 @@ fn agent_reregisters_lost_instance_and_lease_expires_after_kill() {
     let mut agent = home.start(&format!("{FAST_CHECKS} --port 1 --check none --lease 1s"));
     agent.wait_status("/services/0/registered", true);
     request(&server, "DELETE", "ns/instance?serviceName=orders&ip=127.0.0.1&port=1");
-    until("a second registration", || agent.events("registered") > 1);
-    wait_listed(&server, &[1]);
+    until("a second registration", || agent.event_count("registered") > 1);
+    wait_for_listed_ports(&server, &[1]);
     agent.kill();
-    wait_listed(&server, &[]);
+    wait_for_listed_ports(&server, &[]);
 }
 
 #[test]
-fn a_second_agent_for_an_instance_is_rejected_and_an_expired_lease_is_reported() {
+fn duplicate_agent_is_rejected_and_expired_lease_is_reported() {
     let (mut server, home) = start();
     let line = "--service orders --port 1 --check none --lease 6s --drain 0";
     let agent = home.start(line);

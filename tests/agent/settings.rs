@@ -99,11 +99,11 @@ fn quoted_values_and_empty_lists_are_accepted() {
     home.write("agent.yaml", settings);
     home.environment.retain(|(name, _)| *name != "NACRE_SERVER");
     let _agent = home.start("--settings agent.yaml");
-    crate::agent::support::wait_listed(&server, &[80]);
+    crate::agent::support::wait_for_listed_ports(&server, &[80]);
 }
 
 #[test]
-fn the_example_unit_restarts_after_any_failure() {
+fn example_systemd_unit_restarts_after_any_failure() {
     let unit = include_str!("../../tuning/agent/orders.service");
     assert_contains(unit, "\nRestart=on-failure\n");
     // The agent exits with its child's exit code, so the unit must not treat any code specially.
@@ -115,7 +115,7 @@ fn the_example_settings_render_their_files() {
     let (server, home) = start();
     publish(&server, "orders.yaml", "size: 1\n");
     change_instance(&server, "POST", "127.0.0.1", 80);
-    crate::agent::support::wait_listed(&server, &[80]);
+    crate::agent::support::wait_for_listed_ports(&server, &[80]);
     home.write("upstreams.j2", include_str!("../../tuning/agent/upstreams.j2"));
     let settings = include_str!("../../tuning/agent/agent.yaml").replace("/etc/nacre/", "");
     home.write("agent.yaml", settings.replace("/var/lib/nacre-agent/", "").replace('\n', "\r\n"));

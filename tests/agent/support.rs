@@ -22,7 +22,7 @@ pub fn publish(server: &Server, data_id: &str, content: &str) {
     http::request(server, "POST", "/nacos/v1/cs/configs").form(&form).send_ok();
 }
 
-pub fn delete(server: &Server, data_id: &str) {
+pub fn delete_config(server: &Server, data_id: &str) {
     request(server, "DELETE", &format!("cs/configs?dataId={data_id}&group=DEFAULT_GROUP"));
 }
 
@@ -57,7 +57,7 @@ pub fn listed_ports(server: &Server) -> Vec<u16> {
     ports
 }
 
-pub fn wait_listed(server: &Server, ports: &[u16]) {
+pub fn wait_for_listed_ports(server: &Server, ports: &[u16]) {
     until(&format!("the server lists {ports:?}"), || listed_ports(server) == ports);
 }
 
@@ -71,7 +71,7 @@ pub fn child_pids(parent: u32) -> Vec<u32> {
     fs::read_dir("/proc").expect("Linux").flatten().filter_map(child).collect()
 }
 
-pub fn is_root() -> bool {
+pub fn is_root_or_skip() -> bool {
     let is_root = rustix::process::geteuid().is_root();
     if !is_root {
         skipped("namespaces require root");

@@ -81,11 +81,11 @@ fn template_tracks_the_services_of_a_group() {
     home.write("t", template);
     let line = "--watch * --watch g@@* --template t=out";
     let agent = home.start(line);
-    home.wait_for("out", "a=1 b=1 g@@c=3 ");
+    home.wait_for_file("out", "a=1 b=1 g@@c=3 ");
     change("POST", "a", 2);
     change("DELETE", "b", 1);
     change("POST", "new", 5);
-    home.wait_for("out", "a=1,2 g@@c=3 new=5 ");
+    home.wait_for_file("out", "a=1,2 g@@c=3 new=5 ");
     agent.wait_status("/live", true);
     drop(agent);
 

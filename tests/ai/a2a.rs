@@ -1,6 +1,6 @@
 //! A2A agent cards and their endpoints.
 
-use crate::ai::mcp::{config_json, expect_success, list_instances, member_values, publish_config};
+use crate::ai::mcp::{config_json, expect_success, field_values, list_instances, publish_config};
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ fn query_card(grpc: &Grpc, name: &str, version: &str) -> Value {
 }
 
 fn interface_urls(grpc: &Grpc, name: &str, version: &str) -> Value {
-    member_values(&query_card(grpc, name, version)["supportedInterfaces"], "url")
+    field_values(&query_card(grpc, name, version)["supportedInterfaces"], "url")
 }
 
 fn endpoint(version: &str, port: u16) -> Value {
@@ -48,12 +48,12 @@ fn endpoint_request(grpc: &Grpc, kind: &str, name: &str, endpoint: &Value) -> Va
     )
 }
 
-fn batch_request(grpc: &Grpc, name: &str, endpoints: &[Value]) -> Value {
+fn send_batch_endpoint_request(grpc: &Grpc, name: &str, endpoints: &[Value]) -> Value {
     grpc.call("BatchAgentEndpointRequest", json!({"agentName": name, "endpoints": endpoints}))
 }
 
 #[test]
-fn both_card_formats_keep_all_fields_and_get_defaults() {
+fn old_and_new_agent_cards_keep_all_fields_and_get_defaults() {
     let grpc = shared_node().admin(0).grpc();
     let old = agent_card("a2a-old", "1.0.0");
     let interfaces = json!([
@@ -76,14 +76,14 @@ fn both_card_formats_keep_all_fields_and_get_defaults() {
 
     let served = query_card(&grpc, "a2a-new", "1");
     assert_eq!(
-        member_values(&served["supportedInterfaces"], "url"),
-        member_values(&interfaces, "url")
+        field_values(&served["supportedInterfaces"], "url"),
+        field_values(&interfaces, "url")
     );
     assert_eq!(
         (&served["url"], &served["preferredTransport"]),
         (&interfaces[0]["url"], &json!("GRPC"))
     );
-    assert_eq!(member_values(&served["additionalInterfaces"], "transport"), json!(["JSONRPC"]));
+    assert_eq!(field_values(&served["additionalInterfaces"], "transport"), json!(["JSONRPC"]));
     assert_eq!((&served["skills"], &served["capabilities"]), (&json!([]), &json!({})));
 }
 
@@ -136,10 +136,10 @@ fn service_registered_card_lists_the_endpoints_of_its_version() {
     let mut rest = endpoint("1", 83);
     let members = json!({"transport": "HTTP+JSON", "supportTls": true, "query": "a=b"});
     rest.as_object_mut().unwrap().extend(members.as_object().unwrap().clone());
-    expect_success(batch_request(&provider, name, &[rest, endpoint("1", 83)]));
+    expect_success(send_batch_endpoint_request(&provider, name, &[rest, endpoint("1", 83)]));
     let served = query_card(&reader, name, "1");
     let expected = json!(["http://127.0.0.1:83/a2a", "https://127.0.0.1:83/a2a?a=b"]);
-    assert_eq!(member_values(&served["supportedInterfaces"], "url"), expected);
+    assert_eq!(field_values(&served["supportedInterfaces"], "url"), expected);
     assert_eq!(served["additionalInterfaces"], served["supportedInterfaces"]);
     assert_eq!(served["url"], expected[0]);
 
@@ -169,7 +169,7 @@ fn admin_routes_store_cards_in_nacos_config_layout() {
     let stored = config_json(&http, "agent-version", &format!("{encoded}-2")).unwrap();
     assert_eq!((&stored["name"], &stored["registrationType"]), (&json!(name), &json!("URL")));
     let versions = http.get(&format!("{A2A}/version/list"), &[("agentName", name)]).data();
-    assert_eq!(member_values(&versions, "latest"), json!([false, true]));
+    assert_eq!(field_values(&versions, "latest"), json!([false, true]));
     let listed = http.get(&format!("{A2A}/list"), &[("agentName", "min Ag"), ("search", "blur")]);
     assert_eq!(listed.data()["pageItems"][0]["versionDetails"], versions);
 
@@ -182,7 +182,7 @@ fn admin_routes_store_cards_in_nacos_config_layout() {
 }
 
 #[test]
-fn nacos_written_cards_are_served_and_unrelated_configs_are_kept() {
+fn cards_written_by_nacos_are_served_and_unrelated_configs_are_kept() {
     let http = shared_node().admin(0);
     let grpc = http.grpc();
     publish_config(&http, "agent-version", "foreign-1.0", &agent_card("foreign", "1.0"));
@@ -228,6 +228,6 @@ fn invalid_cards_and_endpoints_are_rejected() {
     }
     let too_many = (1..=1001).map(|port| endpoint("1", port)).collect();
     for endpoints in [vec![], vec![endpoint("1", 81), endpoint("2", 82)], too_many] {
-        assert_eq!(batch_request(&grpc, name, &endpoints)["errorCode"], 400);
+        assert_eq!(send_batch_endpoint_request(&grpc, name, &endpoints)["errorCode"], 400);
     }
 }

@@ -6,14 +6,14 @@ use nacre_api::http_api::operation::{Requirement, Target};
 use nacre_api::http_api::route::{Action, Verb};
 use serde_json::{Value, json};
 
-const ALL_AI: Fields<'_> = &[("public:*:ai/*", "rw")];
+const ALL_AI_PERMISSIONS: Fields<'_> = &[("public:*:ai/*", "rw")];
 
 #[test]
 fn every_route_requires_its_permission() {
     let node = shared_node();
-    let reader = node.user(0, "matrix-reader", &[("matrix:*:ai/*", "r")]);
+    let reader = node.create_user(0, "matrix-reader", &[("matrix:*:ai/*", "r")]);
     let other = [("matrix:*:config/*", "rw"), ("matrix:*:naming/*", "rw"), ("dev:*:*", "rw")];
-    let unauthorized = node.user(0, "matrix-stranger", &other);
+    let unauthorized = node.create_user(0, "matrix-stranger", &other);
     let rows = nacre_ai::http_routes();
     assert!(rows.len() > 150, "{}", rows.len());
     for row in rows {
@@ -24,7 +24,7 @@ fn every_route_requires_its_permission() {
             let fields = [("namespaceId", "matrix"), (name_field, "name")];
             http.send(method, row.path, &fields).status == 403
         };
-        assert!(is_denied(&node.anonymous(0)), "{method} {}", row.path);
+        assert!(is_denied(&node.anonymous_client(0)), "{method} {}", row.path);
         if row.operation.requirement != Requirement::Authentication {
             let writes = row.access.is_some_and(|(action, _)| action == Action::Write);
             assert!(is_denied(&unauthorized), "{method} {}", row.path);
@@ -41,12 +41,13 @@ fn every_route_requires_its_permission() {
 #[test]
 fn permission_can_be_limited_to_one_resource() {
     let node = shared_node();
-    let (admin, user) = (node.admin(0), node.user(0, "one-name", &[("public:*:ai/one-own", "rw")]));
+    let (admin, user) =
+        (node.admin(0), node.create_user(0, "one-name", &[("public:*:ai/one-own", "rw")]));
     Prompt(&admin, "one-other").release("1.0.0", "other").data();
     let own = Prompt(&user, "one-own");
-    own.draft("1.0.0", "own").data();
-    assert_eq!(own.apply("force-publish", "1.0.0").status, 403);
-    own.apply("submit", "1.0.0").data();
+    own.create_draft("1.0.0", "own").data();
+    assert_eq!(own.apply_transition("force-publish", "1.0.0").status, 403);
+    own.apply_transition("submit", "1.0.0").data();
     let listed = user.get("/v3/admin/ai/prompt/list", &[]).data();
     assert_eq!(
         (&listed["totalCount"], &listed["pageItems"][0]["promptKey"]),
@@ -61,14 +62,16 @@ fn permission_can_be_limited_to_one_resource() {
     };
     assert_eq!(query(&user, "one-own"), 0);
     assert_eq!(query(&user, "one-other"), 403);
-    assert_eq!(query(&node.anonymous(0), "one-own"), 403);
+    assert_eq!(query(&node.anonymous_client(0), "one-own"), 403);
 }
 
 #[test]
 fn private_resource_is_not_found_for_other_users() {
     let node = shared_node();
-    let (owner, other) =
-        (node.user(0, "private-owner", ALL_AI), node.user(0, "private-other", ALL_AI));
+    let (owner, other) = (
+        node.create_user(0, "private-owner", ALL_AI_PERMISSIONS),
+        node.create_user(0, "private-other", ALL_AI_PERMISSIONS),
+    );
     let (own, foreign) = (Prompt(&owner, "private"), Prompt(&other, "private"));
     let observe = || {
         let grpc = other.grpc().call("QueryPromptRequest", json!({ "promptKey": "private" }));
@@ -76,7 +79,7 @@ fn private_resource_is_not_found_for_other_users() {
             foreign.send("GET", "/governance", &[]),
             foreign.send("GET", "/list", &[("search", "accurate")]),
             foreign.send("PUT", "/scope", &[("scope", "PUBLIC")]),
-            foreign.apply("offline", "1.0.0"),
+            foreign.apply_transition("offline", "1.0.0"),
             foreign.send("DELETE", "", &[]),
         ];
         (grpc, replies.map(|reply| (reply.status, reply.text().to_owned())))
@@ -103,13 +106,14 @@ fn private_resource_is_not_found_for_other_users() {
 }
 
 #[test]
-fn anonymous_access_reads_only_public_resources_and_writes_are_audited() {
-    let node = Fixture::node(&[
+fn anonymous_reads_only_public_resources_and_writes_are_audited() {
+    let node = Fixture::start_node(&[
         "nacos.core.auth.nacos.anonymous.ai.enabled=true",
         "nacre.log=warn,nacre::audit=info",
         "nacre.log.format=json",
     ]);
-    let (alice, anonymous) = (node.user(0, "alice", ALL_AI), node.anonymous(0));
+    let (alice, anonymous) =
+        (node.create_user(0, "alice", ALL_AI_PERMISSIONS), node.anonymous_client(0));
     let card = json!({ "name": "open", "skillMd": "---\nname: open\ndescription: d\n---\nText" });
     alice.post("/v3/admin/ai/skills/draft", &[("skillCard", &card.to_string())]).data();
     alice.post("/v3/admin/ai/skills/submit", &[("skillName", "open")]).data();

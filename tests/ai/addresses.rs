@@ -1,7 +1,7 @@
 //! Fixed addresses of MCP servers, in services that also have other instances or references.
 
 use crate::ai::mcp::{
-    config_json, direct_spec, list_instances, member_values, put_server_with_address, server,
+    config_json, direct_spec, field_values, list_instances, put_server_with_address, server,
 };
 use crate::ai::support::*;
 use serde_json::{Value, json};
@@ -24,9 +24,9 @@ pub fn release_server(http: &Http, name: &str, version: &str, endpoint: &str) ->
 }
 
 /// Reads the server's versions from the config that gateways watch.
-pub fn listed_versions(http: &Http, id: &str) -> Value {
+pub fn gateway_versions(http: &Http, id: &str) -> Value {
     let file = config_json(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
-    file.map_or(json!([]), |file| member_values(&file["versionDetails"], "version"))
+    file.map_or(json!([]), |file| field_values(&file["versionDetails"], "version"))
 }
 
 fn change_instance(http: &Http, method: &str, service: &str, port: &str, ephemeral: &str) {
@@ -42,14 +42,14 @@ fn change_instance(http: &Http, method: &str, service: &str, port: &str, ephemer
 
 fn wait_for_ports(http: &Http, service: &str, expected: &[u16]) {
     until(&format!("{service} has the ports {expected:?}"), || {
-        let mut ports = member_values(&list_instances(http, "mcp-endpoints", service), "port");
+        let mut ports = field_values(&list_instances(http, "mcp-endpoints", service), "port");
         ports.as_array_mut().unwrap().sort_by_key(Value::as_u64);
         ports == json!(expected)
     });
 }
 
 #[test]
-fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
+fn fixed_address_is_registered_once_ephemeral_instances_are_gone() {
     let (http, name) = (shared_node().admin(0), "fixed-ephemeral");
     let id = release_server(&http, name, "1", "null");
     change_instance(&http, "POST", "fixed-ephemeral::1", "80", "true");
@@ -62,14 +62,14 @@ fn an_ephemeral_service_gets_a_fixed_address_once_it_is_empty() {
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name)]);
     assert_eq!(submit().status, 409);
     release_server(&http, name, "3", &direct_spec(83));
-    assert_eq!(listed_versions(&http, &id), json!(["1", "3"]));
+    assert_eq!(gateway_versions(&http, &id), json!(["1", "3"]));
     change_instance(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
     submit().data();
     wait_for_ports(&http, "fixed-ephemeral::2", &[82]);
 }
 
 #[test]
-fn an_address_that_cannot_be_registered_blocks_no_other_version() {
+fn unregistrable_fixed_address_does_not_block_other_mcp_versions() {
     let (http, name) = (shared_node().admin(0), "fixed-blocked");
     // Simulates an ephemeral registration that arrives after a submit has passed its check.
     let id = try_release(&http, name, "1", &direct_spec(81), true).data();
@@ -81,7 +81,7 @@ fn an_address_that_cannot_be_registered_blocks_no_other_version() {
 
     release_server(&http, name, "2", &direct_spec(82));
     wait_for_ports(&http, "fixed-blocked::2", &[82]);
-    assert_eq!(listed_versions(&http, id.as_str().unwrap()), json!(["1", "2"]));
+    assert_eq!(gateway_versions(&http, id.as_str().unwrap()), json!(["1", "2"]));
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name), ("version", "1")]);
     assert!(submit().text().contains("has ephemeral instances"));
     change_instance(&http, "DELETE", "fixed-blocked::1", "80", "true");
@@ -144,15 +144,15 @@ pub fn check_delete_release_race(nodes: &[Http]) {
         for http in nodes {
             wait_for_ports(http, &format!("{name}::1"), &[81]);
             until("the versions file is current", || {
-                listed_versions(http, detail["id"].as_str().unwrap())
-                    == member_values(&detail["allVersions"], "version")
+                gateway_versions(http, detail["id"].as_str().unwrap())
+                    == field_values(&detail["allVersions"], "version")
             });
         }
     }
 }
 
 #[test]
-fn address_can_be_replaced_after_server_references_own_service() {
+fn mcp_server_referencing_its_own_service_can_change_its_address() {
     let (http, server) = (shared_node().admin(0), server("fixed-own", "1", "mcp-sse"));
     put_server_with_address(&http, &server, 81);
     let data = json!({"groupName": "mcp-endpoints", "serviceName": "fixed-own::1"});

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 const ADMIN: &str = "/v3/admin/ai/agentspecs";
 const CLIENT: &str = "/v3/client/ai/agentspecs";
 
-fn path(suffix: &str) -> String {
+fn admin_path(suffix: &str) -> String {
     format!("{ADMIN}/{suffix}")
 }
 
-fn upload(http: &Http, files: &[(&str, &[u8])]) -> Response {
-    http.upload(&path("upload"), &[], "spec.zip", &zip_archive(files))
+fn upload_spec(http: &Http, files: &[(&str, &[u8])]) -> Response {
+    http.upload(&admin_path("upload"), &[], "spec.zip", &zip_archive(files))
 }
 
 #[test]
@@ -22,9 +22,9 @@ fn uploaded_spec_is_served_as_json_and_stored_in_nacos_layout() {
     let marked = format!("\u{feff}{manifest}");
     let files =
         [("w/manifest.json", marked.as_bytes()), ("w/a/b/c.txt", b"text"), ("w/x", b"\xff")];
-    assert_eq!(upload(&http, &files).data(), "w1");
+    assert_eq!(upload_spec(&http, &files).data(), "w1");
     assert_eq!(http.get(CLIENT, &[("name", "w1")]).code(), 20004);
-    http.post(&path("submit"), &[name]).data();
+    http.post(&admin_path("submit"), &[name]).data();
 
     let reply = http.get(CLIENT, &[("name", "w1")]);
     let text = json!({"name": "c.txt", "type": "a/b", "content": "text", "metadata": {}});
@@ -38,7 +38,7 @@ fn uploaded_spec_is_served_as_json_and_stored_in_nacos_layout() {
     assert_eq!(reply.header("x-nacos-agentspec-resolved-version"), Some("0.0.1"));
     let md5 = reply.header("x-nacos-agentspec-md5").unwrap();
     assert_eq!(http.get(CLIENT, &[("name", "w1"), ("md5", md5)]).status, 304);
-    let meta = http.get(&path("version/meta"), &[name, ("version", "0.0.1")]).data();
+    let meta = http.get(&admin_path("version/meta"), &[name, ("version", "0.0.1")]).data();
     assert_eq!([&meta["content"], &meta["resource"]["x"]["content"]], [manifest, ""]);
     let found = http.get("/v3/client/ai/agentspecs/search", &[("tagsAll", "w1-tag")]).data();
     assert_eq!(found["pageItems"][0]["name"], "w1");
@@ -58,16 +58,16 @@ fn uploaded_spec_is_served_as_json_and_stored_in_nacos_layout() {
 }
 
 #[test]
-fn a_draft_can_start_empty() {
+fn agent_spec_draft_can_be_created_without_content() {
     let (http, name) = (shared_node().admin(0), ("agentSpecName", "助手 1"));
-    assert_eq!(http.post(&path("draft"), &[name]).data(), "0.0.1");
+    assert_eq!(http.post(&admin_path("draft"), &[name]).data(), "0.0.1");
     let card = json!({"name": name.1, "description": "Helps", "content": "{}", "resource": null});
-    http.put(&path("draft"), &[("agentSpecCard", &card.to_string())]).data();
-    http.post(&path("submit"), &[name]).data();
+    http.put(&admin_path("draft"), &[("agentSpecCard", &card.to_string())]).data();
+    http.post(&admin_path("submit"), &[name]).data();
     let spec = http.get(CLIENT, &[("name", name.1)]).data();
     assert_eq!([&spec["description"], &spec["content"]], ["Helps", "{}"]);
-    assert_eq!(http.post(&path("draft"), &[name]).data(), "0.0.2");
-    assert_eq!(http.get(&path("version"), &[name, ("version", "0.0.2")]).data(), spec);
+    assert_eq!(http.post(&admin_path("draft"), &[name]).data(), "0.0.2");
+    assert_eq!(http.get(&admin_path("version"), &[name, ("version", "0.0.2")]).data(), spec);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_bad_manifest_is_rejected_with_its_cause() {
         ("manifest.json", r#"{"worker":{"suggested_name":".."}}"#, "invalid agent spec name"),
         ("manifest.json", r#"{"worker":{"suggested_name":"a/b"}}"#, "invalid agent spec name"),
     ] {
-        let reply = upload(&http, &[(file, text.as_bytes())]);
+        let reply = upload_spec(&http, &[(file, text.as_bytes())]);
         assert!(reply.status == 400 && reply.text().contains(cause), "{}", reply.text());
     }
 }

@@ -20,7 +20,7 @@ fn limit_hit_count(http: &Http, name: &str) -> u64 {
     http.metric(&format!("nacre_ai_limits_total{{limit=\"{name}\"}}"))
 }
 
-fn call(grpc: &Grpc, kind: &str, body: &str) -> Value {
+fn call_with_raw_body(grpc: &Grpc, kind: &str, body: &str) -> Value {
     grpc.client.call_raw(kind, body.as_bytes(), &[]).expect("a response").json().expect("JSON")
 }
 
@@ -29,21 +29,22 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     let large = format!(r#"{{"name":"a","versionDetails":{}}}"#, object_array(500_000));
     let body = large.clone();
     let source = MockServer::start(move |request| request.respond_with(200, &[CLOSE], &body));
-    let node = Fixture::node(&[
+    let node = Fixture::start_node(&[
         "nacre.memory.limit=256MiB",
         &format!(
             "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
             source.port()
         ),
     ]);
-    let (admin, reader) = (node.admin(0), node.user(0, "reader", &[("other:*:config/*", "r")]));
+    let (admin, reader) =
+        (node.admin(0), node.create_user(0, "reader", &[("other:*:config/*", "r")]));
     let release = |http: &Http, name: &str, count| {
         let (server, tools) = (server(name, "1", "stdio"), object_array(count));
         let body = format!(
             r#"{{"serverSpecification":{server},"toolSpecification":{{"tools":{tools}}},
                 "mcpName":"{name}"}}"#
         );
-        call(&http.grpc(), "ReleaseMcpServerRequest", &body)["errorCode"].take()
+        call_with_raw_body(&http.grpc(), "ReleaseMcpServerRequest", &body)["errorCode"].take()
     };
     assert_eq!(release(&reader, "denied", 500_000), 403);
     assert_eq!(limit_hit_count(&admin, "parsed_bytes"), 0, "denied before parsing");
@@ -60,7 +61,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     admin.set_config("agent", "a", &large);
     assert_eq!(admin.get("/v3/admin/ai/a2a", &[("agentName", "a")]).status, 503);
     assert_eq!(limit_hit_count(&admin, "memory"), 2);
-    assert!(node.servers[0].peak_bytes() < 256 << 20);
+    assert!(node.servers[0].peak_rss_bytes() < 256 << 20);
 }
 
 #[test]
@@ -75,7 +76,7 @@ fn too_many_json_members_or_resource_tags_are_rejected() {
 
 #[test]
 fn readers_share_one_cached_encoding_until_the_content_changes() {
-    let node = Fixture::node(&[]);
+    let node = Fixture::start_node(&[]);
     let admin = node.admin(0);
     let put = |method, description: &str| {
         let tools = json!({"tools": [{"name": "a", "description": description}]}).to_string();
@@ -108,7 +109,7 @@ fn readers_share_one_cached_encoding_until_the_content_changes() {
 
 #[test]
 fn mcp_list_scans_gateway_configs_once_despite_deleted_servers() {
-    let node = Fixture::node(&[]);
+    let node = Fixture::start_node(&[]);
     let admin = node.admin(0);
     for name in ["kept", "gone-1", "gone-2", "gone-3"] {
         admin.post(MCP, &[("serverSpecification", &server(name, "1", "stdio").to_string())]).data();
@@ -123,8 +124,8 @@ fn mcp_list_scans_gateway_configs_once_despite_deleted_servers() {
 
 #[test]
 fn a_denied_upload_is_not_unpacked_and_is_audited() {
-    let node = Fixture::node(&["nacre.log=warn,nacre::audit=info"]);
-    let user = node.user(0, "bob", &[("b:*:ai/own", "rw")]);
+    let node = Fixture::start_node(&["nacre.log=warn,nacre::audit=info"]);
+    let user = node.create_user(0, "bob", &[("b:*:ai/own", "rw")]);
     let upload = |namespace, archive: &[u8]| {
         let path = format!("{SKILLS}/upload/batch");
         user.upload(&path, &[("namespaceId", namespace)], "a.zip", archive)

@@ -136,7 +136,7 @@ fn check_versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
         until("some versions are acknowledged", || done.load(SeqCst) >= VERSIONS);
         cluster.servers.iter_mut().for_each(|server| server.kill());
         cluster.servers.iter_mut().for_each(|server| server.respawn());
-        cluster.servers.iter_mut().for_each(|server| server.wait());
+        cluster.servers.iter_mut().for_each(|server| server.wait_ready());
     });
     for (index, number) in (0..3).flat_map(|index| (0..VERSIONS).map(move |it| (index, it))) {
         let version = format!("{index}.{number}.0");
@@ -145,8 +145,8 @@ fn check_versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
 }
 
 #[test]
-fn concurrent_writes_and_kills_lose_nothing() {
-    let mut cluster = Fixture::cluster(&[]);
+fn no_version_is_lost_under_concurrent_writes_and_node_kills() {
+    let mut cluster = Fixture::start_cluster(&[]);
     let nodes: Vec<Http> = (0..3).map(|node| cluster.admin(node)).collect();
     check_concurrent_releases_have_one_winner(&nodes);
     check_draft_update_keeps_published_version(&nodes);

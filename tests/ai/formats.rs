@@ -1,6 +1,6 @@
 //! Tests that responses match the published specifications and what third-party clients expect.
 
-use crate::ai::mcp::{expect_success, member_values, put_server_with_address, server};
+use crate::ai::mcp::{expect_success, field_values, put_server_with_address, server};
 use crate::ai::skill::zip_archive;
 use crate::ai::support::*;
 use nacre_testkit::http::mock::{CLOSE, MockServer};
@@ -10,7 +10,7 @@ const MCP: &str = "/v3/admin/ai/mcp";
 const A2A: &str = "/v3/admin/ai/a2a";
 const OFFICIAL_META_KEY: &str = "io.modelcontextprotocol.registry/official";
 
-fn served_card(card: &Value) -> Value {
+fn publish_and_get_card(card: &Value) -> Value {
     let admin = shared_node().admin(0);
     admin.post(A2A, &[("agentCard", &card.to_string())]).data();
     // Filling in defaults is idempotent, so resubmitting the same card is not a conflict.
@@ -19,8 +19,8 @@ fn served_card(card: &Value) -> Value {
 }
 
 #[test]
-fn cards_get_defaults_and_security_fields_in_both_formats() {
-    let old = served_card(&json!({
+fn agent_cards_have_security_fields_in_old_and_new_format() {
+    let old = publish_and_get_card(&json!({
         "name": "form-old", "version": "1", "url": "http://127.0.0.1:1/",
         "securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "K"}},
         "security": [{"key": []}],
@@ -32,7 +32,7 @@ fn cards_get_defaults_and_security_fields_in_both_formats() {
 
     let interface = |url, version| json!({"url": url, "protocolVersion": version});
     let required = json!([{"schemes": {"token": {"list": ["read"]}}}]);
-    let new = served_card(&json!({
+    let new = publish_and_get_card(&json!({
         "name": "form-new", "version": "1",
         "supportedInterfaces": [
             interface("http://a.invalid", "1.0"), interface("http://b.invalid", "0.3"),
@@ -92,7 +92,7 @@ fn mcp_server_restarted_while_offline_regains_its_endpoint() {
 }
 
 #[test]
-fn registry_serves_placeholders_but_no_secret_values() {
+fn mcp_registry_serves_placeholders_but_no_secret_values() {
     let secret = |value: &str, variables: Value| {
         json!({
             "name": "A", "isSecret": true, "value": value, "variables": variables,
@@ -114,7 +114,7 @@ fn registry_serves_placeholders_but_no_secret_values() {
     let reply = shared_node().registry(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
     assert!(!reply.text().contains("hidden"), "{}", reply.text());
     let served = reply.json()["server"].take();
-    let values = member_values(&served["packages"][0]["environmentVariables"], "value");
+    let values = field_values(&served["packages"][0]["environmentVariables"], "value");
     assert_eq!(values, json!(["Bearer {api_key}", "{token}", null, null, null]));
     assert_eq!(served["name"], "local/inputs");
     assert_eq!(served["packages"][0]["transport"], json!({"type": "stdio"}));
@@ -132,7 +132,7 @@ fn registry_orders_and_filters_versions_and_allows_cors() {
     let versions = |rest: &str, fields: Fields<'_>| {
         let fields = [fields, &[("search", "filters/")]].concat();
         let page = registry.get(&format!("/v0.1/servers{rest}"), &fields).json();
-        member_values(&member_values(&page["servers"], "server"), "version")
+        field_values(&field_values(&page["servers"], "server"), "version")
     };
     assert_eq!(versions("/filters%2Fa/versions", &[]), json!(["1", "2"]));
     assert_eq!(versions("", &[]), json!(["1"]));
@@ -157,7 +157,7 @@ fn imported_mcp_server_keeps_its_source_status() {
         let entry = json!({"server": server, "_meta": {OFFICIAL_META_KEY: {"status": status}}});
         request.respond_with(200, &[CLOSE], &entry.to_string());
     });
-    let node = Fixture::node(&[&format!(
+    let node = Fixture::start_node(&[&format!(
         "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
         source.port()
     )]);
@@ -168,12 +168,12 @@ fn imported_mcp_server_keeps_its_source_status() {
         ("selectedItems", r#"[{"name":"deleted"},{"name":"deprecated"}]"#),
     ];
     let results = node.admin(0).post("/v3/admin/ai/import/execute", &fields).data();
-    assert_eq!(member_values(&results["results"], "status"), json!(["SKIPPED", "SUCCESS"]));
+    assert_eq!(field_values(&results["results"], "status"), json!(["SKIPPED", "SUCCESS"]));
     assert_eq!(node.admin(0).get(MCP, &[("mcpName", "deprecated")]).data()["status"], "deprecated");
 }
 
 #[test]
-fn skill_discovery_follows_the_agent_skills_rules() {
+fn skill_names_and_descriptions_follow_the_agent_skills_spec() {
     let (admin, namespace) = (shared_node().admin(0), ("namespaceId", "rules"));
     let upload = |name: &str| {
         let main = format!("---\nname: {name}\ndescription: {}\n---\n", "d".repeat(1_500));

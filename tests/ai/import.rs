@@ -1,6 +1,6 @@
 //! Imports of tools from a mock MCP server, and of servers from another node, all on loopback.
 
-use crate::ai::mcp::{member_values, put_server_with_address, server};
+use crate::ai::mcp::{field_values, put_server_with_address, server};
 use crate::ai::support::*;
 use nacre_testkit::http;
 use nacre_testkit::http::mock::{CLOSE, MockRequest, MockServer};
@@ -86,8 +86,8 @@ fn assert_fails(reply: &Response, expected: &str) {
 }
 
 #[test]
-fn private_address_is_rejected_by_default() {
-    let (mock, console) = (MockMcpServer::start(), shared_node().console(0));
+fn import_from_private_address_is_rejected_by_default() {
+    let (mock, console) = (MockMcpServer::start(), shared_node().console_client(0));
     for host in ["127.0.0.1", "localhost", "[::ffff:127.0.0.1]"] {
         for transport in ["mcp-sse", "mcp-streamable"] {
             assert_fails(
@@ -102,13 +102,13 @@ fn private_address_is_rejected_by_default() {
     }
     assert_fails(&mock.import_tools(&console, "a:b@127.0.0.1", "mcp-sse", "/sse"), "credentials");
     assert_fails(&mock.import_tools(&console, "127.0.0.1", "stdio", "/sse"), "transportType");
-    assert_eq!(mock.0.connections(), 0);
+    assert_eq!(mock.0.connection_count(), 0);
 }
 
 #[test]
 fn tools_are_imported_from_an_allowed_address_within_limits() {
-    let (mock, node) = (MockMcpServer::start(), Fixture::node(&[ALLOW_LOOPBACK]));
-    let console = node.console(0);
+    let (mock, node) = (MockMcpServer::start(), Fixture::start_node(&[ALLOW_LOOPBACK]));
+    let console = node.console_client(0);
     let import = |transport, path| mock.import_tools(&console, "127.0.0.1", transport, path);
     for (transport, path) in
         [("mcp-streamable", "/json"), ("mcp-streamable", "stream"), ("mcp-sse", "/sse")]
@@ -124,10 +124,10 @@ fn tools_are_imported_from_an_allowed_address_within_limits() {
     assert_fails(&import("mcp-streamable", "/html"), "not JSON");
     assert_fails(&import("mcp-sse", "/elsewhere"), "another server");
 
-    let stalled = mock.0.connections() + 4;
+    let stalled = mock.0.connection_count() + 4;
     std::thread::scope(|scope| {
         let imports = [(); 4].map(|()| scope.spawn(|| import("mcp-sse", "/stall")));
-        until("four imports have connected", || mock.0.connections() == stalled);
+        until("four imports have connected", || mock.0.connection_count() == stalled);
         assert_fails(&import("mcp-streamable", "/json"), "4 imports are in progress");
         // Close the stalled streams instead of waiting for the node's 10 s timeout.
         let release = http::request(mock.0.port(), "GET", "/release");
@@ -156,7 +156,7 @@ fn servers_are_imported_from_the_configured_registry() {
     let mut local = server("copied/local", "2.0.0", "stdio");
     local["packages"] = json!([{"registryType": "npm", "identifier": "a", "x-note": 1}]);
     put_server_with_address(&source, &local, 81);
-    let node = Fixture::node(&[&format!(
+    let node = Fixture::start_node(&[&format!(
         "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
         shared_node().registry(0).port
     )]);
@@ -166,7 +166,7 @@ fn servers_are_imported_from_the_configured_registry() {
         admin.post(&format!("/v3/admin/ai/import/{action}"), &[&source, fields].concat())
     };
     let sources = admin.get("/v3/admin/ai/import/sources", &[]).data();
-    assert_eq!(member_values(&sources, "sourceId"), json!(["mcp-registry-protocol"]));
+    assert_eq!(field_values(&sources, "sourceId"), json!(["mcp-registry-protocol"]));
     let first = call("search", &[("query", "copied/"), ("limit", "1")]).data();
     let cursor = first["nextCursor"].as_str().unwrap();
     let second = call("search", &[("query", "copied/"), ("cursor", cursor)]).data();
@@ -176,11 +176,11 @@ fn servers_are_imported_from_the_configured_registry() {
     let items = items.to_string();
     let selected = ("selectedItems", items.as_str());
     let validated = call("validate", &[selected]).data();
-    assert_eq!(member_values(&validated["items"], "status"), json!(["VALID", "VALID", "INVALID"]));
+    assert_eq!(field_values(&validated["items"], "status"), json!(["VALID", "VALID", "INVALID"]));
     assert_eq!(call("execute", &[selected]).status, 400);
     let token = ("validationToken", validated["validationToken"].as_str().unwrap());
     let execute = |more| call("execute", &[selected, token, ("skipInvalid", "true"), more]);
-    let statuses = |more| member_values(&execute(more).data()["results"], "status");
+    let statuses = |more| field_values(&execute(more).data()["results"], "status");
     assert_eq!(statuses(("overwriteExisting", "false")), json!(["SUCCESS", "SUCCESS", "SKIPPED"]));
     assert_eq!(statuses(("overwriteExisting", "false")), json!(["SKIPPED", "SKIPPED", "SKIPPED"]));
     assert_eq!(statuses(("overwriteExisting", "true")), json!(["SUCCESS", "SUCCESS", "SKIPPED"]));

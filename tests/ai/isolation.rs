@@ -17,9 +17,9 @@ fn groups(list: &Value) -> Vec<String> {
 #[test]
 fn internal_configs_are_reachable_only_through_the_registry() {
     let (node, name) = (shared_node(), "isolated");
-    let (admin, writer) = (node.admin(0), node.user(0, name, &[("public:*:*", "rw")]));
+    let (admin, writer) = (node.admin(0), node.create_user(0, name, &[("public:*:*", "rw")]));
     let prompt = Prompt(&admin, name);
-    prompt.draft("1", "isolated-draft").data();
+    prompt.create_draft("1", "isolated-draft").data();
     let (group, data_id) = ("nacre-ai-record", "prompt.isolated.json");
     let key = [("groupName", group), ("dataId", data_id), ("group", group)];
     for path in ["/v1/cs/configs", "/v2/cs/config", CONFIG, "/v3/console/cs/config"] {
@@ -88,8 +88,8 @@ fn bulk_tools_skip_derived_configs_and_registry_writes_no_history() {
 fn recreated_user_does_not_inherit_private_resources() {
     let (node, name) = (shared_node(), "isolated-owner");
     let all = [("public:*:*", "rw")];
-    let (admin, owner) = (node.admin(0), node.user(0, name, &all));
-    let other = node.user(0, "isolated-other", &all);
+    let (admin, owner) = (node.admin(0), node.create_user(0, name, &all));
+    let other = node.create_user(0, "isolated-other", &all);
     let prompt = Prompt(&owner, name);
     prompt.release("1", "isolated-secret").data();
     // Returns, for each read API, whether it exposes the resource.
@@ -121,14 +121,14 @@ fn recreated_user_does_not_inherit_private_resources() {
     let mut record = Prompt(&admin, name).record();
     record["owner"] = name.into();
     admin.set_config("nacre-ai-record", "prompt.isolated-owner.json", &record.to_string());
-    let successor = node.user(0, name, &all);
+    let successor = node.create_user(0, name, &all);
     assert_eq!([&successor, &admin].map(is_visible), [[false; 6], [true; 6]]);
 }
 
 #[test]
 fn history_of_a_deleted_private_resource_stays_private() {
     let (node, name) = (shared_node(), "isolated-history");
-    let (admin, other) = (node.admin(0), node.user(0, name, &[("public:*:*", "rw")]));
+    let (admin, other) = (node.admin(0), node.create_user(0, name, &[("public:*:*", "rw")]));
     let prompt = Prompt(&admin, name);
     prompt.release("1", "isolated-past").data();
     prompt.send("PUT", "/scope", &[("scope", "PRIVATE")]).data();
@@ -171,7 +171,8 @@ fn registry_write_ends_gray_releases_of_its_derived_configs() {
 #[test]
 fn fuzzy_watch_hides_private_prompts_of_other_users() {
     let (fixture, namespace) = (shared_node(), ("namespaceId", "watched"));
-    let (admin, watcher) = (fixture.admin(0), fixture.user(0, "watcher", &[("watched:*:*", "r")]));
+    let (admin, watcher) =
+        (fixture.admin(0), fixture.create_user(0, "watcher", &[("watched:*:*", "r")]));
     let publish = |key, scope| {
         let fields = [namespace, ("promptKey", key), ("template", "t"), ("scope", scope)];
         admin.post("/v3/admin/ai/prompt/draft", &fields).data();
@@ -205,9 +206,10 @@ fn fuzzy_watch_hides_private_prompts_of_other_users() {
 }
 
 #[test]
-fn the_naming_routes_hide_the_endpoints_of_a_private_mcp_server() {
+fn naming_api_hides_the_endpoints_of_a_private_mcp_server() {
     let (node, all) = (shared_node(), [("endpoints:*:*", "rw")]);
-    let (owner, other) = (node.user(0, "mcp-owner", &all), node.user(0, "mcp-other", &all));
+    let (owner, other) =
+        (node.create_user(0, "mcp-owner", &all), node.create_user(0, "mcp-other", &all));
     let (namespace, group) = (("namespaceId", "endpoints"), ("groupName", "mcp-endpoints"));
     let server = crate::ai::mcp::server("hidden", "1", "mcp-sse").to_string();
     let endpoint = r#"{"type":"DIRECT","data":{"address":"127.0.0.1","port":"4711"}}"#;

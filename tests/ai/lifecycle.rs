@@ -12,11 +12,11 @@ impl Prompt<'_> {
         self.0.send(method, &format!("/v3/admin/ai/prompt{operation}"), &fields)
     }
 
-    pub fn draft(&self, version: &str, template: &str) -> Response {
+    pub fn create_draft(&self, version: &str, template: &str) -> Response {
         self.send("POST", "/draft", &[("targetVersion", version), ("template", template)])
     }
 
-    pub fn apply(&self, transition: &str, version: &str) -> Response {
+    pub fn apply_transition(&self, transition: &str, version: &str) -> Response {
         self.send("POST", &format!("/{transition}"), &[("version", version)])
     }
 
@@ -90,35 +90,35 @@ fn template(prompt: &Value) -> String {
 fn a_draft_is_invisible_until_it_is_submitted() {
     let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-draft");
-    assert_eq!(prompt.draft("1.0.0", "first").data(), "1.0.0");
-    assert_eq!(prompt.draft("1.0.1", "another").status, 409);
+    assert_eq!(prompt.create_draft("1.0.0", "first").data(), "1.0.0");
+    assert_eq!(prompt.create_draft("1.0.1", "another").status, 409);
     prompt.send("PUT", "/draft", &[("template", "second")]).data();
     assert_eq!(prompt.query(&[("version", "1.0.0")]), None);
     assert_eq!((prompt.latest_in_config(), prompt.version_in_config("1.0.0")), (None, None));
     assert_eq!(prompt.content_config_count(), 1, "the replaced content is removed");
     for transition in ["publish", "online", "offline"] {
-        assert_eq!(prompt.apply(transition, "1.0.0").status, 400, "{transition}");
+        assert_eq!(prompt.apply_transition(transition, "1.0.0").status, 400, "{transition}");
     }
     assert_eq!(prompt.send("POST", "/submit", &[]).data(), "1.0.0");
     for found in [prompt.latest(), prompt.latest_in_config(), prompt.version_in_config("1.0.0")] {
         assert_eq!(found.as_deref(), Some("second"));
     }
     // nacos-cli publishes after it has submitted.
-    prompt.apply("publish", "1.0.0").data();
+    prompt.apply_transition("publish", "1.0.0").data();
     assert_eq!(prompt.send("POST", "/submit", &[]).status, 404, "there is no draft");
-    assert_eq!(prompt.apply("redraft", "1.0.0").status, 400);
+    assert_eq!(prompt.apply_transition("redraft", "1.0.0").status, 400);
     assert_eq!(prompt.send("PUT", "/draft", &[("template", "third")]).status, 404);
     assert_eq!(prompt.release("1.0.0", "third").status, 409);
     assert_eq!(prompt.latest().as_deref(), Some("second"));
 }
 
 #[test]
-fn latest_tracks_publications_and_falls_back_to_highest_version() {
+fn latest_is_last_published_version_or_else_highest_online_one() {
     let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-latest");
     for version in ["1.10.0", "1.9.0", "1.2.0"] {
-        prompt.draft(version, version).data();
-        prompt.apply("force-publish", version).data();
+        prompt.create_draft(version, version).data();
+        prompt.apply_transition("force-publish", version).data();
     }
     for (transition, version, latest) in [
         ("publish", "1.9.0", Some("1.2.0")),
@@ -127,7 +127,7 @@ fn latest_tracks_publications_and_falls_back_to_highest_version() {
         ("offline", "1.9.0", None),
         ("online", "1.2.0", Some("1.2.0")),
     ] {
-        prompt.apply(transition, version).data();
+        prompt.apply_transition(transition, version).data();
         assert_eq!(prompt.latest().as_deref(), latest, "{transition} {version}");
         assert_eq!(prompt.latest_in_config().as_deref(), latest, "{transition} {version}");
     }
@@ -149,7 +149,7 @@ fn labels_must_point_to_published_versions_and_cannot_change_latest() {
     let prompt = Prompt(&http, "life-labels");
     prompt.release("1.0.0", "one").data();
     prompt.release("2.0.0", "two").data();
-    prompt.draft("3.0.0", "three").data();
+    prompt.create_draft("3.0.0", "three").data();
     let set = |labels: Value| prompt.send("PUT", "/labels", &[("labels", &labels.to_string())]);
     set(json!({ "stable": "1.0.0", "latest": "1.0.0" })).data();
     assert_eq!(prompt.query(&[("label", "stable")]).unwrap()["template"], "one");
@@ -177,11 +177,11 @@ fn oversized_metadata_is_rejected() {
 }
 
 #[test]
-fn a_deleted_resource_leaves_only_a_tombstone_and_its_name_is_free() {
+fn deleted_resource_leaves_a_tombstone_and_its_name_is_reusable() {
     let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-delete");
     prompt.release("1.0.0", "one").data();
-    prompt.draft("2.0.0", "two").data();
+    prompt.create_draft("2.0.0", "two").data();
     prompt.send("DELETE", "/draft", &[]).data();
     assert_eq!((prompt.content_config_count(), prompt.latest().as_deref()), (1, Some("one")));
     prompt.send("DELETE", "", &[]).data();

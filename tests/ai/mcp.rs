@@ -68,7 +68,7 @@ fn call_endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, por
     grpc.call("McpServerEndpointRequest", request)
 }
 
-pub fn member_values(items: &Value, member: &str) -> Value {
+pub fn field_values(items: &Value, member: &str) -> Value {
     items.as_array().unwrap().iter().map(|item| item[member].clone()).collect()
 }
 
@@ -84,7 +84,7 @@ fn without_nulls(value: Value) -> Value {
 }
 
 fn backend_ports(grpc: &Grpc, name: &str, version: &str) -> Value {
-    member_values(&query(grpc, name, version)["backendEndpoints"], "port")
+    field_values(&query(grpc, name, version)["backendEndpoints"], "port")
 }
 
 pub fn config_json(http: &Http, group: &str, data_id: &str) -> Option<Value> {
@@ -145,7 +145,7 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
     assert_eq!(release(&grpc, name, "0.9.0"), id);
     let (latest, old) = (query(&grpc, name, ""), query(&grpc, name, "1.0.0"));
     assert_eq!(latest["version"], "0.9.0");
-    assert_eq!(member_values(&latest["allVersions"], "is_latest"), json!([false, true]));
+    assert_eq!(field_values(&latest["allVersions"], "is_latest"), json!([false, true]));
     assert_eq!(old["versionDetail"]["is_latest"], false);
     assert_eq!(old["description"], "version 1.0.0");
     assert_eq!(try_query(&grpc, name, "3")["errorCode"], 404);
@@ -182,7 +182,7 @@ fn release_writes_configs_in_nacos_layout_and_notifies_listeners() {
     assert_eq!(grpc.client.next_push(WAIT).unwrap().kind, "ConfigChangeNotifyRequest");
     let versions = versions_file(&http, &id).unwrap();
     assert_eq!(versions["latestPublishedVersion"], "2.0.0");
-    assert_eq!(member_values(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
+    assert_eq!(field_values(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
     let date = versions["versionDetails"][1]["release_date"].as_str().unwrap();
     assert!(date.len() == 20 && date.starts_with("20") && date.ends_with('Z'), "{date}");
 }
@@ -244,7 +244,7 @@ fn http_client_re_registers_after_its_endpoint_is_removed() {
     register_http(&http, name, "82").data();
     send_heartbeat(&http).data();
     assert_eq!(backend_ports(&grpc, name, ""), json!([82]));
-    let other = shared_node().user(0, "mcp-http", &[("public:*:ai/*", "rw")]);
+    let other = shared_node().create_user(0, "mcp-http", &[("public:*:ai/*", "rw")]);
     assert_eq!(send_heartbeat(&other.with_header(CLIENT_ID, "client-1")).code(), 50404);
 
     let service = [("groupName", "mcp-endpoints"), ("serviceName", "mcp-http::1")];
@@ -278,7 +278,7 @@ fn the_endpoints_of_an_http_client_are_limited() {
 }
 
 #[test]
-fn a_fixed_address_is_a_persistent_instance_and_is_deleted_with_its_version() {
+fn fixed_address_is_a_persistent_instance_deleted_with_its_version() {
     let http = shared_node().admin(0);
     let (grpc, name, neighbour) = (http.grpc(), "mcp-fixed", "mcp-fixed-2");
     put_server_with_address(&http, &server(name, "1", "mcp-sse"), 80);
@@ -287,7 +287,7 @@ fn a_fixed_address_is_a_persistent_instance_and_is_deleted_with_its_version() {
     put_server_with_address(&http, &server(neighbour, "1", "mcp-sse"), 83);
     let listed = |service| list_instances(&http, "mcp-endpoints", service);
     until("the address is replaced", || {
-        member_values(&listed("mcp-fixed::1"), "port") == json!([81])
+        field_values(&listed("mcp-fixed::1"), "port") == json!([81])
     });
     assert_eq!(listed("mcp-fixed::1")[0]["ephemeral"], false);
     let service = [("groupName", "mcp-endpoints"), ("serviceName", "mcp-fixed::1")];
@@ -343,7 +343,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     assert_eq!(list_instances(&http, "mcp-endpoints", "mcp-draft::1.0.0"), json!([]));
     let found = |path: &str, field| http.get(path, &[(field, name)]).data()["pageItems"].take();
     assert_eq!(found("/v3/client/ai/mcp/search", "query"), json!([]));
-    assert_eq!(member_values(&found(&format!("{MCP}/list"), "mcpName"), "id"), json!([id]));
+    assert_eq!(field_values(&found(&format!("{MCP}/list"), "mcpName"), "id"), json!([id]));
 
     assert_eq!(apply_transition(&http, "submit", name, "1.0.0")["status"], "online");
     assert_eq!(query(&grpc, name, "")["description"], "edited");
@@ -353,10 +353,10 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     let second = server(name, "2.0.0", "stdio").to_string();
     http.post(&format!("{MCP}/draft"), &[("serverSpecification", &second)]).data();
     assert_eq!(
-        member_values(&versions_file(&http, id).unwrap()["versionDetails"], "version"),
+        field_values(&versions_file(&http, id).unwrap()["versionDetails"], "version"),
         json!(["1.0.0"])
     );
-    let statuses = member_values(&found(&format!("{MCP}/versions"), "mcpName"), "status");
+    let statuses = field_values(&found(&format!("{MCP}/versions"), "mcpName"), "status");
     assert_eq!(statuses, json!(["draft", "online"]));
 }
 
@@ -373,7 +373,7 @@ fn latest_version_changes_by_lifecycle_transitions_not_labels() {
     assert_eq!(query(&grpc, name, "")["version"], "1.10.0");
     assert_eq!(try_query(&grpc, name, "2.0.0")["errorCode"], 404);
     let versions = versions_file(&http, &id).unwrap();
-    assert_eq!(member_values(&versions["versionDetails"], "version"), json!(["1.10.0", "1.9.0"]));
+    assert_eq!(field_values(&versions["versionDetails"], "version"), json!(["1.10.0", "1.9.0"]));
     apply_transition(&http, "online", name, "2.0.0");
     assert_eq!(query(&grpc, name, "")["toolSpec"], tools_spec());
 
@@ -401,12 +401,12 @@ fn server_stored_by_nacos_is_served_extended_and_deleted() {
     assert_eq!((&detail["id"], &detail["toolSpec"]), (&json!("old"), &tools_spec()));
     assert_eq!(detail["versionDetail"]["release_date"], "2025-06-01T10:00:00Z");
     let listed = http.get(&format!("{MCP}/list"), &[("mcpName", "P-FOREI"), ("search", "blur")]);
-    assert_eq!(member_values(&listed.data()["pageItems"], "version"), json!(["1.0.0"]));
+    assert_eq!(field_values(&listed.data()["pageItems"], "version"), json!(["1.0.0"]));
 
     assert_eq!(release(&grpc, name, "2.0.0"), "old");
     assert_eq!(query(&grpc, name, "1.0.0")["toolSpec"], tools_spec());
     let versions = versions_file(&http, "old").unwrap();
-    assert_eq!(member_values(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
+    assert_eq!(field_values(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
     http.delete(MCP, &[("mcpName", name)]).data();
     assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
     assert_eq!(config_json(&http, "mcp-tools", "old-1.0.0-mcp-tools.json"), None);
@@ -437,7 +437,7 @@ fn client_http_api_releases_and_searches_servers() {
     let search = |filter: (&str, &str)| {
         http.get("/v3/client/ai/mcp/search", &[("query", "MCP-search"), filter])
     };
-    let names = |filter| member_values(&search(filter).data()["pageItems"], "name");
+    let names = |filter| field_values(&search(filter).data()["pageItems"], "name");
     assert_eq!(names(("pageSize", "1")), json!(["mcp-search-a"]));
     assert_eq!(names(("protocolsAny", "mcp-sse")), json!(["mcp-search-b"]));
     assert_eq!(names(("capabilitiesAny", "tool")), json!(["mcp-search-b"]));
@@ -487,8 +487,8 @@ fn an_invalid_specification_is_rejected_and_stores_nothing() {
 }
 
 #[test]
-fn a_reference_to_another_service_needs_the_permission_for_that_service() {
-    let grpc = shared_node().user(0, "mcp-only", &[("public:*:ai/*", "rw")]).grpc();
+fn service_reference_requires_permission_on_that_service() {
+    let grpc = shared_node().create_user(0, "mcp-only", &[("public:*:ai/*", "rw")]).grpc();
     let reference = json!({"type": "REF", "data": {"groupName": "G", "serviceName": "payments"}});
     let request = json!({"endpointSpecification": reference});
     let server = server("mcp-reference", "1", "mcp-sse");
@@ -504,7 +504,7 @@ fn a_reference_to_another_service_needs_the_permission_for_that_service() {
 
 #[test]
 fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
-    let (cluster, name) = (Fixture::cluster(&[]), "mcp-cluster");
+    let (cluster, name) = (Fixture::start_cluster(&[]), "mcp-cluster");
     let clients = [0, 1, 2].map(|node| cluster.admin(node).grpc());
     let ids = std::thread::scope(|scope| {
         let threads = [(0, "1"), (1, "2"), (2, "3")].map(|(node, version)| {

@@ -14,7 +14,7 @@ fn publish(http: &Http, key: &str, version: &str, template: &str) -> Response {
     http.post(ADMIN, &[("promptKey", key), ("version", version), ("template", template)])
 }
 
-fn mirror_config(http: &Http, key: &str) -> Option<Value> {
+fn get_mirrored_config(http: &Http, key: &str) -> Option<Value> {
     let config = http.config("nacos-ai-prompt", &format!("{key}.json"));
     config.map(|config| serde_json::from_str(&config).unwrap())
 }
@@ -76,23 +76,26 @@ fn only_published_versions_are_served_and_mirrored_to_configs() {
     assert_eq!(http.post(&path("draft"), &draft).status, 409);
     http.put(&path("draft"), &[key, ("template", "Hi {{who}}"), variables]).data();
     assert_eq!(http.get(CLIENT, &[key, ("version", "0.0.1")]).code(), 20004);
-    assert_eq!(mirror_config(&http, "flow"), None);
+    assert_eq!(get_mirrored_config(&http, "flow"), None);
 
     assert_eq!(http.post(&path("submit"), &[key]).data(), "0.0.1");
     let prompt = http.get(CLIENT, &[key]).data();
     assert_eq!(prompt["variables"][0]["defaultValue"], "you");
-    assert_eq!(mirror_config(&http, "flow").as_ref(), Some(&prompt));
+    assert_eq!(get_mirrored_config(&http, "flow").as_ref(), Some(&prompt));
     let content = || http.config("prompt__enc.666c6f77__enc.302e302e31", "content.json");
     assert_eq!(serde_json::from_str::<Value>(&content().unwrap()).unwrap(), prompt);
 
     let copy = [key, ("basedOnVersion", "0.0.1"), ("commitMsg", "copy")];
-    assert_eq!(shared_node().console(0).post("/v3/console/ai/prompt/draft", &copy).data(), "0.0.2");
+    assert_eq!(
+        shared_node().console_client(0).post("/v3/console/ai/prompt/draft", &copy).data(),
+        "0.0.2"
+    );
     let copy = http.get(&path("version"), &[key, ("version", "0.0.2")]).data();
     assert_eq!([&copy["template"], &copy["status"]], ["Hi {{who}}", "draft"]);
     http.post(&path("submit"), &[key]).data();
-    assert_eq!(mirror_config(&http, "flow").unwrap()["version"], "0.0.2");
+    assert_eq!(get_mirrored_config(&http, "flow").unwrap()["version"], "0.0.2");
     http.post(&path("offline"), &[key, ("version", "0.0.2")]).data();
-    assert_eq!(mirror_config(&http, "flow"), Some(prompt));
+    assert_eq!(get_mirrored_config(&http, "flow"), Some(prompt));
 
     http.put(&path("metadata"), &[key, ("bizTags", r#"["flow-tag"]"#)]).data();
     let meta = http.get(&path("governance"), &[key]).data();
@@ -110,7 +113,7 @@ fn only_published_versions_are_served_and_mirrored_to_configs() {
     assert_eq!(found["pageItems"][0]["bizTags"], json!(["flow-tag"]));
 
     assert_eq!(http.delete(ADMIN, &[key]).data(), true);
-    assert_eq!((mirror_config(&http, "flow"), content()), (None, None));
+    assert_eq!((get_mirrored_config(&http, "flow"), content()), (None, None));
 }
 
 #[test]

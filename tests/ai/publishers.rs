@@ -33,8 +33,10 @@ fn endpoint_ports(http: &Http, name: &str) -> Vec<Value> {
 #[test]
 fn a_client_removes_only_its_own_registration() {
     let (admin, name) = (shared_node().admin(0), "publishers-shared");
-    let other_user =
-        with_client_id(&shared_node().user(0, name, &[("public:*:ai/*", "rw")]), "publishers-y");
+    let other_user = with_client_id(
+        &shared_node().create_user(0, name, &[("public:*:ai/*", "rw")]),
+        "publishers-y",
+    );
     let (x, y) = (with_client_id(&admin, "publishers-x"), with_client_id(&admin, "publishers-y"));
     release_server(&admin, name);
     let requests = [
@@ -73,7 +75,7 @@ fn mcp_servers_of_one_client_may_share_an_address() {
 
 #[test]
 fn endpoints_count_against_the_quota_of_their_own_namespace() {
-    let node = Fixture::node(&["nacre.quota.instances=*=3"]);
+    let node = Fixture::start_node(&["nacre.quota.instances=*=3"]);
     let (admin, specification) = (node.admin(0), server("s", "1", "mcp-sse").to_string());
     for (namespace, ports) in [("a", ["81", "82", "83", "84"]), ("b", ["81"; 4])] {
         let name = [("namespaceId", namespace), ("mcpName", "s")];
@@ -95,7 +97,7 @@ fn endpoints_count_against_the_quota_of_their_own_namespace() {
 
 #[test]
 fn endpoints_can_be_registered_without_a_quorum() {
-    let (mut cluster, name) = (Fixture::cluster(&[]), "alone");
+    let (mut cluster, name) = (Fixture::start_cluster(&[]), "alone");
     let http = with_client_id(&cluster.admin(0), "x");
     release_server(&http, name);
     cluster.servers.truncate(1);

@@ -1,6 +1,6 @@
 //! Tests of the standard MCP registry API.
 
-use crate::ai::mcp::{member_values, put_server_with_address, server};
+use crate::ai::mcp::{field_values, put_server_with_address, server};
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ fn pagination_lists_every_public_server_once() {
         while let Some(at) = cursor.filter(|_| pages.len() < 9) {
             let page =
                 registry.get(path, &[("search", "paged/"), ("limit", "2"), ("cursor", &at)]).json();
-            pages.push(member_values(&member_values(&page["servers"], "server"), "name"));
+            pages.push(field_values(&field_values(&page["servers"], "server"), "name"));
             cursor = page["metadata"]["nextCursor"].as_str().map(str::to_owned);
         }
         let expected = json!([["paged/a", "paged/b"], ["paged/c", "paged/d"], ["paged/e"]]);
@@ -78,8 +78,8 @@ fn served_version_lists_its_remotes_and_omits_secrets() {
     assert_eq!(latest["server"]["remotes"], json!([remote]));
     let all = get("versions");
     assert!(!all.text().contains("hidden"));
-    let official = member_values(&member_values(&all.json()["servers"], "_meta"), OFFICIAL_META);
-    assert_eq!(member_values(&official, "isLatest"), json!([true, false]));
+    let official = field_values(&field_values(&all.json()["servers"], "_meta"), OFFICIAL_META);
+    assert_eq!(field_values(&official, "isLatest"), json!([true, false]));
     assert_eq!(get("versions/3").status, 404);
 }
 

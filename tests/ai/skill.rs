@@ -3,7 +3,7 @@
 mod archives;
 mod cli;
 
-use crate::ai::mcp::member_values;
+use crate::ai::mcp::field_values;
 use crate::ai::support::*;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -123,7 +123,7 @@ fn published_versions_have_nacos_layout() {
 }
 
 #[test]
-fn upload_gets_the_first_unused_candidate_version() {
+fn upload_is_assigned_the_first_unused_candidate_version() {
     let (http, name) = (shared_node().admin(0), ("skillName", "versions"));
     let archive = |front: &str, meta: &str| {
         zip_archive(&[("SKILL.md", &skill_md("versions", front)), ("_meta.json", meta.as_bytes())])
@@ -196,31 +196,31 @@ fn batch_upload_stores_valid_entries_and_reports_the_rest() {
     ]);
     let names = || {
         let list = http.get(&path("list"), &[("skillName", "batch-"), ("search", "blur")]).data();
-        member_values(&list["pageItems"], "name")
+        field_values(&list["pageItems"], "name")
     };
     let checked = http.upload(&path("upload/precheck"), &[], "all.zip", &archive).data();
     let invalid = "INVALID_SKILL";
     let codes = ["NOT_A_SKILL", "READY", invalid, "DRAFT_EXISTS", "VERSION_ADJUSTED", invalid];
-    assert_eq!(member_values(&checked, "precheckCode"), json!(codes));
+    assert_eq!(field_values(&checked, "precheckCode"), json!(codes));
     assert_eq!([&checked[4]["entryPath"], &checked[4]["targetVersion"]], ["repo/s/d/", "2.0.0"]);
     assert_eq!(names(), json!(["batch-draft"]));
 
     let result = http.upload(&path("upload/batch"), &[], "all.zip", &archive).data();
     assert_eq!(result["succeeded"], json!(["batch-good", "batch-short"]));
     let failed = ["repo/docs", "repo/s/b", "batch-draft", "repo/s/e"];
-    assert_eq!(member_values(&result["failed"], "name"), json!(failed));
+    assert_eq!(field_values(&result["failed"], "name"), json!(failed));
     let codes = json!(["NOT_A_SKILL", null, invalid, "UPLOAD_FAILED", null, invalid]);
-    assert_eq!(member_values(&result["results"], "errorCode"), codes);
+    assert_eq!(field_values(&result["results"], "errorCode"), codes);
     assert_eq!(names(), json!(["batch-draft", "batch-good", "batch-short"]));
 }
 
 #[test]
 fn private_skill_is_not_found_for_other_users() {
-    let fixture = Fixture::node(&["nacos.plugin.auth.nacos.anonymous.ai.enabled=true"]);
-    let owner = fixture.user(0, "owner", &[("public:*:ai/*", "rw")]);
-    let other = fixture.user(0, "other", &[("public:*:ai/*", "rw")]);
-    let reader = fixture.user(0, "reader", &[("public:*:ai/*", "r")]);
-    let (anonymous, name) = (fixture.anonymous(0), [("name", "secret")]);
+    let fixture = Fixture::start_node(&["nacos.plugin.auth.nacos.anonymous.ai.enabled=true"]);
+    let owner = fixture.create_user(0, "owner", &[("public:*:ai/*", "rw")]);
+    let other = fixture.create_user(0, "other", &[("public:*:ai/*", "rw")]);
+    let reader = fixture.create_user(0, "reader", &[("public:*:ai/*", "r")]);
+    let (anonymous, name) = (fixture.anonymous_client(0), [("name", "secret")]);
     let missing = other.get(CLIENT, &name);
     publish(&owner, "secret", &[]);
     assert_eq!(owner.get(CLIENT, &name).status, 200);
@@ -246,10 +246,10 @@ fn private_skill_is_not_found_for_other_users() {
         assert_eq!(http.get(&path("list"), &[]).data()["totalCount"], 1);
     }
     assert_eq!(
-        fixture.anonymous(0).with_header("accessToken", "wrong").get(CLIENT, &name).status,
+        fixture.anonymous_client(0).with_header("accessToken", "wrong").get(CLIENT, &name).status,
         403
     );
-    assert_eq!(shared_node().anonymous(0).get(CLIENT, &name).status, 403);
+    assert_eq!(shared_node().anonymous_client(0).get(CLIENT, &name).status, 403);
 }
 
 #[test]
@@ -268,15 +268,15 @@ fn discovery_serves_public_online_skills() {
     }
     http.post(&path("offline"), &[("skillName", "wk-disabled")]).data();
 
-    let get = |path: &str| registry.get(&format!("/registry/public/.well-known/{path}"), &[]);
-    let own = |mut index: Value| {
+    let get = |suffix: &str| registry.get(&format!("/registry/public/.well-known/{suffix}"), &[]);
+    let own_skills = |mut index: Value| {
         let skills = index["skills"].as_array_mut().unwrap();
         skills.retain(|skill| skill["name"].as_str().unwrap().starts_with("wk-"));
         index["skills"].take()
     };
-    let skills = own(get("agent-skills/index.json").json());
-    assert_eq!(member_values(&skills, "url"), json!(["wk-files.zip", "wk-single/SKILL.md"]));
-    assert_eq!(member_values(&skills, "type"), json!(["archive", "skill-md"]));
+    let skills = own_skills(get("agent-skills/index.json").json());
+    assert_eq!(field_values(&skills, "url"), json!(["wk-files.zip", "wk-single/SKILL.md"]));
+    assert_eq!(field_values(&skills, "type"), json!(["archive", "skill-md"]));
     assert_eq!(skills[1]["description"], "About wk-single");
     for skill in skills.as_array().unwrap() {
         let reply = get(&format!("agent-skills/{}", skill["url"].as_str().unwrap()));
@@ -289,7 +289,7 @@ fn discovery_serves_public_online_skills() {
     );
     let files = json!(["SKILL.md", "docs/说明 1.html", "logo"]);
     assert_eq!(json!(unzip(&get("agent-skills/wk-files.zip")).keys().collect::<Vec<_>>()), files);
-    assert_eq!(own(get("skills/index.json").json())[0]["files"], files);
+    assert_eq!(own_skills(get("skills/index.json").json())[0]["files"], files);
     assert_eq!(get("skills/wk-files/logo").body, b"\xff");
     let page = get("skills/wk-files/docs/%E8%AF%B4%E6%98%8E%201.html");
     assert_eq!(page.body, b"<script>");
@@ -298,7 +298,7 @@ fn discovery_serves_public_online_skills() {
         assert_eq!(get(&format!("agent-skills/{file}")).status, 404, "{file}");
     }
     let found = registry.get("/registry/public/api/search", &[("q", "wk-")]).json();
-    assert_eq!(member_values(&found["skills"], "id"), json!(["wk-files", "wk-single"]));
+    assert_eq!(field_values(&found["skills"], "id"), json!(["wk-files", "wk-single"]));
 }
 
 #[test]
@@ -314,14 +314,14 @@ fn a_resource_search_pages_through_all_types() {
         http.get("/v3/client/ai/resources/search", &[&[("query", "NEEDLE")], fields].concat())
     };
     let first = search(&[("limit", "2")]).data();
-    assert_eq!(member_values(&first["items"], "resourceName"), json!(["needle-p", "needle-a"]));
+    assert_eq!(field_values(&first["items"], "resourceName"), json!(["needle-p", "needle-a"]));
     let second =
         search(&[("limit", "2"), ("cursor", first["nextCursor"].as_str().unwrap())]).data();
-    assert_eq!(member_values(&second["items"], "resourceName"), json!(["needle-b"]));
+    assert_eq!(field_values(&second["items"], "resourceName"), json!(["needle-b"]));
     assert_eq!(second["nextCursor"], Value::Null);
     assert_eq!(search(&[("tagsAll", "x"), ("tagsAll", "y")]).data()["items"], second["items"]);
     let prompts = search(&[("resourceTypes", "prompt")]).data();
-    assert_eq!(member_values(&prompts["items"], "resourceType"), json!(["prompt"]));
+    assert_eq!(field_values(&prompts["items"], "resourceType"), json!(["prompt"]));
     assert_eq!(search(&[("tagsAll", "x"); 33]).status, 400);
     for field in [("limit", "101"), ("cursor", "none"), ("resourceTypes", "lock")] {
         assert_eq!(search(&[field]).status, 400, "{field:?}");

@@ -1,6 +1,6 @@
 //! The stored format, interrupted writes, damaged records, quotas and the config API.
 
-use crate::ai::addresses::{listed_versions, release_server};
+use crate::ai::addresses::{gateway_versions, release_server};
 use crate::ai::lifecycle::Prompt;
 use crate::ai::mcp::direct_spec;
 use crate::ai::support::*;
@@ -31,7 +31,7 @@ fn retried_request_completes_an_interrupted_write() {
     type Request = fn(&Prompt<'_>) -> Response;
     let requests: [(&str, Request); 2] = [
         ("store-release", |prompt| prompt.release("1.0.0", "Hello")),
-        ("store-submit", |prompt| prompt.apply("submit", "1.0.0")),
+        ("store-submit", |prompt| prompt.apply_transition("submit", "1.0.0")),
     ];
     for (name, repeat) in requests {
         let prompt = store_interrupted_write(&http, name);
@@ -90,18 +90,18 @@ fn altered_content_is_not_served_and_can_be_deleted() {
 }
 
 #[test]
-fn large_whitespace_content_round_trips_in_parts() {
+fn large_whitespace_content_is_stored_in_chunks_and_round_trips() {
     let http = shared_node().admin(0);
     let prompt = Prompt(&http, "store-large");
     let template = format!("é{}é", " ".repeat((2 << 20) + 100));
-    prompt.draft("1.0.0", &template).data();
+    prompt.create_draft("1.0.0", &template).data();
     assert_eq!(prompt.content_config_count(), 3);
     assert!(prompt.send("GET", "/version", &[("version", "1.0.0")]).data()["template"] == template);
 }
 
 #[test]
 fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
-    let node = Fixture::node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
+    let node = Fixture::start_node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
     let http = node.admin(0);
     let prompt = Prompt(&http, "quota");
     // A release uses four of the five allowed configs: record, content, version and mirror.
@@ -110,7 +110,7 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
     let reply = prompt.release("2.0.0", "two");
     assert!(reply.status == 400 && reply.text().contains("repeat the request"), "{reply:?}");
     assert_eq!(prompt.latest_in_config().as_deref(), Some("one"), "the index is written last");
-    let other = Prompt(&http, "other").draft("1.0.0", "rejected");
+    let other = Prompt(&http, "other").create_draft("1.0.0", "rejected");
     assert!(other.text().contains("limit exceeded"), "{other:?}");
     prompt.send("DELETE", "", &[]).data();
     Prompt(&http, "other").release("1.0.0", "fits").data();
@@ -118,14 +118,16 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
 
 #[test]
 fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
-    let mut node = Fixture::node(&[]);
+    let mut node = Fixture::start_node(&[]);
     let (http, name) = (node.admin(0), ("mcpName", "full"));
     let [id, ..] =
         ["1", "2", "3"].map(|version| release_server(&http, "full", version, &direct_spec(81)));
     node.servers[0].kill();
     node.servers[0].add_arguments(&["-D", "nacre.quota.stored-bytes=*=1"]);
     node.servers[0].start_again();
-    until("the quota applies", || Prompt(&http, "other").draft("1", "a").text().contains("quota"));
+    until("the quota applies", || {
+        Prompt(&http, "other").create_draft("1", "a").text().contains("quota")
+    });
     for (method, operation, field, versions) in [
         ("POST", "/offline", ("version", "3"), json!(["1", "2"])),
         ("PUT", "/status", ("enabled", "false"), json!(["1", "2"])),
@@ -134,7 +136,7 @@ fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
         ("DELETE", "", ("mcpId", &id), json!([])),
     ] {
         http.send(method, &format!("/v3/admin/ai/mcp{operation}"), &[name, field]).data();
-        assert_eq!(listed_versions(&http, &id), versions, "{method} {operation}");
+        assert_eq!(gateway_versions(&http, &id), versions, "{method} {operation}");
     }
 }
 
@@ -146,11 +148,11 @@ fn an_unrelated_config_is_neither_replaced_nor_removed() {
     for (group, data_id) in
         [("nacos-ai-prompt", "store-taken.json"), (&*version_group, "content.json")]
     {
-        prompt.draft("1", "text").data();
+        prompt.create_draft("1", "text").data();
         http.set_config(group, data_id, "unrelated");
-        assert_eq!(prompt.apply("submit", "1").status, 409);
+        assert_eq!(prompt.apply_transition("submit", "1").status, 409);
         prompt.send("DELETE", "", &[]).data();
-        assert_eq!(prompt.draft("1", "text").status, 409);
+        assert_eq!(prompt.create_draft("1", "text").status, 409);
         assert_eq!(prompt.release("1", "text").status, 409);
         assert_eq!(http.config(group, data_id).as_deref(), Some("unrelated"));
         http.delete("/v3/admin/cs/config", &[("groupName", group), ("dataId", data_id)]).data();

@@ -15,7 +15,7 @@ fn create_public_server(namespace: &'static str) -> (Http, impl Fn(&str)) {
     let set_scope = move |scope: &str| {
         admin.put("/v3/admin/ai/mcp/scope", &[id, ("mcpName", "m"), ("scope", scope)]).data();
     };
-    (node.user(0, namespace, &[(&format!("{namespace}:*:*"), "r")]), set_scope)
+    (node.create_user(0, namespace, &[(&format!("{namespace}:*:*"), "r")]), set_scope)
 }
 
 fn next_push(grpc: &Grpc) -> Value {
@@ -23,7 +23,7 @@ fn next_push(grpc: &Grpc) -> Value {
 }
 
 /// Toggles the scope and checks the pushed lists. As in the Go SDK, revisions must increase.
-fn check_pushes_follow_scope(set_scope: impl Fn(&str), next: impl Fn() -> Value) {
+fn assert_pushes_follow_scope(set_scope: impl Fn(&str), next: impl Fn() -> Value) {
     let mut revision = None;
     for (scope, expected) in [("PUBLIC", 1), ("PRIVATE", 0), ("PUBLIC", 1)] {
         set_scope(scope);
@@ -47,7 +47,7 @@ fn subscriber_sees_endpoints_only_while_they_are_public() {
         }),
     );
     assert_eq!(grpc.call("SubscribeServiceRequest", request)["resultCode"], 200);
-    check_pushes_follow_scope(set_scope, || next_push(&grpc)["serviceInfo"].take());
+    assert_pushes_follow_scope(set_scope, || next_push(&grpc)["serviceInfo"].take());
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn udp_subscriber_sees_endpoints_only_while_they_are_public() {
         [("namespaceId", "scope-udp"), ("serviceName", "mcp-endpoints@@m::1"), ("udpPort", &port)];
     let reader = reader.with_header("user-agent", "Nacos-Java-Client:v1.4.8");
     assert_eq!(reader.get("/v1/ns/instance/list", &poll).status, 200);
-    check_pushes_follow_scope(set_scope, || {
+    assert_pushes_follow_scope(set_scope, || {
         let mut bytes = [0; 2_048];
         let length = socket.recv(&mut bytes).expect("a datagram");
         let push: Value = serde_json::from_slice(&bytes[..length]).expect("JSON");

@@ -33,7 +33,7 @@ pub fn shared_node() -> Arc<Fixture> {
     shared.upgrade().unwrap_or_else(|| {
         let registry =
             ["nacos.ai.mcp.registry.enabled=true", "nacos.ai.skill.registry.enabled=true"];
-        let fixture = Fixture::node(&registry);
+        let fixture = Fixture::start_node(&registry);
         let fixture =
             Arc::new_cyclic(|weak_self| Fixture { weak_self: weak_self.clone(), ..fixture });
         *shared = Arc::downgrade(&fixture);
@@ -42,11 +42,11 @@ pub fn shared_node() -> Arc<Fixture> {
 }
 
 impl Fixture {
-    pub fn node(settings: &[&str]) -> Self {
+    pub fn start_node(settings: &[&str]) -> Self {
         Self::start(1, settings)
     }
 
-    pub fn cluster(settings: &[&str]) -> Self {
+    pub fn start_cluster(settings: &[&str]) -> Self {
         Self::start(3, settings)
     }
 
@@ -73,10 +73,10 @@ impl Fixture {
             Server::spawn_on(*port, &all.flat_map(|setting| ["-D", setting]).collect::<Vec<_>>())
         };
         let mut servers: Vec<Server> = http_ports.iter().zip(&ports).map(spawn).collect();
-        servers.iter_mut().for_each(Server::wait);
+        servers.iter_mut().for_each(Server::wait_ready);
         let mut fixture =
             Self { servers, ports, token: String::new(), weak_self: Weak::new(), _home: home };
-        let first = fixture.anonymous(0);
+        let first = fixture.anonymous_client(0);
         until("the first administrator is created", || {
             first.post("/v3/auth/user/admin", &[("password", PASSWORD)]).status != 503
         });
@@ -90,7 +90,7 @@ impl Fixture {
         fixture
     }
 
-    pub fn anonymous(&self, node: usize) -> Http {
+    pub fn anonymous_client(&self, node: usize) -> Http {
         Http {
             port: self.servers[node].http_port(),
             grpc_address: self.servers[node].grpc_address(),
@@ -101,19 +101,19 @@ impl Fixture {
     }
 
     pub fn admin(&self, node: usize) -> Http {
-        self.anonymous(node).with_header("accessToken", &self.token)
+        self.anonymous_client(node).with_header("accessToken", &self.token)
     }
 
-    pub fn console(&self, node: usize) -> Http {
+    pub fn console_client(&self, node: usize) -> Http {
         Http { port: self.ports[node][0], context_path: "", ..self.admin(node) }
     }
 
     pub fn registry(&self, node: usize) -> Http {
-        Http { port: self.ports[node][1], context_path: "", ..self.anonymous(node) }
+        Http { port: self.ports[node][1], context_path: "", ..self.anonymous_client(node) }
     }
 
     /// Creates a user with the given (resource, action) permissions and returns a logged-in client.
-    pub fn user(&self, node: usize, name: &str, permissions: Fields<'_>) -> Http {
+    pub fn create_user(&self, node: usize, name: &str, permissions: Fields<'_>) -> Http {
         let (admin, role) = (self.admin(node), format!("role-{name}"));
         admin.post("/v3/auth/user", &[("username", name), ("password", PASSWORD)]).data();
         admin.post("/v3/auth/role", &[("role", &role), ("username", name)]).data();
@@ -121,7 +121,7 @@ impl Fixture {
             let fields = [("role", &*role), ("resource", resource), ("action", action)];
             admin.post("/v3/auth/permission", &fields).data();
         }
-        let anonymous = self.anonymous(node);
+        let anonymous = self.anonymous_client(node);
         anonymous.with_header("accessToken", &anonymous.login(name, PASSWORD))
     }
 }
@@ -237,10 +237,10 @@ impl Http {
     pub fn grpc(&self) -> Grpc {
         let mut profile = Profile::module("ai");
         profile.headers.extend(self.headers.iter().cloned());
-        self.grpc_with(profile)
+        self.connect_grpc_with(profile)
     }
 
-    pub fn grpc_with(&self, profile: Profile) -> Grpc {
+    pub fn connect_grpc_with(&self, profile: Profile) -> Grpc {
         let mut client = Client::connect(self.grpc_address, profile).expect("connect");
         client.set_call_timeout(WAIT);
         Grpc { client, _fixture: self.fixture.clone() }

@@ -1,14 +1,14 @@
 //! A pipeline that proposes changes with an API token.
 
 use super::support::{Cli, assert_contains, start};
-use nacre_testkit::auth_checks::Node;
+use nacre_testkit::auth_checks::AuthNode;
 
 #[test]
 fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
-    let node = Node::start(&[]);
+    let node = AuthNode::start(&[]);
     node.create_user("deploy", "public:*:*", "rw");
-    let admin = Cli::new(&node.server.address()).with("NACRE_TOKEN", &node.admin);
-    let pipeline = admin.with("NACRE_TOKEN", admin.ok("token create ci --role deploy").trim());
+    let admin = Cli::new(&node.server.address()).env("NACRE_TOKEN", &node.admin_token);
+    let pipeline = admin.env("NACRE_TOKEN", admin.ok("token create ci --role deploy").trim());
     let edit = |content| pipeline.write("configs/DEFAULT_GROUP/a", content);
     edit("old\n");
     pipeline.ok("config apply configs");
@@ -26,10 +26,10 @@ fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
     assert_contains(&admin.ok("change show 1"), "-old\n+new\n");
     admin.fails(5, &format!("change approve 1 --digest {}", "0".repeat(64)), "another digest");
     admin.ok(&format!("change approve 1 --digest {}", change["digest"].as_str().unwrap()));
-    let watcher = pipeline.start("config watch a", "");
-    watcher.wait_for("old");
+    let watcher = pipeline.spawn("config watch a", "");
+    watcher.wait_for_stdout("old");
     assert_contains(&pipeline.ok(&format!("{apply} --wait")), "change 1: completed");
-    watcher.wait_for("new");
+    watcher.wait_for_stdout("new");
 
     edit("newer\n");
     pipeline.ok("config apply configs --propose");
@@ -59,7 +59,7 @@ fn reverting_a_file_cancels_its_rollout() {
 }
 
 #[test]
-fn applying_one_group_does_not_block_the_proposal_of_its_revision() {
+fn applying_one_group_does_not_block_proposing_the_same_revision() {
     let (_server, cli) = start();
     cli.write("configs/X/a", "1");
     cli.write("configs/Y/b", "1");

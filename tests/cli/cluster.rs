@@ -8,7 +8,7 @@ use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 
 /// Connects a listener that reads the config only when the test calls [`wait_for_content`].
-fn listen(node: &Server, ip: &str, md5: &Value) -> Client {
+fn connect_listener(node: &Server, ip: &str, md5: &Value) -> Client {
     let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
     let client = Client::connect(node.grpc_address(), profile).expect("connect");
     let context = json!({"dataId": "a", "group": "g", "tenant": "", "md5": md5});
@@ -29,12 +29,12 @@ fn wait_flag_covers_listeners_on_all_nodes_and_requests_fail_over() {
     let mut cluster = Nodes::start(3);
     let addresses: Vec<_> = cluster.nodes.iter().map(Server::address).collect();
     let cli = Cli::new(&addresses.join(","));
-    until("the cluster is healthy", || cli.start("status", "").code() == Some(0));
+    until("the cluster is healthy", || cli.spawn("status", "").wait_exit_code() == Some(0));
     cli.write("d/g/a", "1");
     cli.ok("config apply d --wait");
     let md5 = cli.json("config get a -g g")["md5"].take();
-    let prompt = listen(&cluster.nodes[1], "192.0.2.1", &md5);
-    let slow = listen(&cluster.nodes[2], "192.0.2.2", &md5);
+    let prompt = connect_listener(&cluster.nodes[1], "192.0.2.1", &md5);
+    let slow = connect_listener(&cluster.nodes[2], "192.0.2.2", &md5);
 
     cli.write("d/g/a", "2");
     let output = cli.exits(6, "config apply d --wait --wait-timeout 1 --json");
@@ -44,7 +44,7 @@ fn wait_flag_covers_listeners_on_all_nodes_and_requests_fail_over() {
     let output = cli.exits(6, "config apply d --wait --wait-timeout 1");
     assert_contains(&output.stderr, "g/a: listener 192.0.2.2");
     assert!(!output.stderr.contains("192.0.2.1"), "{}", output.stderr);
-    let waiting = cli.start("config apply d --wait", "");
+    let waiting = cli.spawn("config apply d --wait", "");
     wait_for_content(&slow, "2");
     waiting.exits(0);
 

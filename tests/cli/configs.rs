@@ -47,9 +47,9 @@ fn a_publish_keeps_the_metadata_and_can_be_rolled_back() {
 }
 
 #[test]
-fn comments_are_shown_in_the_history() {
+fn change_comments_appear_in_config_history() {
     let (_server, cli) = start();
-    let put = cli.start("config put app - --comment created", "1").exits(0);
+    let put = cli.spawn("config put app - --comment created", "1").exits(0);
     assert_eq!(put.stderr, "");
     cli.ok("config pull d");
     cli.write("d/DEFAULT_GROUP/app", "2");
@@ -122,7 +122,7 @@ fn bad_input_and_failed_conditions_write_nothing() {
 }
 
 #[test]
-fn pull_skips_encrypted_configs_and_put_keeps_client_encrypted_ones() {
+fn pull_skips_encrypted_configs_and_put_rejects_client_encrypted_ones() {
     let (server, cli) = start();
     cli.put("cipher-aes-db --wait", "first");
     cli.put("cipher-aes-db --wait", "second");
@@ -142,15 +142,15 @@ fn pull_skips_encrypted_configs_and_put_keeps_client_encrypted_ones() {
 #[test]
 fn watch_prints_each_version_and_survives_a_restart() {
     let (mut server, cli) = start();
-    let watch = cli.start("config watch w --json --count 4", "");
-    watch.wait_for("null");
+    let watch = cli.spawn("config watch w --json --count 4", "");
+    watch.wait_for_stdout("null");
     cli.put("w", "first");
-    watch.wait_for("first");
+    watch.wait_for_stdout("first");
     server.kill();
     until("the watch retries", || watch.output().stderr.contains("retrying"));
     server.start_again();
     cli.put("w", "second");
-    watch.wait_for("second");
+    watch.wait_for_stdout("second");
     cli.ok("config delete w");
     let content = |line| serde_json::from_str::<Value>(line).unwrap()["content"].take();
     let output = watch.exits(0).stdout;
@@ -168,9 +168,9 @@ fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
         request(&server, "GET", path)["longPolls"] == 1
     };
     cli.put("p", "first");
-    let watch = cli.start("config watch p", "");
+    let watch = cli.spawn("config watch p", "");
     until("the watch polls", is_polling);
-    let output = cli.start("config put p - --wait", "second").exits(0);
+    let output = cli.spawn("config put p - --wait", "second").exits(0);
     assert_contains(&output.stderr, "listeners that are up to date: 1\n");
     assert_contains(&watch.output().stdout, "second");
     drop(watch);
@@ -183,11 +183,11 @@ fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
     let poll = http::request(port, "POST", &poll).header("long-pulling-timeout", "90000");
     let once = std::thread::spawn(move || poll.try_send().ok());
     until("the client polls", is_polling);
-    let output = cli.start("config put p - --wait --wait-timeout 1", "third").exits(6);
+    let output = cli.spawn("config put p - --wait --wait-timeout 1", "third").exits(6);
     assert_contains(&output.stderr, "listener 127.0.0.1");
     once.join().unwrap().expect("a response");
     // A repeated command still waits for the client, until it polls with the new content.
-    let output = cli.start("config put p - --wait --wait-timeout 1", "third").exits(6);
+    let output = cli.spawn("config put p - --wait --wait-timeout 1", "third").exits(6);
     assert_contains(&output.stderr, "listener 127.0.0.1 (long polling)");
     let md5 = cli.json("config get p")["md5"].as_str().unwrap().to_owned();
     http::send_ok(
@@ -195,5 +195,5 @@ fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
         "POST",
         &format!("/nacos/v1/cs/configs/listener?Listening-Configs=p%02DEFAULT_GROUP%02{md5}%01"),
     );
-    cli.start("config put p - --wait", "third").exits(0);
+    cli.spawn("config put p - --wait", "third").exits(0);
 }

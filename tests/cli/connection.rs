@@ -13,8 +13,8 @@ const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 /// Runs a local command on the server's data directory, with the password as its input.
 fn run_admin_command(server: &Server, command: &str) {
     let cli = Cli::new(&server.address());
-    let cli = cli.with("NACRE_DATA", server.home().join("data").to_str().unwrap());
-    cli.start(command, PASSWORD).exits(0);
+    let cli = cli.env("NACRE_DATA", server.home().join("data").to_str().unwrap());
+    cli.spawn(command, PASSWORD).exits(0);
 }
 
 #[test]
@@ -24,31 +24,31 @@ fn login_works_over_tls_with_a_context_path() {
     run_admin_command(&server, "user admin");
     run_admin_command(&server, "user add guest");
     server.kill();
-    server.add_arguments(&as_strs(&certificates.http()));
+    server.add_arguments(&as_strs(&certificates.http_arguments()));
     server.add_arguments(&["-D", "nacos.server.contextPath=/registry"]);
     server.respawn();
     until("the server listens", || TcpStream::connect(server.grpc_address()).is_ok());
 
     let url = format!("https://{}/registry", server.address());
-    let anonymous = Cli::new(&url).with("NACRE_CA_FILE", &certificates.path("authority"));
-    let admin = anonymous.with("NACRE_USER", "nacos").with("NACRE_PASSWORD", PASSWORD);
-    until("the server is ready", || admin.start("status", "").code() == Some(0));
+    let anonymous = Cli::new(&url).env("NACRE_CA_FILE", &certificates.path("authority"));
+    let admin = anonymous.env("NACRE_USER", "nacos").env("NACRE_PASSWORD", PASSWORD);
+    until("the server is ready", || admin.spawn("status", "").wait_exit_code() == Some(0));
     admin.put("a --wait", "1");
     assert_eq!(admin.json("config history a")[0]["user"], "nacos");
     anonymous.fails(4, "config get a", "authentication is required");
     anonymous.fails(2, "config get a --user nacos", "NACRE_PASSWORD");
     anonymous.fails(0, "status", "members were not checked");
-    admin.with("NACRE_PASSWORD", "wrong").fails(4, "config get a", "login as nacos");
+    admin.env("NACRE_PASSWORD", "wrong").fails(4, "config get a", "login as nacos");
     admin.fails(4, "config get a --user guest", "failed to read DEFAULT_GROUP/a");
     let denied = "services of namespace public: user guest does not have the required permission";
     admin.fails(4, "service list --user guest", denied);
-    anonymous.with("NACRE_TOKEN", "bad").fails(4, "config list", "new one with nacre login");
+    anonymous.env("NACRE_TOKEN", "bad").fails(4, "config list", "new one with nacre login");
 
     anonymous.write("password", format!("{PASSWORD}\r\n"));
     let token = anonymous.ok("login --user nacos --password-file password");
     anonymous.write("token", &token);
     assert_eq!(anonymous.get("a --token-file token"), "1");
-    assert_eq!(anonymous.with("NACRE_TOKEN", token.trim()).get("a"), "1");
+    assert_eq!(anonymous.env("NACRE_TOKEN", token.trim()).get("a"), "1");
 
     let address = server.address();
     assert_eq!(admin.get(&format!("a --server {address} --context-path /registry")), "1");
@@ -56,7 +56,7 @@ fn login_works_over_tls_with_a_context_path() {
     admin.fails(2, &format!("config get a --server http://{address}"), "does not use https");
     admin.fails(2, "config get a --ca-file password", "password: ");
     let other = Certificates::generate();
-    admin.with("NACRE_CA_FILE", &other.path("authority")).fails(2, "config get a", "certificate");
+    admin.env("NACRE_CA_FILE", &other.path("authority")).fails(2, "config get a", "certificate");
 }
 
 #[test]
@@ -69,9 +69,9 @@ fn errors_explain_proxy_error_pages_and_non_tls_ports() {
         let certificates = Certificates::generate();
         let mut cli = Cli::new(&format!("{scheme}://{address}"));
         if scheme == "https" {
-            cli = cli.with("NACRE_CA_FILE", &certificates.path("authority"));
+            cli = cli.env("NACRE_CA_FILE", &certificates.path("authority"));
         }
-        let command = cli.start("config get a", "");
+        let command = cli.spawn("config get a", "");
         let (mut stream, _) = listener.accept().unwrap();
         assert!(stream.read(&mut [0; 4096]).unwrap() > 0);
         stream.write_all(page.as_bytes()).unwrap();
@@ -85,13 +85,13 @@ fn a_watch_logs_in_again_when_its_token_expires() {
     let server = Server::start_with(&[AUTHENTICATION, lifetime].concat());
     run_admin_command(&server, "user admin");
     let anonymous = Cli::new(&server.address());
-    let admin = anonymous.with("NACRE_USER", "nacos").with("NACRE_PASSWORD", PASSWORD);
-    let watch = admin.start("config watch a --count 2", "");
-    watch.wait_for("does not exist");
-    let later = anonymous.with("NACRE_TOKEN", admin.ok("login").trim());
+    let admin = anonymous.env("NACRE_USER", "nacos").env("NACRE_PASSWORD", PASSWORD);
+    let watch = admin.spawn("config watch a --count 2", "");
+    watch.wait_for_stdout("does not exist");
+    let later = anonymous.env("NACRE_TOKEN", admin.ok("login").trim());
     until("a later token has expired", || {
         std::thread::sleep(std::time::Duration::from_millis(200));
-        later.start("config get a", "").code() == Some(4)
+        later.spawn("config get a", "").wait_exit_code() == Some(4)
     });
     admin.put("a", "after the expiry");
     assert_contains(&watch.exits(0).stdout, "after the expiry");
@@ -103,15 +103,15 @@ fn client_env_vars_do_not_affect_server_or_local_status() {
     let environment = nacre_remote::variable::ALL.map(|name| (name, "value-of-a-client"));
     let server = Server::start_in(Directory::new("server"), &[], &environment);
     let cli = Cli::new(&unused);
-    let all = environment.iter().fold(cli.clone(), |cli, (name, it)| cli.with(name, it));
+    let all = environment.iter().fold(cli.clone(), |cli, (name, it)| cli.env(name, it));
     let report = all.exits(0, "check-config --all");
     for text in [server.log(), report.stdout, report.stderr] {
         assert!(!text.contains("value-of-a-client"), "{text}");
         assert!(environment.iter().all(|(name, _)| !text.contains(name)), "{text}");
     }
     std::os::unix::fs::symlink(server.home().join("data"), cli.path("data")).unwrap();
-    let local = cli.start("status --data data --json", "");
-    local.wait_for(r#""fine""#);
+    let local = cli.spawn("status --data data --json", "");
+    local.wait_for_stdout(r#""fine""#);
     cli.fails(2, "status", &unused);
     cli.fails(2, &format!("status --data data --server {unused}"), "--data");
     assert_contains(&cli.ok(&format!("status --server {}", server.address())), "healthy");

@@ -9,11 +9,11 @@ use nacre_testkit::wait::until;
 const PASSWORD: &str = "correct-horse-battery";
 
 fn local_cli(server: &Server) -> Cli {
-    Cli::new(&server.address()).with("NACRE_DATA", server.home().join("data").to_str().unwrap())
+    Cli::new(&server.address()).env("NACRE_DATA", server.home().join("data").to_str().unwrap())
 }
 
 #[test]
-fn connection_errors_name_what_to_check() {
+fn connection_errors_include_troubleshooting_hints() {
     let (server, cli) = start();
     let unused = format!("config list -s 127.0.0.1:{}", free_port());
     cli.fails(2, &unused, "check that the server is running");
@@ -27,12 +27,12 @@ fn auth_failures_have_actionable_messages() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let anonymous = Cli::new(&server.address());
     anonymous.fails(4, "config list", "no administrator yet: run `nacre user admin`");
-    local_cli(&server).start("user admin", PASSWORD).exits(0);
-    local_cli(&server).start("user add guest", PASSWORD).exits(0);
+    local_cli(&server).spawn("user admin", PASSWORD).exits(0);
+    local_cli(&server).spawn("user add guest", PASSWORD).exits(0);
     anonymous.fails(4, "namespace list", "authentication is required; use --user");
 
-    let admin = anonymous.with("NACRE_USER", "nacos").with("NACRE_PASSWORD", PASSWORD);
-    let wrong = admin.with("NACRE_PASSWORD", "wrong").exits(4, "login").stderr;
+    let admin = anonymous.env("NACRE_USER", "nacos").env("NACRE_PASSWORD", PASSWORD);
+    let wrong = admin.env("NACRE_PASSWORD", "wrong").exits(4, "login").stderr;
     assert_eq!(wrong, "nacre: login as nacos failed: wrong user name or password\n");
 
     admin.ok("namespace create id-1 --name Dev");
@@ -44,13 +44,13 @@ fn auth_failures_have_actionable_messages() {
             .header("authorization", &authorization)
             .send_ok();
     }
-    let guest = admin.with("NACRE_USER", "guest");
+    let guest = admin.env("NACRE_USER", "guest");
     guest.ok("config list -n id-1");
     guest.fails(4, "config list -n Dev", "is the name of a namespace; specify its ID: id-1");
     guest.fails(4, "namespace create x", "user guest does not have the required permission");
 
-    let token = anonymous.with("NACRE_TOKEN", guest.ok("login").trim());
-    local_cli(&server).start("user password guest", "another-password").exits(0);
+    let token = anonymous.env("NACRE_TOKEN", guest.ok("login").trim());
+    local_cli(&server).spawn("user password guest", "another-password").exits(0);
     token.fails(4, "config list -n id-1", "has a new password; get a new one with nacre login");
 }
 

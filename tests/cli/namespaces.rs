@@ -42,7 +42,7 @@ fn a_namespace_with_contents_is_deleted_only_with_force() {
 }
 
 #[test]
-fn a_config_that_has_only_a_gray_release_is_counted() {
+fn gray_only_config_blocks_namespace_deletion() {
     let (server, cli) = start();
     cli.ok("namespace create dev");
     let path = "/nacos/v3/admin/cs/config?namespaceId=dev&dataId=a&groupName=G&content=1";

@@ -43,7 +43,7 @@ fn create_repository(cli: &Cli) {
 fn apply_rejects_older_commit_but_accepts_revert() {
     let (_server, cli) = start();
     create_repository(&cli);
-    let without_git = cli.with("PATH", "/nonexistent");
+    let without_git = cli.env("PATH", "/nonexistent");
     for (name, cli_of_job, depth) in
         [("full", &cli, 9), ("shallow", &cli, 1), ("bare", &without_git, 1)]
     {

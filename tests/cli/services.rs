@@ -9,12 +9,12 @@ use serde_json::json;
 fn instances_are_listed_watched_and_disabled() {
     let (server, cli) = start();
     cli.fails(1, "service get orders", "does not exist");
-    let watch = cli.start("service watch orders --json", "");
-    watch.wait_for(r#""instances":[]"#);
+    let watch = cli.spawn("service watch orders --json", "");
+    watch.wait_for_stdout(r#""instances":[]"#);
     let provider = Client::connect(server.grpc_address(), Profile::default()).unwrap();
     let instances = ["10.0.0.1", "10.0.0.2"].map(|ip| instance(ip, 80, &[]));
     provider.batch_register(&ServiceName::public("orders"), &instances).unwrap();
-    watch.wait_for("10.0.0.2");
+    watch.wait_for_stdout("10.0.0.2");
     let listed =
         json!([{"group": "DEFAULT_GROUP", "name": "orders", "instances": 2, "healthy": 2}]);
     until("the service is listed", || cli.json("service list") == listed);
@@ -29,7 +29,7 @@ fn instances_are_listed_watched_and_disabled() {
     cli.fails(2, "instance disable orders 10.0.0.1:80 10.0.0.2:80", "--force");
     assert_eq!(enabled(), [true, true]);
     cli.ok("instance disable orders 10.0.0.1:80");
-    watch.wait_for(r#""enabled":false"#);
+    watch.wait_for_stdout(r#""enabled":false"#);
     assert_eq!(enabled(), [false, true]);
     cli.ok("instance disable orders 10.0.0.2:80 --force");
     cli.ok("instance enable orders 10.0.0.1:80");
@@ -37,7 +37,7 @@ fn instances_are_listed_watched_and_disabled() {
 }
 
 #[test]
-fn all_pages_of_a_large_service_are_read() {
+fn service_get_fetches_all_pages_of_instances() {
     let (server, cli) = start();
     let provider = Client::connect(server.grpc_address(), Profile::default()).unwrap();
     let instances: Vec<_> = (1..=501).map(|port| instance("10.0.0.1", port, &[])).collect();

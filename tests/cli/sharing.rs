@@ -10,7 +10,7 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     cli.ok("namespace create dev");
     cli.put("log.txt", "common");
     let (dev, link) =
-        (cli.with("NACRE_NAMESPACE", "dev"), "sharing link l --config * --from public");
+        (cli.env("NACRE_NAMESPACE", "dev"), "sharing link l --config * --from public");
     dev.fails(2, link, "create the export first");
     cli.fails(1, "sharing export e --config * --to typo", "namespace typo does not exist");
     cli.ok("sharing export e --config log* --to dev");
@@ -30,7 +30,7 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     dev.put("log.txt", "own");
     dev.fails(0, "config delete log.txt", "receive the config of namespace public");
 
-    let _watcher = dev.start("config watch log.txt", "");
+    let _watcher = dev.spawn("config watch log.txt", "");
     until("the source lists its linked listener", || {
         let target = "/nacos/v3/console/cs/config/delivery?groupName=DEFAULT_GROUP&dataId=log.txt";
         send_ok(&server, "GET", target).data()["longPolls"] == 1

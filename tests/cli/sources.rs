@@ -38,7 +38,7 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
     server.kill();
     server.start_again();
     let restored = Server::start_in(home, &[], &[]);
-    let pipelines = [&server, &restored].map(|it| cli.with("NACRE_SERVER", &it.address()));
+    let pipelines = [&server, &restored].map(|it| cli.env("NACRE_SERVER", &it.address()));
     for (cli, resolution) in pipelines.iter().zip(["config pull", "config apply"]) {
         write_checkout(cli, "d", &[("a", "20"), ("b", "2"), ("c", "1")]);
         let diff: Value =
@@ -101,7 +101,7 @@ fn pulled_changes_conflict_with_other_checkouts_until_committed() {
     let (_server, cli) = start();
     let pipeline = |code, files: &[(&str, &str)]| {
         write_checkout(&cli, "ci", files);
-        cli.start("config diff ci --source s", "").code();
+        cli.spawn("config diff ci --source s", "").wait_exit_code();
         cli.exits(code, "config apply ci --source s --prune").stderr
     };
     let old = [("a", "1"), ("b", "1")];
@@ -200,7 +200,7 @@ fn apply_identifies_source_by_name_not_by_files() {
 fn apply_writes_nothing_if_one_group_is_denied() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     request(&server, "POST", "/v3/auth/user/admin?password=made-up-123");
-    let cli = Cli::new(&server.address()).with("NACRE_PASSWORD", "made-up-123");
+    let cli = Cli::new(&server.address()).env("NACRE_PASSWORD", "made-up-123");
     let token = cli.ok("login --user nacos");
     for target in [
         "user?username=ci&password=made-up-123",
@@ -210,7 +210,7 @@ fn apply_writes_nothing_if_one_group_is_denied() {
     ] {
         request(&server, "POST", &format!("/v3/auth/{target}&accessToken={}", token.trim()));
     }
-    let (admin, ci) = (cli.with("NACRE_USER", "nacos"), cli.with("NACRE_USER", "ci"));
+    let (admin, ci) = (cli.env("NACRE_USER", "nacos"), cli.env("NACRE_USER", "ci"));
     cli.write("d/A/a", "1");
     cli.write("d/B/b", "1");
     for line in ["config apply d --dry-run", "config apply d"] {
@@ -237,7 +237,7 @@ fn directory_larger_than_one_batch_is_validated_before_any_write() {
 }
 
 #[test]
-fn apply_warns_of_its_limits_below_cluster_version_4() {
+fn apply_warns_of_missing_guarantees_below_cluster_version_4() {
     let mut server = Server::start_with(&["-D", "nacre.cluster.max-version=3"]);
     let cli = Cli::new(&server.address());
     write_checkout(&cli, "d", &[("a", "1"), ("b", "1")]);

@@ -17,13 +17,13 @@ const NO_CONSOLE_PORT: &str = "-D nacos.deployment.type=server";
 
 fn start_node(flags: &str) -> (Cli, RunningCommand) {
     let cli = Cli::new("unused");
-    let running = cli.start(&format!("-D nacre.shards=1 {flags}"), "");
+    let running = cli.spawn(&format!("-D nacre.shards=1 {flags}"), "");
     (cli, running)
 }
 
 fn startup_summary(flags: &str) -> String {
     let (_cli, node) = start_node(flags);
-    node.wait_for("Authentication:");
+    node.wait_for_stdout("Authentication:");
     node.output().stdout
 }
 
@@ -31,7 +31,7 @@ fn startup_summary(flags: &str) -> String {
 fn startup_summary_shows_addresses_data_directory_and_auth_status() {
     let (port, console) = (free_port(), free_port());
     let (cli, node) = start_node(&format!("--port {port} -D nacos.console.port={console}"));
-    node.wait_for("Authentication:  off");
+    node.wait_for_stdout("Authentication:  off");
     let output = node.output();
     for part in [
         format!("Console:         http://127.0.0.1:{port}/nacos/\n"),
@@ -66,7 +66,7 @@ fn a_blocked_standard_output_does_not_delay_the_shutdown() {
 #[test]
 fn startup_summary_reflects_the_settings() {
     let (port, certificates) = (free_port(), Certificates::generate());
-    let tls = as_strs(&certificates.http()).join(" ");
+    let tls = as_strs(&certificates.http_arguments()).join(" ");
     let text = startup_summary(&format!(
         "--host ::1 --port {port} {NO_CONSOLE_PORT} {tls} -D nacos.server.contextPath=/registry \
          -D nacos.core.auth.enabled=true"
@@ -81,7 +81,7 @@ fn startup_summary_reflects_the_settings() {
 }
 
 #[test]
-fn a_json_log_stays_parseable() {
+fn startup_summary_keeps_json_log_parseable() {
     let mut server = Server::start_with(&["-D", "nacre.log.format=json"]);
     server.terminate();
     let log = server.log();
@@ -115,7 +115,7 @@ fn the_actuator_needs_no_login_in_any_function_mode() {
             "--port {port} -D nacos.console.port={console} -D nacos.functionMode={mode} \
              -D nacos.core.auth.enabled=true -D nacos.server.contextPath=/registry"
         ));
-        node.wait_for("is ready");
+        node.wait_for_stdout("is ready");
         for (port, base) in [(port, "/registry/actuator"), (console, "/actuator")] {
             for path in ["health", "health/liveness", "health/readiness"] {
                 assert_response(port, &format!("{base}/{path}"), 200, r#"{"status":"UP"}"#);
@@ -184,5 +184,5 @@ fn nodes_share_a_port_on_different_addresses() {
     let port = free_port();
     let nodes = ["127.0.0.2", "127.0.0.3,127.0.0.3"]
         .map(|host| start_node(&format!("--host {host} --port {port} {NO_CONSOLE_PORT}")));
-    nodes.iter().for_each(|(_, node)| node.wait_for("is ready"));
+    nodes.iter().for_each(|(_, node)| node.wait_for_stdout("is ready"));
 }

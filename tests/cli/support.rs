@@ -28,12 +28,11 @@ pub struct RunningCommand {
 
 impl Cli {
     pub fn new(addresses: &str) -> Self {
-        Self { home: Directory::new("cli"), environment: Vec::new() }
-            .with("NACRE_SERVER", addresses)
+        Self { home: Directory::new("cli"), environment: Vec::new() }.env("NACRE_SERVER", addresses)
     }
 
     /// A copy with the same working directory and one more environment variable.
-    pub fn with(&self, name: &str, value: &str) -> Self {
+    pub fn env(&self, name: &str, value: &str) -> Self {
         let mut environment = self.environment.clone();
         environment.push((name.to_owned(), value.to_owned()));
         Self { home: self.home.clone(), environment }
@@ -52,7 +51,7 @@ impl Cli {
         fs::read_to_string(self.path(name)).expect(name)
     }
 
-    pub fn start(&self, line: &str, input: &str) -> RunningCommand {
+    pub fn spawn(&self, line: &str, input: &str) -> RunningCommand {
         let logs = Directory::new("output");
         let path = |name| logs.path().join(name);
         fs::write(path("stdin"), input).unwrap();
@@ -71,7 +70,7 @@ impl Cli {
 
     #[track_caller]
     pub fn exits(&self, code: i32, line: &str) -> Output {
-        self.start(line, "").exits(code)
+        self.spawn(line, "").exits(code)
     }
 
     #[track_caller]
@@ -93,7 +92,7 @@ impl Cli {
     /// Publishes `content` as the config `name`, which may be followed by flags.
     #[track_caller]
     pub fn put(&self, name: &str, content: &str) -> String {
-        self.start(&format!("config put {name} -"), content).exits(0).stdout
+        self.spawn(&format!("config put {name} -"), content).exits(0).stdout
     }
 
     #[track_caller]
@@ -108,18 +107,18 @@ impl RunningCommand {
         Output { stdout: read("stdout"), stderr: read("stderr") }
     }
 
-    pub fn wait_for(&self, text: &str) {
+    pub fn wait_for_stdout(&self, text: &str) {
         until(text, || self.output().stdout.contains(text));
     }
 
-    pub fn code(&mut self) -> Option<i32> {
+    pub fn wait_exit_code(&mut self) -> Option<i32> {
         until(&self.line, || self.child.try_wait().unwrap().is_some());
         self.child.wait().unwrap().code()
     }
 
     #[track_caller]
     pub fn exits(mut self, code: i32) -> Output {
-        let (actual, output) = (self.code(), self.output());
+        let (actual, output) = (self.wait_exit_code(), self.output());
         assert_eq!(actual, Some(code), "{}\n{}{}", self.line, output.stdout, output.stderr);
         output
     }

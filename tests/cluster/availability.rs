@@ -56,7 +56,7 @@ fn redirect(bed: &Testbed, node: usize, client: &Client) {
 
 #[test]
 fn redirected_provider_stays_listed_until_its_new_connection_closes() {
-    let (bed, _) = Testbed::running(&[LONG_GRACE]);
+    let (bed, _) = Testbed::start_cluster(&[LONG_GRACE]);
     let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
@@ -69,8 +69,8 @@ fn redirected_provider_stays_listed_until_its_new_connection_closes() {
 }
 
 #[test]
-fn a_redirected_provider_can_deregister_before_it_has_registered_again() {
-    let (bed, _) = Testbed::running(&[LONG_GRACE]);
+fn redirected_provider_can_deregister_before_it_re_registers() {
+    let (bed, _) = Testbed::start_cluster(&[LONG_GRACE]);
     let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
@@ -81,7 +81,7 @@ fn a_redirected_provider_can_deregister_before_it_has_registered_again() {
 
 #[test]
 fn a_redirected_provider_that_does_not_return_expires() {
-    let (bed, _) = Testbed::running(&["nacre.naming.redirect-grace-ms=500"]);
+    let (bed, _) = Testbed::start_cluster(&["nacre.naming.redirect-grace-ms=500"]);
     let provider = register_provider(&bed, 0, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     redirect(&bed, 0, &provider);
@@ -92,7 +92,7 @@ fn a_redirected_provider_that_does_not_return_expires() {
 /// on both sides, so the test needs no sleep.
 #[test]
 fn only_quorum_side_of_partition_expires_remote_instances() {
-    let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
+    let (bed, _) = Testbed::start_cluster(&["nacre.naming.unreachable-retention-ms=1000"]);
     let _providers =
         [register_provider(&bed, 0, "majority"), register_provider(&bed, 2, "minority")];
     wait_listed(&bed, &ALL, "majority", 1);
@@ -109,7 +109,7 @@ fn only_quorum_side_of_partition_expires_remote_instances() {
 
 #[test]
 fn restarted_node_gets_unreachable_members_instances_from_a_peer() {
-    let (mut bed, [leader, restarted, unreachable]) = Testbed::running(&[]);
+    let (mut bed, [leader, restarted, unreachable]) = Testbed::start_cluster(&[]);
     bed[restarted].kill();
     let _provider = register_provider(&bed, unreachable, "orders");
     wait_listed(&bed, &[leader], "orders", 1);
@@ -131,7 +131,7 @@ fn restarted_node_gets_unreachable_members_instances_from_a_peer() {
 
 #[test]
 fn node_restarted_in_a_partition_serves_no_incomplete_list() {
-    let (mut bed, _) = Testbed::running(&[]);
+    let (mut bed, _) = Testbed::start_cluster(&[]);
     bed[2].kill();
     let _provider = register_provider(&bed, 0, "orders");
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
@@ -145,7 +145,7 @@ fn node_restarted_in_a_partition_serves_no_incomplete_list() {
 
 #[test]
 fn provider_that_left_a_frozen_node_stays_listed_when_node_resumes() {
-    let (bed, [_, frozen, _]) = Testbed::running(&[LONG_GRACE]);
+    let (bed, [_, frozen, _]) = Testbed::start_cluster(&[LONG_GRACE]);
     let provider = register_provider(&bed, frozen, "orders");
     wait_listed(&bed, &ALL, "orders", 1);
     let others: Vec<usize> = ALL.into_iter().filter(|node| *node != frozen).collect();
@@ -158,7 +158,7 @@ fn provider_that_left_a_frozen_node_stays_listed_when_node_resumes() {
 
 #[test]
 fn wiped_node_is_unready_after_full_restart_until_clients_return() {
-    let (mut bed, _) = Testbed::running(&[]);
+    let (mut bed, _) = Testbed::start_cluster(&[]);
     let _provider = register_provider(&bed, 0, "orders");
     for node in [0, 1] {
         let file = bed[node].data.join("instances");

@@ -20,7 +20,7 @@ fn a_partitioned_or_stopped_member_marks_its_backups_as_stale() {
     let backups = Directory::new("stale-backups");
     let directory = format!("nacre.backup.directory={}", backups.path().display());
     let settings = [&*directory, "nacre.backup.interval-seconds=1", "nacre.backup.keep=1"];
-    let (mut bed, [leader, isolated, other]) = Testbed::running(&settings);
+    let (mut bed, [leader, isolated, other]) = Testbed::start_cluster(&settings);
     let endpoint = bed[isolated].endpoint().clone();
     let wait_metric = |name: &str, condition: fn(f64) -> bool| {
         wait_until(name, || endpoint.metric(name).is_some_and(condition));

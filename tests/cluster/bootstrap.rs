@@ -47,7 +47,7 @@ fn bootstrap_never_only_joins_an_existing_cluster() {
     ALL.into_iter().for_each(|node| bed[node].start());
     assert_stay_unready(&mut bed, &ALL);
 
-    let (mut bed, [leader, wiped, _]) = Testbed::running(&[]);
+    let (mut bed, [leader, wiped, _]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "v1");
     bed[wiped].kill();
     bed[wiped].wipe();
@@ -93,7 +93,7 @@ fn nodes_that_are_killed_during_bootstrap_still_form_one_cluster() {
 
 #[test]
 fn a_node_that_restarts_before_it_has_joined_does_not_bootstrap_alone() {
-    let (mut bed, [leader, follower, wiped]) = Testbed::running(&[]);
+    let (mut bed, [leader, follower, wiped]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "real");
     bed.wait_content(&ALL, "app", "real");
     let id = bed[leader].status().cluster_id();
@@ -112,8 +112,8 @@ fn a_node_that_restarts_before_it_has_joined_does_not_bootstrap_alone() {
 }
 
 #[test]
-fn a_survivor_does_not_merge_into_a_newer_cluster() {
-    let (mut bed, [first, survivor, second]) = Testbed::running(&[]);
+fn member_of_old_cluster_does_not_join_rebootstrapped_cluster() {
+    let (mut bed, [first, survivor, second]) = Testbed::start_cluster(&[]);
     bed.publish(first, "old", "old");
     bed.wait_content(&ALL, "old", "old");
     let old_id = bed[survivor].status().cluster_id();
@@ -133,7 +133,7 @@ fn a_survivor_does_not_merge_into_a_newer_cluster() {
     assert_stay_unready(&mut bed, &[survivor]);
     let status = bed[survivor].status();
     assert_eq!((status.code, status.cluster_id()), (Some(1), old_id));
-    assert_eq!(bed[first].endpoint().read("old"), Ok(None));
+    assert_eq!(bed[first].endpoint().read_config("old"), Ok(None));
     bed[survivor].kill();
     let configs = bed[survivor].run(&["inspect", "configs"]).expect("inspect the survivor");
     assert!(configs.contains("old") && !configs.contains("new"), "{configs}");

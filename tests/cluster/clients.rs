@@ -1,7 +1,7 @@
 //! Clients that run while nodes fail: compare-and-swap writers, providers and watchers. No
 //! acknowledged write may be lost, and no watcher may receive an empty list.
 
-use crate::cluster::swaps::{CasAttempt, Outcome, check_chain};
+use crate::cluster::swaps::{CasAttempt, Outcome, check_cas_chain};
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::http::{self, get_text, send};
 use nacre_testkit::random::Random;
@@ -86,7 +86,7 @@ impl Clients {
     }
 
     /// Stops all clients, and checks that acknowledged writes form one chain to the final value.
-    pub fn finish(self) {
+    pub fn stop_and_verify(self) {
         self.work.is_stopped.store(true, Ordering::Relaxed);
         let lists: u64 =
             self.watchers.into_iter().map(|handle| handle.join().expect("no empty list")).sum();
@@ -94,7 +94,7 @@ impl Clients {
         let writers = self.writers.into_iter();
         let swaps: Vec<CasAttempt> =
             writers.flat_map(|handle| handle.join().expect("a writer")).collect();
-        let value = |node: &NodeAddresses| read(node.http).map(|(value, _)| value);
+        let value = |node: &NodeAddresses| read_value_and_md5(node.http).map(|(value, _)| value);
         let last = || value(&self.work.nodes[0]);
         until("all nodes have the same value", || {
             self.work.nodes.iter().all(|node| value(node) == last())
@@ -102,7 +102,7 @@ impl Clients {
         let done = swaps.iter().filter(|swap| swap.outcome == Outcome::Applied).count();
         println!("{done} of {} swaps; {lists} lists", swaps.len());
         assert!(done > 0 && lists > 0);
-        assert_eq!(check_chain("first", &last().expect("a value"), &swaps), Ok(()));
+        assert_eq!(check_cas_chain("first", &last().expect("a value"), &swaps), Ok(()));
     }
 }
 
@@ -120,7 +120,7 @@ pub fn try_publish(node: NodeAddresses, data_id: &str, content: &str) -> bool {
     response.is_ok_and(|response| response.status == 200 && response.body == b"true")
 }
 
-fn service() -> ServiceName {
+fn provider_service() -> ServiceName {
     ServiceName::public("kept")
 }
 
@@ -131,7 +131,7 @@ fn run_writer(work: &Workload, writer: u64) -> Vec<CasAttempt> {
     while work.is_running() {
         thread::sleep(REQUEST_INTERVAL);
         let node = work.random_node(&mut random).http;
-        let Some((replaced, md5)) = read(node) else { continue };
+        let Some((replaced, md5)) = read_value_and_md5(node) else { continue };
         let written = format!("{writer}-{}", swaps.len());
         let target = format!("{CONFIG_PATH}&content={written}");
         let outcome = match http::request(node, "POST", &target).header("casMd5", &md5).try_send() {
@@ -144,7 +144,7 @@ fn run_writer(work: &Workload, writer: u64) -> Vec<CasAttempt> {
     swaps
 }
 
-fn read(node: SocketAddr) -> Option<(String, String)> {
+fn read_value_and_md5(node: SocketAddr) -> Option<(String, String)> {
     let response = http::request(node, "GET", CONFIG_PATH).try_send().ok()?;
     let md5 = response.header("content-md5")?.to_owned();
     Some((response.ok_text()?, md5))
@@ -157,7 +157,7 @@ fn run_provider(work: &Workload, number: usize) {
     while work.is_running() {
         thread::sleep(REQUEST_INTERVAL);
         let Some(client) = work.connect(&mut random) else { continue };
-        if client.register(&service(), &own).is_err() {
+        if client.register(&provider_service(), &own).is_err() {
             continue;
         }
         while work.is_running() && !client.is_closed() {
@@ -173,7 +173,7 @@ fn run_watcher(work: &Workload, watcher: u64) -> u64 {
     while work.is_running() {
         thread::sleep(REQUEST_INTERVAL);
         let Some(client) = work.connect(&mut random) else { continue };
-        let Ok(first) = client.subscribe(&service(), "") else { continue };
+        let Ok(first) = client.subscribe(&provider_service(), "") else { continue };
         assert!(!first.hosts.is_empty(), "an empty response after {lists} lists: {first:?}");
         lists += 1;
         while work.is_running() && !client.is_closed() {

@@ -61,8 +61,8 @@ fn node_rejoins_after_disk_loss() {
 fn nodes_that_start_late_join_the_same_group() {
     let mut nodes = Nodes::spawn(3);
     nodes.nodes[2].kill();
-    nodes.nodes[0].wait();
-    nodes.nodes[1].wait();
+    nodes.nodes[0].wait_ready();
+    nodes.nodes[1].wait_ready();
     assert!(nodes.publish(0, "early", "here"));
     nodes.nodes[2].start_again();
     until("the late node catches up", || nodes.content(2, "early").is_some());
@@ -70,7 +70,7 @@ fn nodes_that_start_late_join_the_same_group() {
 
 /// A node must be stoppable while it waits, because the other nodes may never start.
 #[test]
-fn a_node_that_waits_for_a_majority_can_be_stopped() {
+fn node_waiting_for_quorum_can_be_stopped() {
     let mut nodes = Nodes::spawn(3);
     nodes.nodes[1].kill();
     nodes.nodes[2].kill();
@@ -79,7 +79,7 @@ fn a_node_that_waits_for_a_majority_can_be_stopped() {
     for node in &mut nodes.nodes {
         node.respawn();
     }
-    nodes.nodes.iter_mut().for_each(Server::wait);
+    nodes.nodes.iter_mut().for_each(Server::wait_ready);
     assert!(nodes.publish(0, "kept", "here"));
     nodes.nodes.iter_mut().for_each(Server::kill);
     nodes.nodes[0].respawn();

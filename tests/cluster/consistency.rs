@@ -49,7 +49,7 @@ fn raft_files(node: &Server) -> StoreContext {
     StoreContext { files: Arc::new(directory), health: Arc::default(), counters: Arc::default() }
 }
 
-fn await_checks(node: &Server, count: u64) {
+fn await_state_checks(node: &Server, count: u64) {
     let target = metric(node, CHECKS_METRIC).expect("the counter") + count as f64;
     until("the node compares its state", || metric(node, CHECKS_METRIC) >= Some(target));
 }
@@ -94,19 +94,19 @@ fn downgrade_is_possible_only_until_the_version_rises() {
     };
     for binary in [binary(), old.clone().into(), binary()] {
         restart(&mut nodes.nodes[0], binary);
-        nodes.nodes[0].wait();
+        nodes.nodes[0].wait_ready();
         until("the cluster accepts writes", || nodes.publish(0, "kept", "mixed"));
     }
     assert_eq!(cluster_version(&nodes.nodes[0]), old_version);
     for node in &mut nodes.nodes[1..] {
         restart(node, binary());
-        node.wait();
+        node.wait_ready();
     }
     let node = &mut nodes.nodes[0];
     until("the version rises", || cluster_version(node) == VERSION);
     if old_version == VERSION {
         restart(node, old.into());
-        node.wait();
+        node.wait_ready();
         until("the previous release accepts writes", || nodes.publish(0, "kept", "returned"));
         return;
     }
@@ -155,7 +155,7 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
 }
 
 /// Changes a config in the checkpoint of a stopped node, with valid checksums.
-fn alter_config(node: &Server, from: &str, to: &str) {
+fn tamper_with_config(node: &Server, from: &str, to: &str) {
     let mut file = StateFile::new(&raft_files(node));
     let (_, head) = file.open(UNUSED_IDENTITY, false, None).expect("open the state");
     let (mut records, ..) = file.load_batch(None, Default::default()).expect("read the state");
@@ -172,9 +172,9 @@ fn alter_config(node: &Server, from: &str, to: &str) {
 fn diverged_node_stops_serving_until_its_data_is_replaced() {
     let mut nodes = Nodes::start_with(3, &[FREQUENT_CHECKS]);
     until("the cluster accepts writes", || nodes.publish(2, "kept", "right"));
-    await_checks(&nodes.nodes[2], 1);
+    await_state_checks(&nodes.nodes[2], 1);
     assert!(nodes.nodes[2].terminate().success());
-    alter_config(&nodes.nodes[2], "right", "wrong");
+    tamper_with_config(&nodes.nodes[2], "right", "wrong");
     nodes.nodes[2].respawn();
     let has_diverged = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
     until("the node detects its divergence", || has_diverged(&nodes.nodes[2]));
@@ -194,14 +194,14 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     }
     // Even with the content corrected, the divergence marker keeps the node out of service.
     assert!(nodes.nodes[2].terminate().success());
-    alter_config(&nodes.nodes[2], "wrong", "right");
+    tamper_with_config(&nodes.nodes[2], "wrong", "right");
     nodes.nodes[2].respawn();
     until("the node is still marked as diverged", || has_diverged(&nodes.nodes[2]));
     assert!(!is_ready(&nodes.nodes[2]));
     nodes.nodes[2].kill();
     fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");
     nodes.nodes[2].start_again();
-    await_checks(&nodes.nodes[2], 1);
+    await_state_checks(&nodes.nodes[2], 1);
     assert_eq!(nodes.content(2, "kept").as_deref(), Some("right"));
     until("the alerts clear", || {
         nodes.nodes.iter().all(|node| metric(node, MISMATCH_METRIC) == Some(0.0))
@@ -233,7 +233,7 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     };
     let writers: Vec<_> = ports.into_iter().map(write).collect();
     for node in &mut nodes.nodes {
-        await_checks(node, 2);
+        await_state_checks(node, 2);
         node.kill();
         node.start_again();
     }
@@ -244,12 +244,12 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     let large = large.to_string();
     until("the log is purged", || {
         client.call_raw("ConfigPublishRequest", large.as_bytes(), &[]).expect("a response");
-        nodes.nodes[..2].iter().all(has_purged)
+        nodes.nodes[..2].iter().all(has_purged_log)
     });
     nodes.nodes[2].kill();
     fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");
     nodes.nodes[2].start_again();
-    nodes.nodes.iter().for_each(|node| await_checks(node, 3));
+    nodes.nodes.iter().for_each(|node| await_state_checks(node, 3));
     is_done.store(true, Ordering::Relaxed);
     writers.into_iter().for_each(|writer| writer.join().expect("a writer"));
     for node in &nodes.nodes {
@@ -257,7 +257,7 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     }
 }
 
-fn has_purged(node: &Server) -> bool {
+fn has_purged_log(node: &Server) -> bool {
     let output = node.run_command(&["status", "--json"]).stdout;
     let status: serde_json::Value = serde_json::from_slice(&output).expect("JSON");
     status["store"]["log_purged"].is_u64()

@@ -14,7 +14,7 @@ fn console_data(node: &Server, path: &str) -> Value {
 }
 
 #[test]
-fn pages_aggregate_all_nodes_and_name_unreachable_ones() {
+fn console_aggregates_all_nodes_and_lists_unreachable_ones() {
     let mut nodes = Nodes::start(3);
     let provider = nodes.client(0);
     let orders = ServiceName::public("orders");

@@ -18,7 +18,7 @@ fn service(number: usize) -> ServiceName {
 }
 
 /// The sum of the series of a metric that have all these labels.
-fn metric(node: &Server, name: &str, labels: &[&str]) -> usize {
+fn metric_sum(node: &Server, name: &str, labels: &[&str]) -> usize {
     let page = get_text(node.http_port(), "/metrics").expect("the metrics");
     let series = page.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '));
     let is_selected = |rest: &str| {
@@ -29,13 +29,14 @@ fn metric(node: &Server, name: &str, labels: &[&str]) -> usize {
 }
 
 fn received_bytes(node: &Server, path: &str) -> usize {
-    metric(node, "nacre_distro_bytes_total", &[path, "\"received\""])
+    metric_sum(node, "nacre_distro_bytes_total", &[path, "\"received\""])
 }
 
 /// Returns the number of sending links and of receiving links on each core of a node.
-fn links(node: &Server, cores: usize) -> [Vec<usize>; 2] {
+fn link_counts(node: &Server, cores: usize) -> [Vec<usize>; 2] {
     ["sender", "receiver"].map(|role| {
-        let count = |core| metric(node, "nacre_distro_links", &[role, &format!("core=\"{core}\"")]);
+        let count =
+            |core| metric_sum(node, "nacre_distro_links", &[role, &format!("core=\"{core}\"")]);
         (0..cores).map(count).collect()
     })
 }
@@ -47,7 +48,7 @@ fn register_all(client: &Client, ip: &str) {
     }
 }
 
-fn lists_all(client: &Client, ips: &[&str]) -> bool {
+fn all_services_have_ips(client: &Client, ips: &[&str]) -> bool {
     let expected: Vec<String> = ips.iter().map(|ip| format!("{ip}:80")).collect();
     (0..SERVICES).all(|number| {
         addresses(&client.query(&service(number), "", false).expect("query")) == expected
@@ -57,7 +58,7 @@ fn lists_all(client: &Client, ips: &[&str]) -> bool {
 fn await_lists(nodes: &Nodes, ips: &[&str]) {
     for node in 0..nodes.nodes.len() {
         let client = nodes.client(node);
-        until("a node lists the instances of all nodes", || lists_all(&client, ips));
+        until("a node lists the instances of all nodes", || all_services_have_ips(&client, ips));
     }
 }
 
@@ -73,11 +74,11 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
     for (shards, node) in (1..).zip(&mut nodes.nodes) {
         restart_with(node, &format!("nacre.shards={shards}"));
     }
-    nodes.nodes.iter_mut().for_each(Server::wait);
+    nodes.nodes.iter_mut().for_each(Server::wait_ready);
     // On the three-core node, the middle core shares slots with both cores of the two-core node.
     for (node, expected) in nodes.nodes.iter().zip([vec![5], vec![3, 3], vec![2, 3, 2]]) {
         until("every core has its links", || {
-            links(node, expected.len()).iter().all(|links| *links == expected)
+            link_counts(node, expected.len()).iter().all(|counts| *counts == expected)
         });
     }
     let ips = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
@@ -94,7 +95,10 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
     nodes.nodes[1].remove_setting("nacre.shards");
     nodes.nodes[1].add_arguments(&["-D", "nacre.shards=5"]);
     nodes.nodes[1].start_again();
-    assert!(lists_all(&nodes.client(1), &ips), "a node serves only when it has all instances");
+    assert!(
+        all_services_have_ips(&nodes.client(1), &ips),
+        "a node serves only when it has all instances"
+    );
     let [first, ..] = providers;
     first.kill();
     let returned = nodes.client(1);
@@ -114,7 +118,7 @@ fn switching_to_core_links_pushes_no_empty_list() {
     const LIMIT: &str = "nacre.cluster.max-version";
     let mut nodes = Nodes::spawn_with(3, vec!["nacre.shards=2".to_owned()]);
     restart_with(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
-    nodes.nodes.iter_mut().for_each(Server::wait);
+    nodes.nodes.iter_mut().for_each(Server::wait_ready);
     let (provider, watcher) = (nodes.client(0), nodes.client(1));
     register_all(&provider, "10.0.0.1");
     await_lists(&nodes, &["10.0.0.1"]);
@@ -135,9 +139,9 @@ fn switching_to_core_links_pushes_no_empty_list() {
             let changed = instance("10.0.0.1", 80, &[("round", &round.to_string())]);
             provider.register(&service(number), &changed).expect("register");
         }
-        links(&nodes.nodes[1], 2) == [[2, 2], [2, 2]]
+        link_counts(&nodes.nodes[1], 2) == [[2, 2], [2, 2]]
     });
-    nodes.nodes[2].wait();
+    nodes.nodes[2].wait_ready();
     register_all(&provider, "10.0.0.2");
     await_lists(&nodes, &["10.0.0.2"]);
     assert!(received_bytes(&nodes.nodes[1], "core_link") > SERVICES * PAYLOAD_BYTES);
@@ -161,7 +165,7 @@ fn blocked_core_links_raise_an_alert_until_they_reconnect() {
         client
     });
     register_all(&provider, "10.0.0.1");
-    wait_until("the control connection", || lists_all(&reader, &["10.0.0.1"]));
+    wait_until("the control connection", || all_services_have_ips(&reader, &["10.0.0.1"]));
     bed.network.block_new_connections(0, 1);
     bed[2].kill();
     bed[2].settings.pop();
@@ -185,5 +189,5 @@ fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     bed.network.heal();
     bed.wait_healthy(&[0, 1, 2]);
     wait_until("readiness", || bed[1].endpoint().is_ready());
-    wait_until("the missed change", || lists_all(&reader, &["10.0.0.2"]));
+    wait_until("the missed change", || all_services_have_ips(&reader, &["10.0.0.2"]));
 }

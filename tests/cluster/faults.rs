@@ -15,7 +15,7 @@ const DEFAULT_FAULTS: u64 = 6;
 /// The longest time that a node is down or frozen.
 const DOWN_MS_MAX: u64 = 2_000;
 
-fn signal(node: &Server, name: &str) {
+fn send_signal(node: &Server, name: &str) {
     let sent = Command::new("kill").args([name, &node.pid().to_string()]).status();
     assert!(sent.expect("run kill").success());
 }
@@ -31,19 +31,19 @@ fn kill_and_restart(node: &mut Server, downtime: Duration) -> &'static str {
 fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
     let victim = random.below(nodes.nodes.len() as u64) as usize;
     // This is how long the fault lasts; the sleep does not wait for any condition.
-    let length = Duration::from_millis(random.below(DOWN_MS_MAX));
+    let duration = Duration::from_millis(random.below(DOWN_MS_MAX));
     let node = &mut nodes.nodes[victim];
     match random.below(6) {
-        0 | 1 => kill_and_restart(node, length),
+        0 | 1 => kill_and_restart(node, duration),
         2 => {
             node.terminate();
             node.start_again();
             "a node is restarted gracefully"
         }
         3 => {
-            signal(node, "-STOP");
-            thread::sleep(length);
-            signal(node, "-CONT");
+            send_signal(node, "-STOP");
+            thread::sleep(duration);
+            send_signal(node, "-CONT");
             "a node is frozen"
         }
         4 => {
@@ -55,7 +55,7 @@ fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
         _ => {
             nodes.nodes.iter_mut().for_each(Server::kill);
             nodes.nodes.iter_mut().for_each(Server::respawn);
-            nodes.nodes.iter_mut().for_each(Server::wait);
+            nodes.nodes.iter_mut().for_each(Server::wait_ready);
             "all nodes are killed"
         }
     }
@@ -93,8 +93,8 @@ fn random_faults_cause_no_lost_write_or_empty_list() {
         let started_at = Instant::now();
         let name = match kills {
             Some(_) => {
-                let length = Duration::from_millis(random.below(DOWN_MS_MAX));
-                kill_and_restart(&mut nodes.nodes[round as usize % 3], length)
+                let downtime = Duration::from_millis(random.below(DOWN_MS_MAX));
+                kill_and_restart(&mut nodes.nodes[round as usize % 3], downtime)
             }
             None => inject_fault(&mut nodes, &mut random),
         };
@@ -105,5 +105,5 @@ fn random_faults_cause_no_lost_write_or_empty_list() {
         clients.assert_watchers_running();
     }
     println!("whole after {longest:?} at most");
-    clients.finish();
+    clients.stop_and_verify();
 }

@@ -7,7 +7,7 @@ use nacre_testkit::testbed::{STABLE_LEADER, Testbed, wait_for, wait_until};
 use std::io::ErrorKind;
 use std::net::TcpStream;
 
-fn await_links(bed: &Testbed, expected: [u32; 3]) {
+fn await_core_link_counts(bed: &Testbed, expected: [u32; 3]) {
     let count = |node: usize| -> u32 {
         let (_, page) = bed[node].endpoint().get("/metrics").expect("the metrics");
         let series = page.lines().filter(|line| line.starts_with("nacre_distro_links{"));
@@ -21,18 +21,18 @@ fn await_links(bed: &Testbed, expected: [u32; 3]) {
 }
 
 #[test]
-fn rules_select_connections_by_direction_and_kind() {
-    let (bed, _) = Testbed::running(&[STABLE_LEADER, "nacre.shards=1"]);
-    await_links(&bed, [2, 2, 2]);
+fn firewall_rules_match_connections_by_direction_and_kind() {
+    let (bed, _) = Testbed::start_cluster(&[STABLE_LEADER, "nacre.shards=1"]);
+    await_core_link_counts(&bed, [2, 2, 2]);
     bed.network.add_rule(Rule::REJECT.from(0).to(1).kind(ConnectionKind::CoreLink));
-    await_links(&bed, [2, 1, 2]);
+    await_core_link_counts(&bed, [2, 1, 2]);
     bed.network.add_rule(Rule::DROP.kind(ConnectionKind::CoreLink));
-    await_links(&bed, [0, 0, 0]);
+    await_core_link_counts(&bed, [0, 0, 0]);
     (0..3).for_each(|node| bed.publish(node, "app", "over control connections"));
 
     let connect = || TcpStream::connect(peer_address(bed[2].endpoint().ip())).map_err(|e| e.kind());
     bed.network.add_rule(Rule::REJECT.to(2));
     wait_until("a refused connection", || connect().err() == Some(ErrorKind::ConnectionRefused));
     bed.network.heal();
-    await_links(&bed, [2, 2, 2]);
+    await_core_link_counts(&bed, [2, 2, 2]);
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 /// Enough instances that every member is responsible for probing some.
 const INSTANCES: usize = 24;
 
-fn restart(nodes: &mut Nodes, node: usize, mode: &str) {
+fn restart_in_mode(nodes: &mut Nodes, node: usize, mode: &str) {
     let server = &mut nodes.nodes[node];
     server.terminate();
     server.remove_setting("nacos.functionMode");
@@ -17,14 +17,14 @@ fn restart(nodes: &mut Nodes, node: usize, mode: &str) {
     server.start_again();
 }
 
-fn request(nodes: &Nodes, node: usize, method: &str, target: &str) -> Option<String> {
+fn try_request(nodes: &Nodes, node: usize, method: &str, target: &str) -> Option<String> {
     http::request(&nodes.nodes[node], method, &format!("/nacos{target}")).try_send().ok()?.ok_text()
 }
 
 /// Returns the numbers of healthy and unhealthy instances.
-fn health(nodes: &Nodes, node: usize, service: &str) -> [usize; 2] {
+fn health_counts(nodes: &Nodes, node: usize, service: &str) -> [usize; 2] {
     let target = format!("/v3/admin/ns/instance/list?serviceName={service}");
-    let body = request(nodes, node, "GET", &target).unwrap_or_default();
+    let body = try_request(nodes, node, "GET", &target).unwrap_or_default();
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
     let hosts = json["data"].as_array().cloned().unwrap_or_default();
     [true, false].map(|healthy| hosts.iter().filter(|host| host["healthy"] == healthy).count())
@@ -34,8 +34,8 @@ fn health(nodes: &Nodes, node: usize, service: &str) -> [usize; 2] {
 fn member_with_a_disabled_module_still_stores_data_and_runs_probes() {
     let (naming, config) = (1, 2);
     let mut nodes = Nodes::start_with(3, &["nacos.functionMode=all"]);
-    restart(&mut nodes, naming, "naming");
-    restart(&mut nodes, config, "config");
+    restart_in_mode(&mut nodes, naming, "naming");
+    restart_in_mode(&mut nodes, config, "config");
     until("a publish", || nodes.publish(config, "app", "v1"));
     assert_eq!(nodes.content(naming, "app"), None);
 
@@ -44,23 +44,23 @@ fn member_with_a_disabled_module_still_stores_data_and_runs_probes() {
         let address = format!("/v1/ns/instance?ip=127.0.0.1&port={}", port.number());
         for service in ["serviceName=probed&ephemeral=false", "serviceName=beating"] {
             let target = format!("{address}&{service}");
-            until("a registration", || request(&nodes, naming, "POST", &target).is_some());
+            until("a registration", || try_request(&nodes, naming, "POST", &target).is_some());
         }
     }
     until("every HTTP instance", || {
-        health(&nodes, 0, "beating").iter().sum::<usize>() == INSTANCES
+        health_counts(&nodes, 0, "beating").iter().sum::<usize>() == INSTANCES
     });
-    until("a probe of every instance", || health(&nodes, 0, "probed") == [0, INSTANCES]);
+    until("a probe of every instance", || health_counts(&nodes, 0, "probed") == [0, INSTANCES]);
 
     let target = "/v3/admin/core/plugin/availability?pluginType=encryption&pluginName=aes";
     until("the plugin states of all members", || {
-        let body = request(&nodes, 0, "GET", target).unwrap_or_default();
+        let body = try_request(&nodes, 0, "GET", target).unwrap_or_default();
         let json: Value = serde_json::from_str(&body).unwrap_or_default();
         (0..3).all(|node| json["data"][nodes.nodes[node].address()] == (node != naming))
     });
 
-    restart(&mut nodes, naming, "all");
-    restart(&mut nodes, config, "all");
+    restart_in_mode(&mut nodes, naming, "all");
+    restart_in_mode(&mut nodes, config, "all");
     until("the config", || nodes.content(naming, "app").as_deref() == Some("v1"));
-    until("the instances", || health(&nodes, config, "probed") == [0, INSTANCES]);
+    until("the instances", || health_counts(&nodes, config, "probed") == [0, INSTANCES]);
 }

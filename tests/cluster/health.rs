@@ -9,7 +9,7 @@ const ALL: [usize; 3] = [0, 1, 2];
 
 #[test]
 fn without_a_quorum_status_fails_and_the_node_stays_ready() {
-    let (mut bed, [leader, survivor, other]) = Testbed::running(&[]);
+    let (mut bed, [leader, survivor, other]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "v1");
     bed.wait_content(&ALL, "app", "v1");
     bed[other].kill();
@@ -23,12 +23,12 @@ fn without_a_quorum_status_fails_and_the_node_stays_ready() {
     wait_until("the metric", || endpoint.metric("nacre_raft_has_quorum") == Some(0.0));
     assert_eq!(bed[survivor].status().code, Some(1));
     assert_throughout(Duration::from_secs(5), || assert!(endpoint.is_ready()));
-    assert_eq!(endpoint.read("app"), Ok(Some("v1".into())));
+    assert_eq!(endpoint.read_config("app"), Ok(Some("v1".into())));
 }
 
 #[test]
 fn a_follower_with_a_frozen_disk_becomes_unready_and_sheds_its_clients() {
-    let (mut bed, [leader, frozen, other]) = Testbed::running(&[]);
+    let (mut bed, [leader, frozen, other]) = Testbed::start_cluster(&[]);
     let client = Client::connect(bed[frozen].endpoint().grpc(), Profile::default());
     let client = client.expect("connect");
     bed[frozen].disk.set_fault(Some(DiskFault::Hung));
@@ -41,7 +41,7 @@ fn a_follower_with_a_frozen_disk_becomes_unready_and_sheds_its_clients() {
     // The node remains behind, and so unready, after the writes stop.
     assert_throughout(Duration::from_secs(3), || {
         let endpoint = bed[frozen].endpoint();
-        assert!(!endpoint.is_ready(), "ready with {:?} of {version}", endpoint.read("app"));
+        assert!(!endpoint.is_ready(), "ready with {:?} of {version}", endpoint.read_config("app"));
     });
     assert_eq!(bed[frozen].status().code, Some(1));
     let list = bed[frozen].endpoint().instance_count("orders");
@@ -61,7 +61,7 @@ fn a_follower_with_a_frozen_disk_becomes_unready_and_sheds_its_clients() {
 
 #[test]
 fn a_restarted_node_is_not_ready_until_its_peers_reach_it() {
-    let (mut bed, [leader, restarted, _]) = Testbed::running(&[]);
+    let (mut bed, [leader, restarted, _]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "old");
     bed[restarted].terminate();
     bed.publish(leader, "app", "new");
@@ -77,6 +77,6 @@ fn a_restarted_node_is_not_ready_until_its_peers_reach_it() {
     assert_throughout(Duration::from_secs(25), || assert!(!endpoint.is_ready()));
     bed.network.heal();
     wait_until("readiness", || endpoint.is_ready());
-    assert_eq!(endpoint.read("app"), Ok(Some("new".into())));
+    assert_eq!(endpoint.read_config("app"), Ok(Some("new".into())));
     assert_eq!(endpoint.instance_count("orders"), Ok(1));
 }

@@ -8,7 +8,7 @@ use nacre_testkit::wait::until;
 const WRITES_PER_NODE: usize = 10;
 
 #[test]
-fn only_one_node_notifies_of_a_change() {
+fn webhook_is_called_by_only_one_node_per_change() {
     let receiver = StatusServer::start(200);
     let address = format!("http://127.0.0.1:{}/", receiver.port());
     let url = format!("nacos.core.config.plugin.webhook.url={address}");

@@ -28,35 +28,35 @@ impl Hosts {
             return None;
         }
         // A killed test leaves its bridge behind, and possibly its nodes.
-        let is_unused = |number: &u8| !ip(&format!("link show nacre{number}"));
+        let is_unused = |number: &u8| !try_run_ip(&format!("link show nacre{number}"));
         let reserve = |number| Some((number, try_lock(&format!("hosts-{number}"))?));
         let free = (1..=250).filter_map(reserve).find(|(number, _)| is_unused(number));
         let (number, _lock) = free.expect("an unused subnet");
         let hosts = Self { number, _lock, count, home: Directory::new("hosts"), nodes: Vec::new() };
-        let bridge = hosts.bridge();
-        if !ip(&format!("link add {bridge} type bridge")) {
+        let bridge = hosts.bridge_name();
+        if !try_run_ip(&format!("link add {bridge} type bridge")) {
             skipped("no permission to create network namespaces (requires root)");
             return None;
         }
-        ip_ok(&format!("addr add {}/24 dev {bridge}", hosts.address(254)));
-        ip_ok(&format!("link set {bridge} up"));
+        run_ip(&format!("addr add {}/24 dev {bridge}", hosts.address(254)));
+        run_ip(&format!("link set {bridge} up"));
         for host in 1..=count {
-            let (name, link) = (hosts.name(host), format!("{bridge}-{host}"));
-            ip_ok(&format!("netns add {name}"));
-            ip_ok(&format!("link add {link} type veth peer name eth0 netns {name}"));
-            ip_ok(&format!("link set {link} master {bridge} up"));
-            ip_ok(&format!("-n {name} addr add {}/24 dev eth0", hosts.address(host)));
-            ip_ok(&format!("-n {name} link set eth0 up"));
-            ip_ok(&format!("-n {name} link set lo up"));
+            let (name, link) = (hosts.netns(host), format!("{bridge}-{host}"));
+            run_ip(&format!("netns add {name}"));
+            run_ip(&format!("link add {link} type veth peer name eth0 netns {name}"));
+            run_ip(&format!("link set {link} master {bridge} up"));
+            run_ip(&format!("-n {name} addr add {}/24 dev eth0", hosts.address(host)));
+            run_ip(&format!("-n {name} link set eth0 up"));
+            run_ip(&format!("-n {name} link set lo up"));
         }
         Some(hosts)
     }
 
-    fn bridge(&self) -> String {
+    fn bridge_name(&self) -> String {
         format!("nacre{}", self.number)
     }
 
-    fn name(&self, host: u8) -> String {
+    fn netns(&self, host: u8) -> String {
         format!("nacre-test-{}-{host}", self.number)
     }
 
@@ -68,18 +68,18 @@ impl Hosts {
         (self.address(host), PORT).into()
     }
 
-    pub fn grpc(&self, host: u8) -> SocketAddr {
+    pub fn grpc_address(&self, host: u8) -> SocketAddr {
         (self.address(host), PORT + 1_000).into()
     }
 
-    pub fn start(&mut self, count: u8) {
+    pub fn start_nodes(&mut self, count: u8) {
         let secret = self.home.path().join("secret");
         std::fs::write(&secret, "a secret that all of them know\n").expect("write the secret");
         let members: Vec<String> = (1..=count).map(|host| self.http(host).to_string()).collect();
         for host in 1..=count {
             let log = File::create(self.home.path().join(format!("log-{host}"))).expect("a log");
             let node = Command::new("ip")
-                .args(["netns", "exec", &self.name(host)])
+                .args(["netns", "exec", &self.netns(host)])
                 .arg(binary())
                 .args(["--host", &self.address(host).to_string()])
                 .args(["--port", &PORT.to_string(), "--data"])
@@ -98,11 +98,11 @@ impl Hosts {
 
     /// Drops all traffic from one host to the other.
     pub fn cut(&self, from: u8, to: u8) {
-        ip_ok(&format!("-n {} route add blackhole {}/32", self.name(from), self.address(to)));
+        run_ip(&format!("-n {} route add blackhole {}/32", self.netns(from), self.address(to)));
     }
 
     pub fn heal(&self, from: u8, to: u8) {
-        ip_ok(&format!("-n {} route del blackhole {}/32", self.name(from), self.address(to)));
+        run_ip(&format!("-n {} route del blackhole {}/32", self.netns(from), self.address(to)));
     }
 }
 
@@ -116,21 +116,21 @@ impl Drop for Hosts {
                 eprintln!("--- log of host {host} ---\n{}", log.unwrap_or_default());
             }
         }
-        let bridge = self.bridge();
+        let bridge = self.bridge_name();
         for host in 1..=self.count {
             // Delete the link explicitly: lingering sockets can keep its namespace alive.
-            ip(&format!("link del {bridge}-{host}"));
-            ip(&format!("netns del {}", self.name(host)));
+            try_run_ip(&format!("link del {bridge}-{host}"));
+            try_run_ip(&format!("netns del {}", self.netns(host)));
         }
-        ip(&format!("link del {bridge}"));
+        try_run_ip(&format!("link del {bridge}"));
     }
 }
 
-fn ip(arguments: &str) -> bool {
+fn try_run_ip(arguments: &str) -> bool {
     let done = Command::new("ip").args(arguments.split(' ')).stderr(Stdio::null()).status();
     done.is_ok_and(|status| status.success())
 }
 
-fn ip_ok(arguments: &str) {
-    assert!(ip(arguments), "ip {arguments}");
+fn run_ip(arguments: &str) {
+    assert!(try_run_ip(arguments), "ip {arguments}");
 }

@@ -9,8 +9,8 @@ use std::time::Duration;
 const ALL: [usize; 3] = [0, 1, 2];
 
 /// Moves nodes to new addresses simultaneously. In `positions`, 0 is the leader.
-fn change_addresses(positions: &[usize]) {
-    let (mut bed, nodes) = Testbed::running(&[]);
+fn assert_identity_survives_move(positions: &[usize]) {
+    let (mut bed, nodes) = Testbed::start_cluster(&[]);
     bed.publish(nodes[0], "before", "v1");
     let id = bed[nodes[0]].status().cluster_id();
     let moved = || positions.iter().map(|&position| nodes[position]);
@@ -30,22 +30,22 @@ fn change_addresses(positions: &[usize]) {
 
 #[test]
 fn follower_keeps_its_identity_after_an_address_change() {
-    change_addresses(&[1]);
+    assert_identity_survives_move(&[1]);
 }
 
 #[test]
 fn leader_keeps_its_identity_after_an_address_change() {
-    change_addresses(&[0]);
+    assert_identity_survives_move(&[0]);
 }
 
 #[test]
 fn members_keep_their_identities_after_all_addresses_change() {
-    change_addresses(&ALL);
+    assert_identity_survives_move(&ALL);
 }
 
 #[test]
-fn a_wiped_member_is_replaced_although_another_member_has_taken_its_address() {
-    let (mut bed, [leader, moved, wiped]) = Testbed::running(&[]);
+fn wiped_member_is_replaced_after_another_member_takes_its_address() {
+    let (mut bed, [leader, moved, wiped]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "before", "v1");
     bed[moved].terminate();
     bed[wiped].kill();
@@ -59,7 +59,7 @@ fn a_wiped_member_is_replaced_although_another_member_has_taken_its_address() {
 
 #[test]
 fn node_started_from_a_copy_of_the_leaders_directory_exits() {
-    let (mut bed, [leader, ..]) = Testbed::running(&["nacre.raft.election-timeout-ms=5000"]);
+    let (mut bed, [leader, ..]) = Testbed::start_cluster(&["nacre.raft.election-timeout-ms=5000"]);
     let clone = bed.add_node();
     bed[leader].signal(Signal::STOP);
     copy_directory(&bed[leader].data, &bed[clone].data);
@@ -84,7 +84,7 @@ fn a_member_keeps_the_writes_that_a_rolled_back_majority_has_lost() {
     // The long election timeout prevents an election during the copy: the lost entries and the new
     // ones must have different terms.
     let (mut bed, [intact, second, third]) =
-        Testbed::running(&["nacre.raft.election-timeout-ms=5000"]);
+        Testbed::start_cluster(&["nacre.raft.election-timeout-ms=5000"]);
     let snapshots = [second, third].map(|node| (node, bed.path(&format!("snapshot-{node}"))));
     bed.publish(intact, "common", "v1");
     for (node, snapshot) in &snapshots {
@@ -114,7 +114,7 @@ fn a_member_keeps_the_writes_that_a_rolled_back_majority_has_lost() {
 
 #[test]
 fn a_follower_that_is_rolled_back_catches_up_before_it_is_ready() {
-    let (mut bed, [leader, follower, _]) = Testbed::running(&[]);
+    let (mut bed, [leader, follower, _]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "v1");
     bed[follower].terminate();
     let snapshot = bed.path("snapshot");
@@ -128,14 +128,14 @@ fn a_follower_that_is_rolled_back_catches_up_before_it_is_ready() {
     copy_directory(&snapshot, &bed[follower].data);
     bed[follower].start();
     wait_until("readiness", || bed[follower].endpoint().is_ready());
-    assert_eq!(bed[follower].endpoint().read("app"), Ok(Some("v2".into())));
+    assert_eq!(bed[follower].endpoint().read_config("app"), Ok(Some("v2".into())));
     bed.publish(leader, "app", "v3");
     bed.wait_content(&ALL, "app", "v3");
 }
 
 #[test]
 fn a_cloned_directory_does_not_replace_the_live_member() {
-    let (mut bed, [leader, original, other]) = Testbed::running(&[]);
+    let (mut bed, [leader, original, other]) = Testbed::start_cluster(&[]);
     let clone = bed.add_node();
     bed[original].terminate();
     copy_directory(&bed[original].data, &bed[clone].data);
@@ -155,7 +155,7 @@ fn a_cloned_directory_does_not_replace_the_live_member() {
 
 #[test]
 fn a_member_that_is_restored_from_a_backup_exits_and_keeps_its_data() {
-    let (mut bed, [leader, restored, other]) = Testbed::running(&[]);
+    let (mut bed, [leader, restored, other]) = Testbed::start_cluster(&[]);
     let backup = bed.path("backup").display().to_string();
     bed.publish(leader, "app", "v1");
     bed[leader].run(&["backup", &backup]).expect("a backup");
@@ -178,8 +178,8 @@ fn a_member_that_is_restored_from_a_backup_exits_and_keeps_its_data() {
 }
 
 #[test]
-fn a_replaced_member_stays_until_the_new_one_has_the_data() {
-    let (mut bed, [leader, other, old]) = Testbed::running(&[]);
+fn replaced_member_stays_until_its_replacement_has_caught_up() {
+    let (mut bed, [leader, other, old]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "v1");
     let new = bed.add_node();
     bed.set_member_list(new, &[leader, other, old, new]);

@@ -16,20 +16,20 @@ fn registration_and_disconnect_propagate_to_all_nodes() {
     watchers.iter().for_each(|watcher| {
         watcher.subscribe(&orders_service(), "").expect("subscribe");
     });
-    let sees = |expected: &[&str]| {
+    let expect_push = |expected: &[&str]| {
         for watcher in &watchers {
             let pushed = watcher.wait_service(WAIT, |info| addresses(info) == *expected);
             assert!(pushed.is_ok(), "expected {expected:?}: {pushed:?}");
         }
     };
     provider.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register");
-    sees(&["10.0.0.1:80"]);
+    expect_push(&["10.0.0.1:80"]);
     provider
         .register(&orders_service(), &instance("10.0.0.2", 80, &[("v", "2")]))
         .expect("register");
-    sees(&["10.0.0.2:80"]);
+    expect_push(&["10.0.0.2:80"]);
     provider.kill();
-    sees(&[]);
+    expect_push(&[]);
 }
 
 /// The clients of a killed node register again elsewhere. Until then their instances stay listed.
@@ -44,8 +44,10 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
     pushed.expect("the instance is replicated to the other node");
 
     nodes.nodes[0].kill();
-    let again = nodes.client(2);
-    again.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register elsewhere");
+    let reconnected = nodes.client(2);
+    reconnected
+        .register(&orders_service(), &instance("10.0.0.1", 80, &[]))
+        .expect("register elsewhere");
     nodes.nodes[0].start_again();
     // A node serves only after it has synchronized with the others.
     let newcomer = nodes.client(0);
@@ -56,7 +58,7 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
         let hosts = &body["serviceInfo"]["hosts"];
         assert!(hosts.as_array().is_some_and(|hosts| !hosts.is_empty()), "{hosts}");
     }
-    again.kill();
+    reconnected.kill();
     until("all nodes remove the instance", || {
         [0, 1].into_iter().all(|node| {
             let client = nodes.client(node);

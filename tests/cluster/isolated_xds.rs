@@ -47,8 +47,8 @@ fn endpoint_counts(response: &DiscoveryResponse) -> Vec<(String, usize)> {
 }
 
 #[test]
-fn isolated_node_redirects_proxies_and_keeps_the_endpoints_that_they_bring() {
-    let (bed, _) = Testbed::running(&[]);
+fn isolated_node_redirects_proxies_and_keeps_their_cached_endpoints() {
+    let (bed, _) = Testbed::start_cluster(&[]);
     let _local = register_provider(&bed, 2, "local");
     wait_listed(&bed, &ALL, "local", 1);
     let mut established = subscribe(&bed, 2, "", &["local"]);

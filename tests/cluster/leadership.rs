@@ -3,7 +3,7 @@
 use nacre_testkit::skip::skipped;
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::endpoint::HTTP_PORT;
-use nacre_testkit::testbed::network::advertised;
+use nacre_testkit::testbed::network::advertised_ip;
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
 use rustix::process::Signal;
 use std::fs::{self, File};
@@ -15,10 +15,10 @@ const ALL: [usize; 3] = [0, 1, 2];
 
 #[test]
 fn the_nacos_api_transfers_leadership() {
-    let (bed, [_, target, _]) = Testbed::running(&[]);
+    let (bed, [_, target, _]) = Testbed::start_cluster(&[]);
     let endpoint = bed[target].endpoint();
     // Nacos names a member by its Raft port.
-    let value = format!("{}:{}", advertised(endpoint.ip()), HTTP_PORT - 1_000);
+    let value = format!("{}:{}", advertised_ip(endpoint.ip()), HTTP_PORT - 1_000);
     let request = serde_json::json!({ "command": "transferLeader", "value": value }).to_string();
     wait_for("a successful transfer", || {
         let headers = [("content-type", "application/json")];
@@ -26,15 +26,15 @@ fn the_nacos_api_transfers_leadership() {
         let response: serde_json::Value = serde_json::from_str(&body).expect("JSON");
         (response["code"] == 200).then_some(()).ok_or(body)
     });
-    bed.leader(&[target]);
+    bed.wait_leader(&[target]);
 }
 
 #[test]
-fn command_transfers_leadership_and_rejects_a_non_member() {
-    let (mut bed, [_, target, other]) = Testbed::running(&[]);
+fn transfer_leader_command_works_and_rejects_a_non_member() {
+    let (mut bed, [_, target, other]) = Testbed::start_cluster(&[]);
     let transfer = ["cluster", "transfer-leader", &bed[target].address()];
     wait_for("a successful transfer", || bed[other].run(&transfer));
-    bed.leader(&[target]);
+    bed.wait_leader(&[target]);
     let non_member = bed.add_node();
     let result = bed[other].run(&["cluster", "transfer-leader", &bed[non_member].address()]);
     assert!(result.is_err(), "{result:?}");
@@ -42,7 +42,7 @@ fn command_transfers_leadership_and_rejects_a_non_member() {
 
 #[test]
 fn sigterm_transfers_leadership_before_the_leader_exits() {
-    let (mut bed, [leader, followers @ ..]) = Testbed::running(&[STABLE_LEADER]);
+    let (mut bed, [leader, followers @ ..]) = Testbed::start_cluster(&[STABLE_LEADER]);
     bed.publish(followers[0], "app", "v1");
 
     bed[leader].signal(Signal::TERM);
@@ -67,7 +67,7 @@ fn sigterm_transfers_leadership_before_the_leader_exits() {
 }
 
 fn assert_leader_steps_down(fault: DiskFault) {
-    let (mut bed, [leader, followers @ ..]) = Testbed::running(&[]);
+    let (mut bed, [leader, followers @ ..]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "v1");
     bed[leader].disk.set_fault(Some(fault));
     wait_until("a healthy node to lead", || {
@@ -138,7 +138,7 @@ fn a_leader_below_its_disk_reserve_steps_down() {
     rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, 50 << 20).expect("fill");
     wait_until("a read-only store", || bed[leader].status().json["store"]["state"] == "read-only");
     bed.publish(followers[0], "app", "v1");
-    bed.leader(&followers);
+    bed.wait_leader(&followers);
 
     fs::remove_file(filler).expect("free the space");
     bed.publish(leader, "app", "v2");

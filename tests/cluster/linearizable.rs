@@ -24,7 +24,7 @@ const HTTP_PATHS: [&str; 5] = [
 ];
 
 /// Number of read APIs: the HTTP paths, Nacos' gRPC and the typed API.
-const APIS: usize = HTTP_PATHS.len() + 2;
+const API_COUNT: usize = HTTP_PATHS.len() + 2;
 
 fn read_http(node: &Server, path: &str) -> ReadResult {
     let response = send(node, "GET", &format!("/nacos/{path}"));
@@ -51,7 +51,7 @@ fn read_typed(node: &Server) -> ReadResult {
     (!is_unavailable).then(|| String::from_utf8_lossy(&response.data).into_owned())
 }
 
-fn read(nodes: &Nodes, node: usize, api: usize) -> ReadResult {
+fn read_through_api(nodes: &Nodes, node: usize, api: usize) -> ReadResult {
     match HTTP_PATHS.get(api) {
         Some(path) => read_http(&nodes.nodes[node], path),
         None if api == HTTP_PATHS.len() => read_grpc(nodes, node),
@@ -62,12 +62,12 @@ fn read(nodes: &Nodes, node: usize, api: usize) -> ReadResult {
 #[test]
 fn a_read_right_after_a_publish_on_another_node_is_never_stale() {
     let nodes = Nodes::start_with(3, &[LINEARIZABLE]);
-    for round in 0..APIS * 3 * 4 {
-        let (api, writer) = (round % APIS, round % 3);
+    for round in 0..API_COUNT * 3 * 4 {
+        let (api, writer) = (round % API_COUNT, round % 3);
         let content = format!("content-{round}-end");
         until("the cluster accepts the write", || nodes.publish(writer, "d", &content));
         until("the read is confirmed", || {
-            let response = read(&nodes, (writer + 1 + round % 2) % 3, api);
+            let response = read_through_api(&nodes, (writer + 1 + round % 2) % 3, api);
             response.inspect(|text| assert!(text.contains(&content), "{content}: {text}")).is_some()
         });
     }
@@ -79,13 +79,15 @@ fn without_a_quorum_every_api_returns_a_retryable_error() {
     until("the cluster accepts the write", || nodes.publish(0, "d", "kept"));
     nodes.nodes[1..].iter_mut().for_each(Server::kill);
     std::thread::scope(|scope| {
-        for api in 0..APIS {
+        for api in 0..API_COUNT {
             let nodes = &nodes;
-            scope.spawn(move || assert_eq!(read(nodes, 0, api), None, "API {api}"));
+            scope.spawn(move || assert_eq!(read_through_api(nodes, 0, api), None, "API {api}"));
         }
     });
     nodes.nodes[1].respawn();
-    for api in 0..APIS {
-        until("reads succeed again", || read(&nodes, 0, api).is_some_and(|it| it.contains("kept")));
+    for api in 0..API_COUNT {
+        until("reads succeed again", || {
+            read_through_api(&nodes, 0, api).is_some_and(|it| it.contains("kept"))
+        });
     }
 }

@@ -27,7 +27,7 @@ fn watch_status(node: &Server) -> Option<String> {
     peer.read_response(1, WAIT).expect("the stream ends").header("grpc-status").map(Into::into)
 }
 
-fn poll(node: &Server, md5: &str, may_hold: bool) -> String {
+fn long_poll(node: &Server, md5: &str, may_hold: bool) -> String {
     let request = http::request(node, "POST", "/nacos/v1/cs/configs/listener")
         .header("Long-Pulling-Timeout", "30000")
         .header("Long-Pulling-Timeout-No-Hangup", &(!may_hold).to_string());
@@ -36,7 +36,7 @@ fn poll(node: &Server, md5: &str, may_hold: bool) -> String {
 }
 
 #[test]
-fn notifications_about_unseen_content_wait_for_the_quorum() {
+fn listener_with_unknown_md5_is_not_notified_without_quorum() {
     let mut nodes = Nodes::start(3);
     until("the cluster accepts the write", || nodes.publish(0, "app", "v1"));
     let client = nodes.client(0);
@@ -47,9 +47,9 @@ fn notifications_about_unseen_content_wait_for_the_quorum() {
     let listen = json!({"listen": true, "configListenContexts": contexts}).to_string();
     let response = client.call_raw("ConfigBatchListenRequest", listen.as_bytes(), &[]);
     assert_eq!(response.expect("a response").json().expect("JSON")["changedConfigs"], json!([]));
-    assert_eq!(poll(&nodes.nodes[0], UNSEEN_MD5, false), "");
+    assert_eq!(long_poll(&nodes.nodes[0], UNSEEN_MD5, false), "");
     assert_eq!(watch_status(&nodes.nodes[0]).as_deref(), Some("14"));
-    assert!(poll(&nodes.nodes[0], "", true).starts_with("app"), "an application can start");
+    assert!(long_poll(&nodes.nodes[0], "", true).starts_with("app"), "an application can start");
     until("four notifications are withheld", || {
         let series = r#"nacre_config_notifications_total{outcome="withheld"}"#;
         http::metric(&nodes.nodes[0], series) == Some(4.0)
@@ -59,12 +59,12 @@ fn notifications_about_unseen_content_wait_for_the_quorum() {
 
     nodes.nodes[1].respawn();
     for data_id in [r#""app""#, r#""new""#] {
-        let wants_registration = |kind: &str, body: &[u8]| {
+        let is_notification = |kind: &str, body: &[u8]| {
             kind == NOTIFICATION && String::from_utf8_lossy(body).contains(data_id)
         };
         client
-            .wait_push(WAIT, data_id, |push| wants_registration(&push.kind, &push.body))
+            .wait_push(WAIT, data_id, |push| is_notification(&push.kind, &push.body))
             .expect("a push");
     }
-    assert!(poll(&nodes.nodes[0], UNSEEN_MD5, true).starts_with("app"));
+    assert!(long_poll(&nodes.nodes[0], UNSEEN_MD5, true).starts_with("app"));
 }

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 const AUTHENTICATION: &str = "nacos.core.auth.enabled=true";
 
-fn post(bed: &Testbed, target: &str, token: &str) -> Value {
+fn post_until_ok(bed: &Testbed, target: &str, token: &str) -> Value {
     wait_for(target, || {
         match bed[0].endpoint().post(&format!("/nacos{target}"), &[("accessToken", token)], "")? {
             (200, body) => serde_json::from_str(&body).map_err(|error| error.to_string()),
@@ -22,14 +22,15 @@ fn post(bed: &Testbed, target: &str, token: &str) -> Value {
 }
 
 fn login(bed: &Testbed, user: &str) -> String {
-    let response = post(bed, &format!("/v1/auth/login?username={user}&password=secret-1"), "");
+    let response =
+        post_until_ok(bed, &format!("/v1/auth/login?username={user}&password=secret-1"), "");
     response["accessToken"].as_str().expect("a token").to_owned()
 }
 
-fn administrators(bed: &Testbed) -> [TypedClient; 3] {
+fn create_admin_clients(bed: &Testbed) -> [TypedClient; 3] {
     let created = bed[0].endpoint().post("/nacos/v3/auth/user/admin?password=secret-1", &[], "");
     if !matches!(created, Ok((200, _))) {
-        post(bed, "/v3/auth/user/admin?password=secret-1", "");
+        post_until_ok(bed, "/v3/auth/user/admin?password=secret-1", "");
     }
     let token = login(bed, "nacos");
     let nodes = [0, 1, 2].map(|node| TypedClient::new(bed[node].endpoint().grpc(), &token));
@@ -42,13 +43,13 @@ fn administrators(bed: &Testbed) -> [TypedClient; 3] {
 
 #[test]
 fn locks_are_exclusive_fifo_and_require_permission() {
-    let (bed, _) = Testbed::running(&[AUTHENTICATION, STABLE_LEADER]);
-    let nodes = administrators(&bed);
+    let (bed, _) = Testbed::start_cluster(&[AUTHENTICATION, STABLE_LEADER]);
+    let nodes = create_admin_clients(&bed);
     std::thread::scope(|scope| {
         scope.spawn(|| a_waiter_that_never_retries_is_skipped(&nodes));
         scope.spawn(|| typed_waiters_are_granted_in_order(&nodes));
         nacos_waiters_are_notified_in_order(&nodes);
-        a_disconnect_releases_locks_and_positions(&nodes);
+        disconnect_releases_locks_and_queue_positions(&nodes);
         permissions_apply_to_both_apis_and_the_listing(&bed, &nodes[0]);
     });
 }
@@ -63,16 +64,19 @@ fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
         assert_eq!(waiters[1].hold_count(operation, "fifo"), None, "{operation}");
     }
     let leaver = NacosClient::connect(&nodes[1], "leaver");
-    assert_eq!(leaver.wait("fifo", false), Some(0));
+    assert_eq!(leaver.acquire_or_queue("fifo", false), Some(0));
     assert_eq!(leaver.hold_count("CANCEL_WAIT", "fifo"), Some(0));
-    assert_eq!(waiters.each_ref().map(|it| it.wait("fifo", false)), [Some(0), Some(1), Some(2)]);
+    assert_eq!(
+        waiters.each_ref().map(|it| it.acquire_or_queue("fifo", false)),
+        [Some(0), Some(1), Some(2)]
+    );
     assert_eq!(holder.hold_count("RELEASE", "fifo"), Some(1));
-    assert_eq!(waiters[0].wait("fifo", true), Some(0));
+    assert_eq!(waiters[0].acquire_or_queue("fifo", true), Some(0));
     assert_eq!(holder.hold_count("RELEASE", "fifo"), Some(0));
     assert_eq!(holder.hold_count("ACQUIRE", "fifo"), None, "waiters take precedence");
     for waiter in &waiters {
         waiter.expect_offer("fifo");
-        assert_eq!(waiter.wait("fifo", true), None);
+        assert_eq!(waiter.acquire_or_queue("fifo", true), None);
         assert_eq!(waiter.hold_count("RELEASE", "fifo"), Some(0));
     }
     for lock_type in ["NACOS_LOCK", "NON_REENTRANT"] {
@@ -81,22 +85,25 @@ fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
     }
 }
 
-fn a_disconnect_releases_locks_and_positions(nodes: &[TypedClient; 3]) {
+fn disconnect_releases_locks_and_queue_positions(nodes: &[TypedClient; 3]) {
     let [holder, closing, next] =
         [0, 1, 2].map(|node| NacosClient::connect(&nodes[node], &node.to_string()));
     assert_eq!(holder.hold_count("ACQUIRE", "crash"), Some(1));
-    assert_eq!([closing.wait("crash", false), next.wait("crash", false)], [Some(0), Some(1)]);
+    assert_eq!(
+        [closing.acquire_or_queue("crash", false), next.acquire_or_queue("crash", false)],
+        [Some(0), Some(1)]
+    );
     closing.client.close().expect("close");
     wait_until("the waiter leaves the queue", || nodes[2].waiters("crash") == ["2"]);
     holder.client.kill();
     next.expect_offer("crash");
-    assert_eq!(next.wait("crash", true), None);
+    assert_eq!(next.acquire_or_queue("crash", true), None);
 }
 
 fn a_waiter_that_never_retries_is_skipped(nodes: &[TypedClient; 3]) {
     let token = nodes[0].acquire("idle", "holder", LONG_MS, 0).expect("a free lock");
     let idle = NacosClient::connect(&nodes[1], "idle");
-    assert_eq!(idle.wait("idle", false), Some(0));
+    assert_eq!(idle.acquire_or_queue("idle", false), Some(0));
     let mut next = nodes[2].enqueue("idle", "next");
     assert!(nodes[0].release("idle", "holder", token));
     idle.expect_offer("idle");
@@ -130,7 +137,7 @@ fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &TypedCl
         "role?role=jobs&username=app",
         "permission?role=jobs&resource=public:*:lock/jobs/*&action=rw",
     ] {
-        post(bed, &format!("/v3/auth/{target}"), &admin.token);
+        post_until_ok(bed, &format!("/v3/auth/{target}"), &admin.token);
     }
     let (app, anonymous) =
         (TypedClient::new(admin.address, &login(bed, "app")), TypedClient::new(admin.address, ""));
@@ -144,7 +151,7 @@ fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &TypedCl
     app.acquire("jobs/a", "a", LONG_MS, 0).expect("a free lock");
     let token = app.acquire("jobs/b", "a", LONG_MS, 0).expect("a free lock");
     let waiter = NacosClient::connect(&app, "b");
-    assert_eq!(waiter.wait("jobs/b", false), Some(0));
+    assert_eq!(waiter.acquire_or_queue("jobs/b", false), Some(0));
     let list = |client: &TypedClient, query: &str| {
         let path = format!("/nacos/v3/console/nacre/locks?{query}&accessToken={}", client.token);
         let (_, body) = bed[0].endpoint().get(&path).expect("a response");
@@ -163,7 +170,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     let mut bed = Testbed::new(3, &[AUTHENTICATION]);
     bed.nodes.iter().for_each(|node| node.clock.enable());
     let [first, second, _] = bed.start_three();
-    let nodes = administrators(&bed);
+    let nodes = create_admin_clients(&bed);
     let token = nodes[first].acquire("typed", "a", LONG_MS, 0).expect("a free lock");
     let (owned, legacy) =
         (NacosClient::connect(&nodes[first], "a"), NacosClient::connect(&nodes[first], ""));
@@ -172,13 +179,13 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
         [owned.hold_count("ACQUIRE", "owned"), legacy.hold_count("ACQUIRE", "legacy")],
         [Some(1); 2]
     );
-    let are_held = |node: usize| {
+    let assert_held = |node: usize| {
         for name in ["typed", "owned", "legacy"] {
             assert_eq!(nodes[node].acquire(name, "other", LONG_MS, 0), None, "{name}");
         }
     };
     bed.nodes.iter().for_each(|node| node.clock.shift(3_600));
-    assert_throughout(Duration::from_secs(1), || are_held(second));
+    assert_throughout(Duration::from_secs(1), || assert_held(second));
 
     // The clients close their connections when redirected, as the Java client does.
     bed[first].signal(Signal::TERM);
@@ -187,7 +194,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
         client.kill();
     }
     assert!(bed[first].wait_exit().success());
-    are_held(second);
+    assert_held(second);
     bed[first].start();
     bed.wait_healthy(&[0, 1, 2]);
     assert_eq!(
@@ -196,7 +203,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
         "the client connected before the grant"
     );
 
-    let leader = bed.leader(&[0, 1, 2]);
+    let leader = bed.wait_leader(&[0, 1, 2]);
     let (survivor, last) = ((leader + 1) % 3, (leader + 2) % 3);
     let crashed = NacosClient::connect(&nodes[leader], "a");
     assert_eq!(crashed.hold_count("RENEW", "owned"), Some(1));
@@ -208,7 +215,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     bed[leader].kill();
     assert!(nodes[survivor].acquire("short", "b", LONG_MS, LONG_MS).expect("a grant") > short);
     assert!(renewed.elapsed() >= Duration::from_secs(3), "the lease ended early");
-    are_held(survivor);
+    assert_held(survivor);
     assert_eq!(NacosClient::connect(&nodes[last], "a").hold_count("RELEASE", "owned"), Some(0));
     assert_eq!(NacosClient::connect(&nodes[last], "").hold_count("RELEASE", "legacy"), Some(0));
     wait_until("the dead node's waiter expires", || nodes[last].waiters("typed").is_empty());
@@ -227,7 +234,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     });
 }
 
-pub fn assert_rejected_by_version(node: &TypedClient) {
+pub fn assert_rejected_by_cluster_version(node: &TypedClient) {
     let status = node.try_acquire("k", "a", 1).unwrap_err();
     assert!(status.starts_with("9 ") && status.contains("cluster version"), "{status}");
     let response = NacosClient::connect(node, "a").call("ACQUIRE", "k", &json!({}));
@@ -237,14 +244,14 @@ pub fn assert_rejected_by_version(node: &TypedClient) {
 
 #[test]
 fn renewal_succeeds_when_the_leader_hangs_or_is_killed() {
-    let (mut bed, _) = Testbed::running(&[]);
+    let (mut bed, _) = Testbed::start_cluster(&[]);
     let nodes = [0, 1, 2].map(|node| TypedClient::new(bed[node].endpoint().grpc(), ""));
     wait_until("the cluster version allows locks", || {
         nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
     });
     let token = nodes[0].acquire("job", "a", LONG_MS, 0).expect("a free lock");
     for signal in [Signal::STOP, Signal::KILL] {
-        let leader = bed.leader(&[0, 1, 2]);
+        let leader = bed.wait_leader(&[0, 1, 2]);
         let (nacos, typed) =
             (NacosClient::connect(&nodes[(leader + 1) % 3], "a"), (leader + 2) % 3);
         bed[leader].signal(signal);

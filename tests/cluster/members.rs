@@ -15,7 +15,7 @@ fn cluster_command(nodes: &Nodes, node: usize, arguments: &[&str]) -> (String, b
     (String::from_utf8_lossy(&text).into_owned(), output.status.success())
 }
 
-fn members(nodes: &Nodes, node: usize) -> Vec<String> {
+fn member_addresses(nodes: &Nodes, node: usize) -> Vec<String> {
     let path = "/nacos/v3/admin/core/cluster/node/list";
     let json = get_json(&nodes.nodes[node], path);
     let all = json["data"].as_array().into_iter().flatten();
@@ -27,16 +27,19 @@ fn invited_node_joins_and_removed_node_exits() {
     let mut nodes = Nodes::start(3);
     assert!(nodes.publish(0, "kept", "before"));
     let newcomer = nodes.spawn_another();
-    let (output, is_done) = cluster_command(&nodes, 1, &["add", &nodes.nodes[newcomer].address()]);
-    assert!(is_done, "{output}");
-    nodes.nodes[newcomer].wait();
+    let (output, succeeded) =
+        cluster_command(&nodes, 1, &["add", &nodes.nodes[newcomer].address()]);
+    assert!(succeeded, "{output}");
+    nodes.nodes[newcomer].wait_ready();
     until("the new node catches up", || nodes.content(newcomer, "kept").is_some());
-    until("all know it", || (0..4).all(|node| members(&nodes, node).len() == 4));
+    until("all know it", || (0..4).all(|node| member_addresses(&nodes, node).len() == 4));
 
     let address = nodes.nodes[0].address();
-    let (output, is_done) = cluster_command(&nodes, 2, &["remove", &address]);
-    assert!(is_done, "{output}");
-    until("the removal spreads", || (1..4).all(|node| !members(&nodes, node).contains(&address)));
+    let (output, succeeded) = cluster_command(&nodes, 2, &["remove", &address]);
+    assert!(succeeded, "{output}");
+    until("the removal spreads", || {
+        (1..4).all(|node| !member_addresses(&nodes, node).contains(&address))
+    });
     let logs_removal =
         |nodes: &Nodes| nodes.nodes[0].log_tail().contains("was removed from its cluster");
     until("it ends", || nodes.nodes[0].wait_exit(Duration::ZERO).is_some());
@@ -48,15 +51,15 @@ fn invited_node_joins_and_removed_node_exits() {
 }
 
 #[test]
-fn two_members_are_removed_in_a_row() {
+fn two_members_can_be_removed_consecutively() {
     let nodes = Nodes::start(3);
     let addresses = [0, 1].map(|node| nodes.nodes[node].address());
     until("node 0 is the leader", || {
         cluster_command(&nodes, 2, &["transfer-leader", &addresses[0]]).1
     });
     for address in &addresses {
-        let (output, is_done) = cluster_command(&nodes, 2, &["remove", address]);
-        assert!(is_done, "{output}");
+        let (output, succeeded) = cluster_command(&nodes, 2, &["remove", address]);
+        assert!(succeeded, "{output}");
     }
     until("the last member accepts writes", || nodes.publish(2, "kept", "alone"));
 }
@@ -67,11 +70,11 @@ fn new_node_replaces_a_member() {
     assert!(nodes.publish(0, "kept", "before"));
     let (old, newcomer) = (nodes.nodes[2].address(), nodes.spawn_another());
     let address = nodes.nodes[newcomer].address();
-    let (output, is_done) = cluster_command(&nodes, 0, &["replace", "127.0.0.1:1", &address]);
-    assert!(!is_done && output.contains("127.0.0.1:1 is not a member"), "{output}");
-    let (output, is_done) = cluster_command(&nodes, 0, &["replace", &old, &address]);
-    assert!(is_done, "{output}");
-    nodes.nodes[newcomer].wait();
+    let (output, succeeded) = cluster_command(&nodes, 0, &["replace", "127.0.0.1:1", &address]);
+    assert!(!succeeded && output.contains("127.0.0.1:1 is not a member"), "{output}");
+    let (output, succeeded) = cluster_command(&nodes, 0, &["replace", &old, &address]);
+    assert!(succeeded, "{output}");
+    nodes.nodes[newcomer].wait_ready();
     until("the old member exits", || nodes.nodes[2].wait_exit(Duration::ZERO).is_some());
     assert!(nodes.publish(newcomer, "kept", "after"));
     until("the status lists the new member", || {
@@ -86,22 +89,23 @@ fn removal_that_would_lose_the_quorum_is_rejected() {
     nodes.nodes[2].kill();
     until("the quorum accepts writes", || nodes.publish(0, "kept", "here"));
     until("a removal that would lose the quorum is rejected", || {
-        let (output, is_done) = cluster_command(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
-        assert!(!is_done, "{output}");
+        let (output, succeeded) =
+            cluster_command(&nodes, 0, &["remove", &nodes.nodes[1].address()]);
+        assert!(!succeeded, "{output}");
         output.contains("less than a quorum")
     });
-    let (output, is_done) = cluster_command(&nodes, 0, &["remove", "127.0.0.1:1"]);
-    assert!(!is_done && output.contains("is not a member"), "{output}");
+    let (output, succeeded) = cluster_command(&nodes, 0, &["remove", "127.0.0.1:1"]);
+    assert!(!succeeded && output.contains("is not a member"), "{output}");
 }
 
 #[test]
 fn invitations_are_validated_shown_cancelled_and_limited() {
     let nodes = Nodes::start(2);
-    let (output, is_done) = cluster_command(&nodes, 0, &["add", "no-port"]);
-    assert!(!is_done && output.contains("expected HOST:PORT"), "{output}");
+    let (output, succeeded) = cluster_command(&nodes, 0, &["add", "no-port"]);
+    assert!(!succeeded && output.contains("expected HOST:PORT"), "{output}");
     let (own, other) = (nodes.nodes[0].address(), nodes.nodes[1].address());
-    let (output, is_done) = cluster_command(&nodes, 0, &["replace", &own, &other]);
-    assert!(!is_done && output.contains("already a member"), "{output}");
+    let (output, succeeded) = cluster_command(&nodes, 0, &["replace", &own, &other]);
+    assert!(!succeeded && output.contains("already a member"), "{output}");
     assert!(cluster_command(&nodes, 0, &["replace", &other, "127.0.0.1:99"]).1);
     let invited =
         |node| cluster_command(&nodes, node, &["status"]).0.contains("invited 127.0.0.1:99");
@@ -109,8 +113,9 @@ fn invitations_are_validated_shown_cancelled_and_limited() {
     assert!(cluster_command(&nodes, 1, &["remove", "127.0.0.1:99"]).1);
     assert!(!invited(0) && !invited(1));
     for port in 1..=65 {
-        let (output, is_done) = cluster_command(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
-        assert_eq!(is_done, port <= 64, "{output}");
+        let (output, succeeded) =
+            cluster_command(&nodes, 0, &["add", &format!("127.0.0.1:{port}")]);
+        assert_eq!(succeeded, port <= 64, "{output}");
         assert_eq!(output.contains("64 invited nodes"), port > 64, "{output}");
     }
 }

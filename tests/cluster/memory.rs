@@ -7,11 +7,11 @@ use nacre_testkit::wait::until;
 use serde_json::json;
 
 #[test]
-fn writes_through_a_large_member_are_limited_by_the_smallest() {
+fn writes_are_limited_by_the_smallest_members_memory_budget() {
     let mut nodes = Nodes::start(3);
     nodes.nodes[2].kill();
     // The shards reserve about half of the memory that the kernel allows.
-    nodes.nodes[2].add_variable(DATA_LIMIT, "268435456");
+    nodes.nodes[2].add_env_var(DATA_LIMIT, "268435456");
     nodes.nodes[2].add_arguments(&["-D", "nacre.shards=16"]);
     nodes.nodes[2].start_again();
     until("the other nodes learn the limit", || {

@@ -2,14 +2,14 @@
 
 use nacre_testkit::hosts_file::binary_with_hosts;
 use nacre_testkit::testbed::endpoint::HTTP_PORT;
-use nacre_testkit::testbed::network::advertised;
+use nacre_testkit::testbed::network::advertised_ip;
 use nacre_testkit::testbed::{Testbed, wait_for, wait_until};
 
 #[test]
 fn members_fall_back_to_the_second_address_of_a_host_name() {
     let mut bed = Testbed::new(2, &[]);
     let entries = [0, 1].map(|node| {
-        format!("::1 nacre-{node}\n{} nacre-{node}\n", advertised(bed[node].endpoint().ip()))
+        format!("::1 nacre-{node}\n{} nacre-{node}\n", advertised_ip(bed[node].endpoint().ip()))
     });
     let Some(wrapper) = binary_with_hosts(&bed.path(""), &entries.concat()) else { return };
     for (index, node) in bed.nodes.iter_mut().enumerate() {

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-const PORT_OFFSET: u16 = 1_001;
+const PEER_PORT_OFFSET: u16 = 1_001;
 
 /// How long the peer port may keep a connection from a non-member open.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -43,7 +43,7 @@ fn a_restart_pushes_no_empty_list() {
         until("all nodes are healthy", || all_healthy(round));
         clients.assert_watchers_running();
     }
-    clients.finish();
+    clients.stop_and_verify();
 }
 
 /// Payloads that port scanners send to any open port.
@@ -75,7 +75,7 @@ fn port_scan_does_not_corrupt_the_log() {
             assert!(status != 200 || body.contains("\"code\":500"), "{response:?}");
         }
         for payload in SCAN_PAYLOADS {
-            let to = ("127.0.0.1", node.http_port() + PORT_OFFSET);
+            let to = ("127.0.0.1", node.http_port() + PEER_PORT_OFFSET);
             let mut stream = TcpStream::connect(to).expect("connect");
             stream.set_read_timeout(Some(CLOSE_TIMEOUT)).expect("set a timeout");
             stream.write_all(payload).expect("write");
@@ -92,7 +92,7 @@ fn port_scan_does_not_corrupt_the_log() {
     }
     nodes.nodes.iter_mut().for_each(Server::kill);
     nodes.nodes.iter_mut().for_each(Server::respawn);
-    nodes.nodes.iter_mut().for_each(Server::wait);
+    nodes.nodes.iter_mut().for_each(Server::wait_ready);
     println!("all nodes were killed and have started again");
     until("they take writes", || nodes.publish(1, "after", "the-scan"));
     assert_eq!(nodes.content(2, "before").as_deref(), Some("the-scan"));

@@ -17,7 +17,7 @@ use std::time::Duration;
 const INSTANCE_PATH: &str = "/nacos/v1/ns/instance";
 
 fn send(bed: &Testbed, node: usize, method: &str, path: &str, query: &[(&str, &str)]) -> Response {
-    let client = HttpClient::new(bed[node].endpoint().http(), DEADLINE);
+    let client = HttpClient::new(bed[node].endpoint().http_address(), DEADLINE);
     client
         .request(method, path)
         .header("User-Agent", "Nacos-Java-Client:v1.4.8")
@@ -88,8 +88,9 @@ fn assert_only_operators_see_lists(bed: &Testbed, node: usize) {
     });
 }
 
-fn assert_cli_skips(bed: &Testbed, unready: usize, ready: usize) {
-    let servers = [unready, ready].map(|node| bed[node].endpoint().http().to_string()).join(",");
+fn assert_cli_skips_unready_node(bed: &Testbed, unready: usize, ready: usize) {
+    let servers =
+        [unready, ready].map(|node| bed[node].endpoint().http_address().to_string()).join(",");
     let output = Command::new(binary()).args(["service", "list", "--server", &servers]).output();
     let output = output.expect("run nacre");
     assert!(String::from_utf8_lossy(&output.stdout).contains("orders"), "{output:?}");
@@ -106,7 +107,7 @@ fn assert_new_subscriber_raises_revision(bed: &Testbed, node: usize) {
 
 #[test]
 fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
-    let (bed, [leader, first, second]) = Testbed::running(&[
+    let (bed, [leader, first, second]) = Testbed::start_cluster(&[
         STABLE_LEADER,
         "nacre.cluster.state-check-interval-ms=0",
         "nacos.naming.clean.expired-metadata.interval=100",
@@ -130,13 +131,13 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
     });
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
     assert_only_operators_see_lists(&bed, first);
-    assert_cli_skips(&bed, first, leader);
+    assert_cli_skips_unready_node(&bed, first, leader);
     assert_new_subscriber_raises_revision(&bed, leader);
     let [querier, newcomer] = [first; 2].map(|node| connect(&bed, node));
     assert!(querier.query(&ServiceName::public("orders"), "", false).is_err());
     assert!(newcomer.subscribe(&ServiceName::public("orders"), "").is_err());
     wait_redirected(&newcomer);
-    assert_eq!(bed[first].endpoint().read("app"), Ok(None), "configs are still served");
+    assert_eq!(bed[first].endpoint().read_config("app"), Ok(None), "configs are still served");
     subscriber.wait_closed(DEADLINE).expect("the node closes the subscriber");
     assert!(stream.wait_status(DEADLINE).expect("the stream ends").starts_with("14 "));
     assert_listed(&bed, &[leader], "orders", 0);
@@ -155,7 +156,7 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
 
 #[test]
 fn followers_accept_writes_when_they_cannot_reach_the_leader() {
-    let (bed, [leader, first, second]) = Testbed::running(&[]);
+    let (bed, [leader, first, second]) = Testbed::start_cluster(&[]);
     bed.network.add_rule(Rule::DROP.to(leader));
     for node in [first, second] {
         wait_until("a write", || bed[node].endpoint().publish("app", "v2").is_ok());
@@ -165,7 +166,7 @@ fn followers_accept_writes_when_they_cannot_reach_the_leader() {
 
 #[test]
 fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
-    let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=3600000"]);
+    let (bed, _) = Testbed::start_cluster(&["nacre.naming.unreachable-retention-ms=3600000"]);
     let provider = register_provider(&bed, 2, "live");
     wait_listed(&bed, &ALL, "live", 1);
     // Register enough instances that node 2 is responsible for checking some.
@@ -181,7 +182,7 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     let heartbeat = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", "1")];
     let response = send(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &heartbeat);
     assert!(response.status == 503 && response.text().contains("no quorum"), "{response:?}");
-    let poll = HttpClient::new(bed[2].endpoint().http(), DEADLINE);
+    let poll = HttpClient::new(bed[2].endpoint().http_address(), DEADLINE);
     let poll = std::thread::spawn(move || {
         let request = poll.request("POST", "/nacos/v1/cs/configs/listener");
         let request = request.header("User-Agent", "Java/17").header("Client-Version", "1.4.8");
@@ -197,9 +198,9 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
 }
 
 #[test]
-fn agent_leaves_an_isolated_node() {
-    let (bed, _) = Testbed::running(&[]);
-    let addresses = ALL.map(|node| bed[node].endpoint().http().to_string());
+fn agent_fails_over_from_an_isolated_node() {
+    let (bed, _) = Testbed::start_cluster(&[]);
+    let addresses = ALL.map(|node| bed[node].endpoint().http_address().to_string());
     let home = AgentEnv::new(&addresses.join(","));
     let agent = home.start("--watch orders");
     agent.wait_status("/live", true);
@@ -211,8 +212,8 @@ fn agent_leaves_an_isolated_node() {
 }
 
 /// Applies `rule` from each node to the next, so that no node has a complete view of instances.
-fn check_lists_converge_in_a_ring(rule: Rule) {
-    let (bed, _) = Testbed::running(&["nacre.naming.unreachable-retention-ms=1000"]);
+fn assert_lists_converge_in_ring(rule: Rule) {
+    let (bed, _) = Testbed::start_cluster(&["nacre.naming.unreachable-retention-ms=1000"]);
     wait_until("cluster version 3", || {
         ALL.iter().all(|node| bed[*node].endpoint().metric("nacre_cluster_version") >= Some(3.0))
     });
@@ -237,10 +238,10 @@ fn check_lists_converge_in_a_ring(rule: Rule) {
 
 #[test]
 fn lists_converge_with_one_way_cuts_in_a_ring() {
-    check_lists_converge_in_a_ring(Rule::DROP);
+    assert_lists_converge_in_ring(Rule::DROP);
 }
 
 #[test]
 fn lists_converge_with_failing_core_links_in_a_ring() {
-    check_lists_converge_in_a_ring(Rule::DROP.kind(ConnectionKind::CoreLink));
+    assert_lists_converge_in_ring(Rule::DROP.kind(ConnectionKind::CoreLink));
 }

@@ -43,9 +43,9 @@ fn for_each_link(hosts: &Hosts, victim: u8, direction: Direction, action: fn(&Ho
 #[test]
 fn majority_keeps_serving_and_all_nodes_converge() {
     let Some(mut hosts) = Hosts::create(NODES) else { return };
-    hosts.start(NODES);
+    hosts.start_nodes(NODES);
     let addresses: Vec<NodeAddresses> = (1..=NODES)
-        .map(|host| NodeAddresses { http: hosts.http(host), grpc: hosts.grpc(host) })
+        .map(|host| NodeAddresses { http: hosts.http(host), grpc: hosts.grpc_address(host) })
         .collect();
     let ready = "/nacos/v3/console/health/readiness";
     until("all nodes serve", || addresses.iter().all(|node| get_text(node.http, ready).is_some()));
@@ -100,5 +100,5 @@ fn majority_keeps_serving_and_all_nodes_converge() {
         sleep(FLAP_DURATION);
     }
     until("all nodes are healthy after a flapping link", || all_healthy(round + 1));
-    clients.finish();
+    clients.stop_and_verify();
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 const ALL: [usize; 3] = [0, 1, 2];
 
 /// Returns the lines of each `sh` block in the section `title` of the disaster recovery guide.
-fn blocks(title: &str) -> Vec<Vec<String>> {
+fn runbook_blocks(title: &str) -> Vec<Vec<String>> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/disaster-recovery.md");
     let page = fs::read_to_string(path).expect("read the page");
     let section = page.split("\n## ").find(|section| section.lines().next() == Some(title));
@@ -23,7 +23,7 @@ fn blocks(title: &str) -> Vec<Vec<String>> {
 
 /// Runs a runbook. Each block's first line says where it runs; `subject` is the affected node.
 fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
-    for block in blocks(title) {
+    for block in runbook_blocks(title) {
         let nodes: Vec<usize> = match block[0].as_str() {
             "# On the damaged node" | "# On the survivor" | "# On one node" => vec![subject],
             "# On each other node" => ALL.into_iter().filter(|&node| node != subject).collect(),
@@ -31,13 +31,13 @@ fn run_runbook(bed: &mut Testbed, title: &str, subject: usize) {
             line => panic!("a block must begin with the nodes that it runs on, not with {line:?}"),
         };
         for node in nodes {
-            block[1..].iter().for_each(|line| execute(bed, node, line));
+            block[1..].iter().for_each(|line| execute_line(bed, node, line));
         }
     }
 }
 
 /// Runs one runbook line, mapping `systemctl` and the documented paths to the testbed.
-fn execute(bed: &mut Testbed, node: usize, line: &str) {
+fn execute_line(bed: &mut Testbed, node: usize, line: &str) {
     match line {
         "systemctl start nacre" => bed[node].start(),
         "systemctl stop nacre" if bed[node].is_started() => drop(bed[node].terminate()),
@@ -67,7 +67,7 @@ fn backup_directory(bed: &Testbed, node: usize) -> String {
 
 /// Starts a cluster with `app` = `v1`. Returns it, its nodes (leader first) and its ID.
 fn start_cluster() -> (Testbed, [usize; 3], String) {
-    let (bed, nodes) = Testbed::running(&["nacre.cluster.bootstrap=all"]);
+    let (bed, nodes) = Testbed::start_cluster(&["nacre.cluster.bootstrap=all"]);
     bed.publish(nodes[0], "app", "v1");
     bed.wait_content(&ALL, "app", "v1");
     let id = bed[nodes[0]].status().cluster_id();
@@ -76,7 +76,7 @@ fn start_cluster() -> (Testbed, [usize; 3], String) {
 
 fn assert_serves_and_accepts_writes(bed: &Testbed) {
     for node in ALL {
-        assert_eq!(bed[node].endpoint().read("app"), Ok(Some("v1".into())), "node {node}");
+        assert_eq!(bed[node].endpoint().read_config("app"), Ok(Some("v1".into())), "node {node}");
         bed.publish(node, "after", &node.to_string());
     }
     bed.wait_content(&ALL, "after", "2");

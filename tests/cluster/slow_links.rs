@@ -24,7 +24,7 @@ fn assert_sent_once(bed: &Testbed, node: usize, before: u64, payload: usize) {
 }
 
 fn replicate_large_config(link: Link, bytes: usize) {
-    let (bed, [leader, followers @ ..]) = Testbed::running(&[STABLE_LEADER]);
+    let (bed, [leader, followers @ ..]) = Testbed::start_cluster(&[STABLE_LEADER]);
     let large = content(1, bytes);
     bed.network.set_links(&ALL, &ALL, link);
     bed.publish(leader, "small", "v1");
@@ -53,7 +53,7 @@ fn the_largest_config_is_sent_once_at_10_mbit_with_a_300_ms_round_trip() {
 
 #[test]
 fn a_follower_forwards_the_largest_config_on_a_slow_link() {
-    let (bed, [_, follower, _]) = Testbed::running(&[STABLE_LEADER]);
+    let (bed, [_, follower, _]) = Testbed::start_cluster(&[STABLE_LEADER]);
     let large = content(1, CONFIG_BYTES_MAX);
     bed.network.set_links(&ALL, &ALL, Link::SLOW);
     let endpoint = bed[follower].endpoint().with_timeout(DEADLINE);
@@ -63,7 +63,7 @@ fn a_follower_forwards_the_largest_config_on_a_slow_link() {
 
 #[test]
 fn every_node_accepts_writes_with_a_long_round_trip() {
-    let (bed, _) = Testbed::running(&[]);
+    let (bed, _) = Testbed::start_cluster(&[]);
     for round_trip_ms in [130, 300] {
         let delay = Duration::from_millis(round_trip_ms / 2);
         bed.network.set_links(&ALL, &ALL, Link { delay, ..Link::FAST });
@@ -84,7 +84,7 @@ fn log_index(bed: &Testbed, node: usize, field: &str) -> u64 {
 fn a_lagging_follower_catches_up_from_the_log_on_a_slow_link() {
     const CONFIGS: usize = 24;
     const CONTENT_BYTES: usize = 256 << 10;
-    let (mut bed, [leader, lagging, _]) = Testbed::running(&[]);
+    let (mut bed, [leader, lagging, _]) = Testbed::start_cluster(&[]);
     let applied = log_index(&bed, lagging, "applied");
     bed[lagging].kill();
     let last_before = log_index(&bed, leader, "log_last");
@@ -110,7 +110,7 @@ fn a_lagging_follower_catches_up_from_a_snapshot_on_a_slow_link() {
     const CONTENT_BYTES: usize = 2 << 20;
     // A short history keeps the snapshot much smaller than the log.
     let (mut bed, [leader, lagging, other]) =
-        Testbed::running(&["nacre.config.history.max-bytes=1048576"]);
+        Testbed::start_cluster(&["nacre.config.history.max-bytes=1048576"]);
     bed[lagging].kill();
     bed.publish(leader, "first", "v1");
     let missed = log_index(&bed, leader, "log_last");

@@ -5,12 +5,12 @@ use nacre_testkit::wait::{WAIT, until};
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-const PORT_OFFSET: u16 = 1_001;
+const PEER_PORT_OFFSET: u16 = 1_001;
 
 #[test]
 fn plaintext_and_idle_connections_are_closed() {
     let nodes = Nodes::start(2);
-    let port = nodes.nodes[0].http_port() + PORT_OFFSET;
+    let port = nodes.nodes[0].http_port() + PEER_PORT_OFFSET;
     for payload in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 4_096], &[0x16, 3, 1, 0xff, 0xff], b""] {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");

@@ -21,18 +21,18 @@ pub struct CasAttempt {
 
 /// Follows the chain from the last value back to the first. Fails if an acknowledged write is
 /// missing from it, or a rejected write is in it.
-pub fn check_chain(first: &str, last: &str, swaps: &[CasAttempt]) -> Result<(), String> {
+pub fn check_cas_chain(first: &str, last: &str, swaps: &[CasAttempt]) -> Result<(), String> {
     let by_written: HashMap<&str, &CasAttempt> =
         swaps.iter().map(|swap| (swap.written.as_str(), swap)).collect();
-    let (mut at, mut chain) = (last, HashSet::new());
-    while let Some(swap) = by_written.get(at) {
-        if !chain.insert(at) {
-            return Err(format!("{at} was written twice"));
+    let (mut current, mut chain) = (last, HashSet::new());
+    while let Some(swap) = by_written.get(current) {
+        if !chain.insert(current) {
+            return Err(format!("{current} was written twice"));
         }
-        at = &swap.replaced;
+        current = &swap.replaced;
     }
-    if at != first {
-        return Err(format!("the chain begins with {at}, not with {first}"));
+    if current != first {
+        return Err(format!("the chain begins with {current}, not with {first}"));
     }
     let is_wrong = |swap: &&CasAttempt| match swap.outcome {
         Outcome::Applied => !chain.contains(swap.written.as_str()),
@@ -50,16 +50,16 @@ fn lost_writes_and_wrong_responses_are_detected() {
         outcome,
     };
     let chain = || vec![swap("a", "b", Outcome::Applied), swap("b", "c", Outcome::Unknown)];
-    assert_eq!(check_chain("a", "c", &chain()), Ok(()));
-    assert_eq!(check_chain("a", "b", &chain()), Ok(()));
-    assert!(check_chain("a", "a", &chain()).unwrap_err().contains("Applied"), "b is lost");
+    assert_eq!(check_cas_chain("a", "c", &chain()), Ok(()));
+    assert_eq!(check_cas_chain("a", "b", &chain()), Ok(()));
+    assert!(check_cas_chain("a", "a", &chain()).unwrap_err().contains("Applied"), "b is lost");
     let mut two = chain();
     two.push(swap("a", "d", Outcome::Applied));
     assert!(
-        check_chain("a", "c", &two).unwrap_err().contains("\"d\""),
+        check_cas_chain("a", "c", &two).unwrap_err().contains("\"d\""),
         "two writes replaced the same value"
     );
     two[2].outcome = Outcome::Conflict;
-    assert_eq!(check_chain("a", "c", &two), Ok(()));
-    assert!(check_chain("a", "d", &two).is_err(), "d was rejected");
+    assert_eq!(check_cas_chain("a", "c", &two), Ok(()));
+    assert!(check_cas_chain("a", "d", &two).is_err(), "d was rejected");
 }

@@ -2,7 +2,7 @@
 //! `tests/cluster/build_release` builds the older binary.
 
 use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
-use crate::cluster::locks::assert_rejected_by_version;
+use crate::cluster::locks::assert_rejected_by_cluster_version;
 use crate::cluster::locks::client::TypedClient;
 use nacre_node::cluster::hello::VERSION;
 use nacre_testkit::http::metric;
@@ -30,7 +30,7 @@ pub fn await_supported_version(nodes: &Nodes) -> u16 {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn an_older_version_is_replaced_node_by_node() {
+fn rolling_upgrade_loses_no_write_and_pushes_no_empty_list() {
     let Some(old) = std::env::var_os(OLD_BIN_VARIABLE) else {
         nacre_testkit::skip::skipped(&format!(
             "{OLD_BIN_VARIABLE} is not set; see tests/cluster/upgrade"
@@ -56,7 +56,7 @@ fn an_older_version_is_replaced_node_by_node() {
         for upgraded in &nodes.nodes[..index] {
             assert_eq!(cluster_version(upgraded), initial, "an old member remains");
             if initial < 3 {
-                assert_rejected_by_version(&TypedClient::new(upgraded.grpc_address(), ""));
+                assert_rejected_by_cluster_version(&TypedClient::new(upgraded.grpc_address(), ""));
             }
         }
         let node = &mut nodes.nodes[index];
@@ -78,7 +78,7 @@ fn an_older_version_is_replaced_node_by_node() {
     until("all nodes are healthy at the new version", || all_healthy(4));
     let locks = TypedClient::new(nodes.nodes[0].grpc_address(), "");
     assert!(locks.acquire("k", "a", 1, 0).is_some());
-    clients.finish();
+    clients.stop_and_verify();
     for node in 0..addresses.len() {
         for name in &written {
             assert_eq!(nodes.content(node, name).as_ref(), Some(name), "on node {node}");

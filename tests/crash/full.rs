@@ -17,24 +17,24 @@ const PUBLISHES_MAX: usize = 1_000;
 fn mount_with_ballast(free_bytes: u64) -> Option<Mount> {
     let mount = Mount::tmpfs(DISK_BYTES)?;
     let ballast = vec![1; (DISK_BYTES - free_bytes) as usize];
-    fs::write(mount.data().join("ballast"), ballast).expect("ballast");
+    fs::write(mount.data_dir().join("ballast"), ballast).expect("ballast");
     Some(mount)
 }
 
 fn remove_ballast(mount: &Mount) {
-    fs::remove_file(mount.data().join("ballast")).expect("remove the ballast");
+    fs::remove_file(mount.data_dir().join("ballast")).expect("remove the ballast");
 }
 
-fn start(mount: &Mount, reserve_bytes: u64) -> Server {
+fn start_with_reserve(mount: &Mount, reserve_bytes: u64) -> Server {
     let reserve = format!("nacre.store.reserve-bytes={reserve_bytes}");
     Server::start_in(mount.home(), &["-D", &reserve], &[])
 }
 
 /// The store resumes writes once `resume_bytes` are free. The ballast file leaves less than that,
 /// so the space that a checkpoint frees cannot end the rejections early.
-fn check_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
+fn assert_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
     let Some(mount) = mount_with_ballast(resume_bytes - 1) else { return };
-    let mut server = start(&mount, reserve_bytes);
+    let mut server = start_with_reserve(&mount, reserve_bytes);
     let client = connect(server.grpc_address()).expect("connect");
     let mut published = PublishedConfigs::with_size(50_000);
     assert_eq!(published.publish_until_rejected(&client, PUBLISHES_MAX), FULL);
@@ -54,24 +54,24 @@ fn check_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
 
 #[test]
 fn full_disk_rejects_writes_until_space_is_freed() {
-    check_rejects_until_space_is_freed(0, 8 << 20);
+    assert_rejects_until_space_is_freed(0, 8 << 20);
 }
 
 #[test]
 fn writes_are_rejected_below_the_reserve_until_space_is_freed() {
-    check_rejects_until_space_is_freed(24 << 20, 30 << 20);
+    assert_rejects_until_space_is_freed(24 << 20, 30 << 20);
 }
 
 /// The disk stays full across the restart, so startup must not need to write.
 #[test]
 fn server_restarts_and_serves_reads_on_a_full_disk() {
     let Some(mount) = mount_with_ballast(FREE_BYTES) else { return };
-    let mut server = start(&mount, 0);
+    let mut server = start_with_reserve(&mount, 0);
     let mut published = PublishedConfigs::default();
     let client = connect(server.grpc_address()).expect("connect");
     assert_eq!(published.publish_until_rejected(&client, PUBLISHES_MAX), FULL);
     // Fill the disk to the last byte.
-    let _ = fs::write(mount.data().join("more"), vec![1; DISK_BYTES as usize]);
+    let _ = fs::write(mount.data_dir().join("more"), vec![1; DISK_BYTES as usize]);
     server.kill();
     server.start_again();
     assert_still_serves(&server, &published);
@@ -86,16 +86,16 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
 fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
     let Some(mount) = mount_with_ballast(FREE_BYTES) else { return };
-    let mut server = start(&mount, 0);
+    let mut server = start_with_reserve(&mount, 0);
     until("the first snapshot", || metric(&server, SNAPSHOTS) == 1.0);
-    let full = fs::write(mount.data().join("more"), vec![1; DISK_BYTES as usize]);
+    let full = fs::write(mount.data_dir().join("more"), vec![1; DISK_BYTES as usize]);
     full.expect_err("the disk is full");
     let provider = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     let instances: Vec<_> = (1..=500).map(|port| instance("127.0.0.2", port, &[])).collect();
     provider.batch_register(&ServiceName::public("s"), &instances).expect("register");
     let errors = || metric(&server, "nacre_instances_file_errors_total");
     until("the append and a snapshot fail", || errors() >= 2.0);
-    until("the partial snapshot is removed", || !mount.data().join("instances.part").exists());
+    until("the partial snapshot is removed", || !mount.data_dir().join("instances.part").exists());
     remove_ballast(&mount);
     until("the next snapshot", || metric(&server, SNAPSHOTS) == 2.0);
     server.kill();

@@ -43,7 +43,7 @@ pub enum WriteOutcome {
 /// order of writes. Unconditional writes are ordered by their numbers.
 pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, String> {
     let (positions, last) = write_order(base, operations)?;
-    let mut placed = Vec::new();
+    let mut ordered = Vec::new();
     for operation in operations {
         match operation.kind {
             OperationKind::Read(number) => {
@@ -51,7 +51,7 @@ pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, St
                 let position = position.ok_or_else(|| {
                     format!("{number} was read, but was rejected or never written")
                 })?;
-                placed.push((operation, *position, false));
+                ordered.push((operation, *position, false));
             }
             OperationKind::Write {
                 number,
@@ -60,13 +60,13 @@ pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, St
             } => {
                 // A write without a position had no effect, which is allowed if unacknowledged.
                 if let Some(position) = positions.get(&number) {
-                    placed.push((operation, *position, true));
+                    ordered.push((operation, *position, true));
                 }
             }
             OperationKind::Write { .. } => {}
         }
     }
-    check_real_time_order(&mut placed)?;
+    check_real_time_order(&mut ordered)?;
     for operation in operations {
         if let OperationKind::Write {
             replaces: Some(number),
@@ -74,7 +74,7 @@ pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, St
             ..
         } = operation.kind
         {
-            check_failed_cas(operation, positions.get(&number).copied(), &placed)?;
+            check_failed_cas(operation, positions.get(&number).copied(), &ordered)?;
         }
     }
     Ok(last)
@@ -92,7 +92,7 @@ fn write_order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>
             OperationKind::Write { replaces, .. } => replaces,
         })
         .collect();
-    let mut plain = Vec::new();
+    let mut unconditional = Vec::new();
     for operation in operations {
         let OperationKind::Write { number, replaces, outcome: outcome_kind } = operation.kind
         else {
@@ -101,7 +101,7 @@ fn write_order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>
         let applied = outcome_kind == WriteOutcome::Done
             || (outcome_kind == WriteOutcome::Unknown && read.contains(&number));
         match replaces {
-            None if applied => plain.push(number),
+            None if applied => unconditional.push(number),
             Some(before) if applied => {
                 (applied_count, conditional) = (applied_count + 1, true);
                 if let Some(other) = next.insert(before, number) {
@@ -111,9 +111,9 @@ fn write_order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>
             _ => {}
         }
     }
-    plain.sort_unstable();
+    unconditional.sort_unstable();
     let mut last = base;
-    for (at, number) in plain.iter().enumerate() {
+    for (at, number) in unconditional.iter().enumerate() {
         positions.insert(*number, at as u64 + 1);
         last = *number;
     }
@@ -130,13 +130,13 @@ fn write_order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>
 }
 
 /// An operation that began after another one completed must not precede it in the order of values.
-fn check_real_time_order(placed: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
-    placed.sort_by_key(|(operation, ..)| operation.begin);
-    let mut ended: Vec<_> = placed.to_vec();
+fn check_real_time_order(ordered: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
+    ordered.sort_by_key(|(operation, ..)| operation.begin);
+    let mut ended: Vec<_> = ordered.to_vec();
     ended.retain(|(operation, ..)| operation.end.is_some());
     ended.sort_by_key(|(operation, ..)| operation.end);
     let (mut passed, mut reached) = (0, None::<(&Operation, u64)>);
-    for (operation, position, is_write) in placed {
+    for (operation, position, is_write) in ordered {
         while let Some((earlier, at, _)) = ended.get(passed) {
             if earlier.end >= Some(operation.begin) {
                 break;
@@ -159,7 +159,7 @@ fn check_real_time_order(placed: &mut [(&Operation, u64, bool)]) -> Result<(), S
 fn check_failed_cas(
     lost: &Operation,
     expected: Option<u64>,
-    placed: &[(&Operation, u64, bool)],
+    ordered: &[(&Operation, u64, bool)],
 ) -> Result<(), String> {
     let before = |(operation, ..): &&(&Operation, u64, bool)| {
         operation.end.is_some_and(|end| end < lost.begin)
@@ -167,8 +167,8 @@ fn check_failed_cas(
     let after = |(operation, ..): &&(&Operation, u64, bool)| {
         lost.end.is_some_and(|end| end < operation.begin)
     };
-    let least = placed.iter().filter(before).map(|(_, position, _)| *position).max().unwrap_or(0);
-    let most = placed.iter().filter(after);
+    let least = ordered.iter().filter(before).map(|(_, position, _)| *position).max().unwrap_or(0);
+    let most = ordered.iter().filter(after);
     let most = most.map(|(_, position, is_write)| position - u64::from(*is_write)).min();
     if expected == Some(least) && most == Some(least) {
         return Err(format!("{lost:?} failed although its expected value was current throughout"));

@@ -4,7 +4,9 @@
 use crate::crash::configs::{Outcome, connect, metric, query, until};
 use crate::crash::history::{self, Operation, OperationKind};
 use crate::crash::instances::{self, METADATA};
-use crate::crash::round::{Context, KEYS, NewKey, Observations, Round, key_name, put, timed_read};
+use crate::crash::round::{
+    ClientRound, Context, KEYS, NewKey, Observations, key_name, timed_read, write_value,
+};
 use nacre_client::Client;
 use nacre_testkit::random::{Random, env_number};
 use nacre_testkit::server::Server;
@@ -75,7 +77,7 @@ fn acknowledged_writes_survive_sigkill() {
         for round in 0..count {
             trial.run_round(round);
         }
-        trial.finish(count);
+        trial.verify_final_state(count);
         let seconds = started_at.elapsed().as_secs_f64();
         eprintln!("{count} kills in {seconds:.0} s, {left} to come");
     }
@@ -117,7 +119,7 @@ impl KillTest {
             if name.starts_with(METADATA) {
                 assert_eq!(instances::register(&client, &name, 0), Outcome::Done);
             }
-            assert_eq!(put(context, &client, &name, number), Outcome::Done);
+            assert_eq!(write_value(context, &client, &name, number), Outcome::Done);
             number
         });
         let last_values = last_values.collect();
@@ -126,7 +128,7 @@ impl KillTest {
     }
 
     fn run_round(&mut self, number: u64) {
-        let round = Round::begin(self.context, number, &mut self.random);
+        let round = ClientRound::start(self.context, number, &mut self.random);
         // The kill comes at a random moment, so there is no condition to wait for.
         std::thread::sleep(Duration::from_millis(self.random.below(WORK_MS_MAX)));
         let checkpoints = || metric(&self.server, CHECKPOINTS);
@@ -140,7 +142,7 @@ impl KillTest {
             self.stats.killed_stopping += 1;
         }
         self.server.kill();
-        let observations = round.end();
+        let observations = round.stop();
         if self.random.below(4) == 0 {
             for _ in 0..=self.random.below(STARTS_MAX) {
                 self.server.respawn();
@@ -197,7 +199,7 @@ impl KillTest {
         }
     }
 
-    fn finish(&mut self, kills: u64) {
+    fn verify_final_state(&mut self, kills: u64) {
         let client = connect(self.context.address).expect("connect");
         for (key, expected) in &self.final_values {
             assert_eq!(read_number(&client, key), *expected, "{key}, settled long ago");

@@ -28,7 +28,7 @@ struct Node {
 /// A text dump of each resource kind's state, and the revision.
 type Dump = (Vec<(&'static str, String)>, u64);
 
-fn directory(path: &Path) -> Arc<Directory> {
+fn create_dir(path: &Path) -> Arc<Directory> {
     fs::create_dir_all(path).unwrap();
     Arc::new(Directory::new(path).unwrap())
 }
@@ -37,7 +37,7 @@ impl Node {
     async fn open(path: &Path) -> Self {
         let replica =
             ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
-        let disk = StorageThreads::start(directory(path)).unwrap();
+        let disk = StorageThreads::start(create_dir(path)).unwrap();
         let settings = Settings { reserve_bytes: 0, ..Settings::default() };
         let group = Group::open(disk, settings, replica.new_state_machine()).await.unwrap();
         group.set_max_version(version::SUPPORTED);
@@ -68,7 +68,7 @@ impl Node {
     }
 
     /// Installs a snapshot from the leader of a later term.
-    async fn install(&self, restore_meta: &RestoreMeta, chunks: &[Bytes]) {
+    async fn install_snapshot(&self, restore_meta: &RestoreMeta, chunks: &[Bytes]) {
         let (leader, term) = (7, 9);
         let last_log_id = Some(log_id(term, 1_000));
         let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
@@ -104,7 +104,7 @@ async fn check_recovery(kind: &KindDescriptor, root: &Path) {
     node.group.stop().await;
 
     let restored = root.join("restored");
-    from_backup::create_store(directory(&restored), meta.clone(), chunks.iter().cloned().map(Ok))
+    from_backup::create_store(create_dir(&restored), meta.clone(), chunks.iter().cloned().map(Ok))
         .unwrap();
     let node = Node::open(&restored).await;
     assert_eq!(node.dump(), expected, "{name} after a restore");
@@ -117,7 +117,7 @@ async fn check_recovery(kind: &KindDescriptor, root: &Path) {
     for other in ALL {
         node.put_examples(other).await;
     }
-    node.install(&meta, &chunks).await;
+    node.install_snapshot(&meta, &chunks).await;
     assert_eq!(node.dump(), expected, "{name} after a snapshot");
     node.group.stop().await;
 }

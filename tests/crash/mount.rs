@@ -60,10 +60,10 @@ impl Mount {
 
     fn new(make: impl FnOnce(&Path) -> Result<(), String>) -> Option<Self> {
         let mount = Self { home: Directory::new("mounted") };
-        fs::create_dir(mount.data()).expect("make a mount point");
+        fs::create_dir(mount.data_dir()).expect("make a mount point");
         let user = fs::metadata("/proc/self").expect("Linux").uid();
         let result = match user {
-            0 => make(&mount.data()),
+            0 => make(&mount.data_dir()),
             _ => Err("no permission to mount file systems (requires root)".to_owned()),
         };
         result.inspect_err(|reason| skipped(reason)).ok().map(|()| mount)
@@ -73,24 +73,24 @@ impl Mount {
         self.home.clone()
     }
 
-    pub fn data(&self) -> PathBuf {
+    pub fn data_dir(&self) -> PathBuf {
         self.home.path().join("data")
     }
 
     /// Triggers a kernel error, as a broken disk would. The file system becomes read-only.
     pub fn trigger_fs_error(&self) {
-        let source = run(Command::new("findmnt").args(["-no", "SOURCE"]).arg(self.data()));
+        let source = run(Command::new("findmnt").args(["-no", "SOURCE"]).arg(self.data_dir()));
         let source = source.expect("find the mounted device");
         let device = source.trim().trim_start_matches("/dev/");
         // Some kernels report this write as failed, because it causes the error.
         let _ = fs::write(format!("/sys/fs/ext4/{device}/trigger_fs_error"), "broken by a test");
-        assert!(fs::write(self.data().join("probe"), "x").is_err(), "still writable");
+        assert!(fs::write(self.data_dir().join("probe"), "x").is_err(), "still writable");
     }
 
     /// Punches out the blocks after the last nonzero byte of a file on a [`Mount::thin`]: writing
     /// them fails until [`Mount::restore_blocks`].
     pub fn fail_blocks_after(&self, name: &str) {
-        let path = self.data().join(name);
+        let path = self.data_dir().join(name);
         let bytes = fs::read(&path).expect("read a file");
         let last = bytes.iter().rposition(|byte| *byte != 0).expect("a file with contents");
         let lost = last as u64 / BLOCK_BYTES + 1..bytes.len() as u64 / BLOCK_BYTES;
@@ -109,22 +109,22 @@ impl Mount {
                 let length = ((to - from) * BLOCK_BYTES).to_string();
                 let mut punch = Command::new("fallocate");
                 punch.args(["--punch-hole", "--offset", &offset, "--length", &length]);
-                run(punch.arg(image_path(&self.data()))).expect("punch a hole");
+                run(punch.arg(image_path(&self.data_dir()))).expect("punch a hole");
             }
         }
         let mut filler =
-            fs::File::create(backing_dir(&self.data()).join("filler")).expect("a filler");
+            fs::File::create(backing_dir(&self.data_dir()).join("filler")).expect("a filler");
         while filler.write_all(&[1; BLOCK_BYTES as usize]).is_ok() {}
     }
 
     pub fn restore_blocks(&self) {
-        fs::remove_file(backing_dir(&self.data()).join("filler")).expect("remove the filler");
+        fs::remove_file(backing_dir(&self.data_dir()).join("filler")).expect("remove the filler");
     }
 
     /// Simulates a power cut: mounts a copy of the disk image, without the page cache's data.
     pub fn simulate_power_cut(&self) -> Self {
         let after = Self::new(|data| {
-            fs::copy(image_path(&self.data()), image_path(data)).expect("copy an image");
+            fs::copy(image_path(&self.data_dir()), image_path(data)).expect("copy an image");
             mount_image(data)
         });
         after.expect("mount the copy")
@@ -133,23 +133,23 @@ impl Mount {
     /// Repairs the disk as an operator would: unmount, e2fsck, mount.
     pub fn repair_disk(&self) {
         // Retry: an io_uring briefly outlives its process and keeps the admin socket open.
-        until("the disk unmounts", || run(Command::new("umount").arg(self.data())).is_ok());
+        until("the disk unmounts", || run(Command::new("umount").arg(self.data_dir())).is_ok());
         // Replace the image with a copy. A mount namespace that another test has created meanwhile
         // keeps the broken file system mounted, and mounting the same file would reuse it.
-        let copy = self.data().with_file_name("copy");
-        fs::copy(image_path(&self.data()), &copy).expect("copy an image");
-        fs::rename(copy, image_path(&self.data())).expect("replace an image");
+        let copy = self.data_dir().with_file_name("copy");
+        fs::copy(image_path(&self.data_dir()), &copy).expect("copy an image");
+        fs::rename(copy, image_path(&self.data_dir())).expect("replace an image");
         // Exit code 1: errors were found and corrected, as expected.
-        let checked = Command::new("e2fsck").arg("-fp").arg(image_path(&self.data())).output();
+        let checked = Command::new("e2fsck").arg("-fp").arg(image_path(&self.data_dir())).output();
         let checked = checked.expect("run e2fsck");
         assert!(matches!(checked.status.code(), Some(0 | 1)), "{checked:?}");
-        assert!(mount_image(&self.data()).is_ok(), "mounted again");
+        assert!(mount_image(&self.data_dir()).is_ok(), "mounted again");
     }
 }
 
 impl Drop for Mount {
     fn drop(&mut self) {
-        let data = self.data();
+        let data = self.data_dir();
         if run(Command::new("umount").arg(&data)).is_err() {
             let _ = run(Command::new("umount").arg("--lazy").arg(&data));
         }

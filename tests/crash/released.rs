@@ -23,7 +23,7 @@ fn unpack_store(version: &str) -> Directory {
     home
 }
 
-fn run_tool(home: &Directory, arguments: &[&str]) -> String {
+fn run_nacre(home: &Directory, arguments: &[&str]) -> String {
     let mut command = Command::new(binary());
     let output = command.args(arguments).arg("--data").arg(home.path().join("data")).output();
     let output = output.expect("run the tool");
@@ -39,7 +39,7 @@ fn assert_response_contains(server: &Server, path: &str, expected: &[&str]) {
     }
 }
 
-fn assert_all_data(server: &Server) {
+fn assert_fixture_data(server: &Server) {
     for (query, content) in [
         ("dataId=plain", "second"),
         ("dataId=there&tenant=apart", "apart"),
@@ -70,26 +70,26 @@ fn assert_all_data(server: &Server) {
 #[test]
 fn store_of_0_1_0_is_loaded() {
     let home = unpack_store("0.1.0");
-    assert!(run_tool(&home, &["verify"]).contains("15 entries with 13 commands"));
+    assert!(run_nacre(&home, &["verify"]).contains("15 entries with 13 commands"));
     let settings = ["-D", "nacre.store.reserve-bytes=0"];
     let mut server = Server::start_in(home.clone(), &settings, &[]);
-    assert_all_data(&server);
-    assert!(run_tool(&home, &["user", "list"]).contains("reader"));
+    assert_fixture_data(&server);
+    assert!(run_nacre(&home, &["user", "list"]).contains("reader"));
     assert!(server.terminate().success());
-    run_tool(&home, &["verify"]);
+    run_nacre(&home, &["verify"]);
     server.start_again();
-    assert_all_data(&server);
+    assert_fixture_data(&server);
 }
 
 /// The fixture is the store of 0.1.0 after a cluster version raise and a state check.
 #[test]
 fn a_store_of_cluster_version_2_is_loaded() {
     let home = unpack_store("cluster-version-2");
-    run_tool(&home, &["verify"]);
+    run_nacre(&home, &["verify"]);
     let server = Server::start_in(home.clone(), &["-D", "nacre.store.reserve-bytes=0"], &[]);
-    assert_all_data(&server);
+    assert_fixture_data(&server);
     assert!(
-        run_tool(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2")
+        run_nacre(&home, &["status", "--json"]).replace(' ', "").contains("\"cluster_version\":2")
     );
 }
 
@@ -97,7 +97,7 @@ fn a_store_of_cluster_version_2_is_loaded() {
 #[test]
 fn a_store_with_comments_is_loaded() {
     let home = unpack_store("cluster-version-3");
-    run_tool(&home, &["verify"]);
+    run_nacre(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
     let history = "/nacos/v1/cs/history?search=accurate&dataId=d&group=g&pageNo=1&pageSize=9";
     let comments = [r#""comment":"in the checkpoint""#, r#""comment":"in the log""#];
@@ -109,7 +109,7 @@ fn a_store_with_comments_is_loaded() {
 #[test]
 fn a_store_with_baselines_is_loaded() {
     let home = unpack_store("cluster-version-4");
-    run_tool(&home, &["verify"]);
+    run_nacre(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
     let sources = [r#""source":"checkpoint""#, r#""source":"log""#];
     assert_response_contains(

@@ -32,7 +32,7 @@ pub fn key_name(key: usize) -> String {
     }
 }
 
-pub fn put(context: &Context, client: &Client, key: &str, number: u64) -> Outcome {
+pub fn write_value(context: &Context, client: &Client, key: &str, number: u64) -> Outcome {
     if key.starts_with(INSTANCE) {
         instances::register(client, key, number)
     } else if key.starts_with(METADATA) {
@@ -96,14 +96,14 @@ pub struct Observations {
 }
 
 /// The clients of one round; they run until the server stops responding.
-pub struct Round {
+pub struct ClientRound {
     context: &'static Context,
     threads: Vec<JoinHandle<Observations>>,
 }
 
-impl Round {
+impl ClientRound {
     /// Starts the writers and readers. The round's `number` is used in the names of its new keys.
-    pub fn begin(context: &'static Context, number: u64, random: &mut Random) -> Self {
+    pub fn start(context: &'static Context, number: u64, random: &mut Random) -> Self {
         context.stopped.store(false, Ordering::Release);
         let mut threads = Vec::new();
         for writer in 0..WRITERS {
@@ -122,7 +122,7 @@ impl Round {
     }
 
     /// Stops the clients once the server is killed, and collects their operations.
-    pub fn end(self) -> Observations {
+    pub fn stop(self) -> Observations {
         self.context.stopped.store(true, Ordering::Release);
         let mut all = Observations::default();
         for thread in self.threads {
@@ -195,7 +195,7 @@ impl Writer {
         let begin = self.context.now();
         let outcome = match condition {
             Some((_, md5)) => publish(&self.client, &key_name(key), number, Some(md5)),
-            None => put(self.context, &self.client, &key_name(key), number),
+            None => write_value(self.context, &self.client, &key_name(key), number),
         };
         let responded_at = self.context.now();
         let (write_outcome, end) = match &outcome {

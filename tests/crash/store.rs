@@ -27,7 +27,7 @@ impl PublishedConfigs {
 
     pub fn publish_next(&mut self, client: &Client) -> Outcome {
         let number = (self.acknowledged.len() + self.unknown.len()) as u64;
-        let outcome = publish_sized(client, &key(number), number, self.content_bytes);
+        let outcome = publish_sized(client, &data_id(number), number, self.content_bytes);
         match &outcome {
             Outcome::Done => self.acknowledged.push(number),
             Outcome::Unknown(_) => self.unknown.push(number),
@@ -51,7 +51,7 @@ impl PublishedConfigs {
 
     /// Checks that acknowledged configs are complete, that those with an unknown outcome are
     /// complete or absent, and that rejected ones are absent.
-    pub fn check(&self, client: &Client) {
+    pub fn assert_stored(&self, client: &Client) {
         for number in &self.acknowledged {
             assert_eq!(read_number(client, *number), Some(*number), "acknowledged");
         }
@@ -63,12 +63,12 @@ impl PublishedConfigs {
     }
 }
 
-fn key(number: u64) -> String {
+fn data_id(number: u64) -> String {
     format!("stored-{number}")
 }
 
 fn read_number(client: &Client, number: u64) -> Option<u64> {
-    let found = query(client, &key(number)).expect("reads still work");
+    let found = query(client, &data_id(number)).expect("reads still work");
     found.map(|found| found.number)
 }
 
@@ -85,6 +85,6 @@ pub fn assert_naming_works(server: &Server) {
 }
 
 pub fn assert_still_serves(server: &Server, published: &PublishedConfigs) {
-    published.check(&connect(server.grpc_address()).expect("connect"));
+    published.assert_stored(&connect(server.grpc_address()).expect("connect"));
     assert_naming_works(server);
 }

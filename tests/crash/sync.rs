@@ -60,7 +60,7 @@ fn restart_does_not_trust_page_cache_after_failed_fsync() {
     server.kill();
     mount.restore_blocks();
     server.start_again();
-    published.check(&connect(server.grpc_address()).expect("connect"));
+    published.assert_stored(&connect(server.grpc_address()).expect("connect"));
     let client = connect(server.grpc_address()).expect("connect");
     for _ in 0..5 {
         assert_eq!(published.publish_next(&client), Outcome::Done);
@@ -68,6 +68,6 @@ fn restart_does_not_trust_page_cache_after_failed_fsync() {
     let after = mount.simulate_power_cut();
     server.kill();
     let server = Server::start_in(after.home(), &settings, &[]);
-    published.check(&connect(server.grpc_address()).expect("connect"));
+    published.assert_stored(&connect(server.grpc_address()).expect("connect"));
     drop(server);
 }

@@ -2,25 +2,25 @@
 
 use crate::database::support::until;
 use nacre_testkit::auth_checks::revocation::{self, Sessions, is_accepted, is_revoked, metric};
-use nacre_testkit::auth_checks::{Node, PASSWORD, matrix, unbound_token};
-use nacre_testkit::database::Engine;
+use nacre_testkit::auth_checks::{AuthNode, PASSWORD, matrix, unbound_token};
+use nacre_testkit::database::DatabaseServer;
 
 /// The hash of `nacos` in Nacos' schema.
 const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
 
-pub fn tokens_and_streams_are_revoked(engine: &mut Engine) {
-    let mut node = Node::start(&engine.settings());
-    revocation::resets_and_deletions_revoke(&mut node);
-    revocation::a_lost_permission_ends_typed_streams(&node);
-    revocation::well_known_passwords_are_reported(&mut node);
+pub fn tokens_and_streams_are_revoked(engine: &mut DatabaseServer) {
+    let mut node = AuthNode::start(&engine.settings());
+    revocation::check_password_reset_and_deletion_revoke_tokens(&mut node);
+    revocation::check_lost_permission_ends_typed_streams(&node);
+    revocation::check_well_known_passwords_are_reported(&mut node);
 }
 
-pub fn a_reader_of_one_group_sees_no_other(engine: &mut Engine) {
-    matrix::a_reader_of_one_group_sees_no_other(&Node::start(&engine.settings()));
+pub fn a_reader_of_one_group_sees_no_other(engine: &mut DatabaseServer) {
+    matrix::check_group_isolation(&AuthNode::start(&engine.settings()));
 }
 
-pub fn sql_changes_revoke_tokens(engine: &mut Engine) {
-    let mut node = Node::start(&engine.settings());
+pub fn sql_changes_revoke_tokens(engine: &mut DatabaseServer) {
+    let mut node = AuthNode::start(&engine.settings());
     let names = ["reset", "offline", "deleted"];
     let tokens = names.map(|name| [node.create_user(name, "dev:*:*", "rw"), unbound_token(name)]);
     let reset = |name: &str| {

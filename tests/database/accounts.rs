@@ -1,11 +1,11 @@
 //! Namespaces, quotas, users and permissions, written by the node or by another server.
 
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::http::Response;
 use nacre_testkit::server::Server;
 
-pub fn namespaces_and_quotas_sync_both_ways(engine: &mut Engine) {
+pub fn namespaces_and_quotas_sync_both_ways(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     let names = || {
         let response = call(&node, "GET", "/nacos/v1/console/namespaces", "").json();
@@ -40,7 +40,7 @@ pub fn login(node: &Server, name: &str, password: &str) -> Response {
     call(node, "POST", "/nacos/v3/auth/user/login", &format!("username={name}&password={password}"))
 }
 
-pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
+pub fn users_and_permissions_sync_both_ways(engine: &mut DatabaseServer) {
     let node = start_node(engine, &["nacos.core.auth.enabled=true"]);
     let created = call(&node, "POST", "/nacos/v3/auth/user/admin", "password=first-secret");
     assert_eq!(created.status, 200, "{}", created.text());
@@ -87,7 +87,7 @@ pub fn users_and_permissions_sync_both_ways(engine: &mut Engine) {
     until("the user is deleted", || login(&node, "eve", "bob-secret").status != 200);
 }
 
-pub fn restoring_the_user_tables_revokes_no_token(engine: &mut Engine) {
+pub fn restoring_the_user_tables_revokes_no_token(engine: &mut DatabaseServer) {
     let node = start_node(engine, &["nacos.core.auth.enabled=true"]);
     let first = |form| call(&node, "POST", "/nacos/v3/auth/user/admin", form);
     assert_eq!(first("password=first-secret").status, 200);

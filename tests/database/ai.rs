@@ -1,16 +1,16 @@
 //! The AI registry on two nodes that share a database and learn of changes only by polling it.
 
 use crate::database::support::*;
-use nacre_testkit::database::Engine;
+use nacre_testkit::database::DatabaseServer;
 use nacre_testkit::server::Server;
 
-fn write(node: &Server, operation: &str, form: &str) {
+fn write_prompt(node: &Server, operation: &str, form: &str) {
     let target = format!("/nacos/v3/admin/ai/prompt{operation}");
     let response = call(node, "POST", &target, &format!("promptKey=p&{form}"));
     assert_eq!(response.status, 200, "{operation} {form}: {}", response.text());
 }
 
-pub fn ai_writes_succeed_on_a_node_with_stale_state(engine: &mut Engine) {
+pub fn ai_writes_succeed_on_a_node_with_stale_state(engine: &mut DatabaseServer) {
     let nodes = [start_node(engine, &[]), start_node(engine, &[])];
     let assert_latest = |version: &str| {
         let rows = engine.sql("SELECT content FROM config_info WHERE data_id = 'p.json'");
@@ -18,12 +18,12 @@ pub fn ai_writes_succeed_on_a_node_with_stale_state(engine: &mut Engine) {
         assert!(!rows.is_empty() && rows.iter().all(is_current), "{version}: {rows:?}");
     };
     for (node, version) in nodes.iter().zip(["1", "2"]) {
-        write(node, "", &format!("version={version}&template=text-{version}"));
+        write_prompt(node, "", &format!("version={version}&template=text-{version}"));
         assert_latest(version);
     }
     // Each write would be a no-op in its node's stale view of the state.
     for (node, version) in nodes.iter().zip(["1", "2"]).cycle().take(4) {
-        write(node, "/online", &format!("version={version}"));
+        write_prompt(node, "/online", &format!("version={version}"));
         assert_latest(version);
     }
     for (node, version) in nodes.iter().zip(["2", "1"]) {

@@ -1,7 +1,7 @@
 //! Commands on the data directory of a node whose configs are in an external database.
 
 use crate::database::support::*;
-use nacre_testkit::database::Engine;
+use nacre_testkit::database::DatabaseServer;
 use nacre_testkit::server::{Directory, Server, binary};
 use std::path::Path;
 use std::process::Command;
@@ -14,7 +14,7 @@ fn run_nacre(arguments: &[&str], data: &Path) -> (String, bool) {
     (String::from_utf8_lossy(&text).into_owned(), output.status.success())
 }
 
-pub fn backup_warns_that_database_contents_are_excluded(engine: &mut Engine) {
+pub fn backup_warns_that_database_contents_are_excluded(engine: &mut DatabaseServer) {
     let mut node = start_node(engine, &[]);
     publish_ok(&node, "c", "one");
     let instance = "serviceName=kept&ip=127.0.0.1&port=1&ephemeral=false";

@@ -1,24 +1,25 @@
 //! Tests that a batch is one transaction, and that approval policies require the embedded store.
 
 use crate::database::support::*;
-use nacre_testkit::auth_checks::Node;
-use nacre_testkit::database::Engine;
+use nacre_testkit::auth_checks::AuthNode;
+use nacre_testkit::database::DatabaseServer;
 use nacre_testkit::http::send_with;
 use nacre_testkit::wait::WAIT;
 use serde_json::{Value, json};
 
 const MD5_OF_1: &str = "c4ca4238a0b923820dcc509a6f75849b";
 
-fn item(action: &str, data_id: &str, base: &str) -> Value {
+fn batch_item(action: &str, data_id: &str, base: &str) -> Value {
     json!({"action": action, "groupName": "g", "dataId": data_id, "baseMd5": base, "content": "2"})
 }
 
-pub fn a_batch_is_one_transaction(engine: &mut Engine) {
+pub fn a_batch_is_one_transaction(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     publish_ok(&node, "a", "1");
     publish_ok(&node, "b", "1");
     let batch = |last: Value| {
-        let items = [item("publish", "a", MD5_OF_1), item("delete", "b", MD5_OF_1), last];
+        let items =
+            [batch_item("publish", "a", MD5_OF_1), batch_item("delete", "b", MD5_OF_1), last];
         let (target, body) = ("/nacos/v3/admin/cs/config/batch", json!({ "items": items }));
         let lines = "content-type: application/json\r\n";
         send_with(&node, "POST", target, lines, body.to_string().as_bytes()).status
@@ -29,11 +30,11 @@ pub fn a_batch_is_one_transaction(engine: &mut Engine) {
              ORDER BY data_id",
         )
     };
-    assert_eq!(batch(item("publish", "c", MD5_OF_1)), 409);
+    assert_eq!(batch(batch_item("publish", "c", MD5_OF_1)), 409);
     engine.sql("ALTER TABLE config_info ADD CONSTRAINT no_x CHECK (data_id <> 'x')");
-    assert_eq!(batch(item("publish", "x", "")), 500);
+    assert_eq!(batch(batch_item("publish", "x", "")), 500);
     assert_eq!(rows(), ["a1", "b1"]);
-    assert_eq!(batch(item("publish", "c", "")), 200);
+    assert_eq!(batch(batch_item("publish", "c", "")), 200);
     assert_eq!(rows(), ["a2", "c2"]);
     assert_eq!(
         json!(["a", "b", "c"].map(|name| read_config(&node, name))),
@@ -49,8 +50,8 @@ pub fn a_batch_is_one_transaction(engine: &mut Engine) {
     assert!(policy.status == 400 && policy.text().contains("embedded store"), "{}", policy.text());
 }
 
-pub fn node_with_an_approval_policy_does_not_start(engine: &mut Engine) {
-    let Node { mut server, admin, .. } = Node::start(&[]);
+pub fn node_with_an_approval_policy_does_not_start(engine: &mut DatabaseServer) {
+    let AuthNode { mut server, admin_token: admin, .. } = AuthNode::start(&[]);
     let lines = format!("content-type: application/json\r\naccessToken: {admin}\r\n");
     let set = send_with(&server, "PUT", "/nacos/v3/admin/cs/policy", &lines, br#"{"name":"p"}"#);
     assert_eq!(set.status, 200);

@@ -2,7 +2,7 @@
 
 use crate::database::nacos;
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Time limit for external changes to appear: one second when idle, more under concurrent tests.
 const MAX_PROPAGATION: Duration = Duration::from_secs(5);
 
-pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
+pub fn publish_writes_the_same_rows_as_nacos(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     let more = "&config_tags=a,b&desc=about&type=yaml&appName=shop";
     assert_eq!(publish(&node, "c", "one", more).text(), "true");
@@ -27,7 +27,7 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
         .sql("SELECT tag_name FROM config_tags_relation WHERE tenant_id = 'public' ORDER BY nid");
     assert_eq!(tags, ["a", "b"]);
     publish_ok(&node, "c", "two");
-    remove(&node, "c");
+    remove_config(&node, "c");
     let count = engine.sql("SELECT COUNT(*) FROM config_info");
     let tags = engine.sql("SELECT COUNT(*) FROM config_tags_relation");
     assert_eq!((count, tags), (vec!["0".to_owned()], vec!["0".to_owned()]));
@@ -42,7 +42,7 @@ pub fn a_publish_is_written_as_nacos_writes_it(engine: &mut Engine) {
     }
 }
 
-pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
+pub fn external_changes_arrive_within_a_second(engine: &mut DatabaseServer) {
     nacos::insert_config(engine, "public", "old", "from before");
     let node = start_node(engine, &[]);
     assert_eq!(read_config(&node, "old").as_deref(), Some("from before"));
@@ -51,7 +51,7 @@ pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
         let (name, text) = (format!("new-{round}"), format!("content-{round}"));
         nacos::insert_config(engine, "public", &name, &text);
         waits.push(wait_for_content(&node, &name, Some(&text)));
-        let poll = listen(&node, &name, &text);
+        let poll = start_long_poll(&node, &name, &text);
         nacos::update_config(engine, "public", &name, "changed");
         waits.push(wait_for_content(&node, &name, Some("changed")));
         assert!(poll_response(poll).contains(&name), "the listener is notified");
@@ -68,13 +68,13 @@ pub fn external_changes_arrive_within_a_second(engine: &mut Engine) {
     assert!(waits[waits.len() / 2] < MAX_PROPAGATION, "{waits:?}");
 }
 
-pub fn listen(node: &Server, data_id: &str, content: &str) -> RawConnection {
+pub fn start_long_poll(node: &Server, data_id: &str, content: &str) -> RawConnection {
     let md5 = nacos::md5(content);
     let body = format!("Listening-Configs={data_id}%02g%02{md5}%01");
     let lines =
         "content-type: application/x-www-form-urlencoded\r\nlong-pulling-timeout: 30000\r\n";
     let mut http = RawConnection::connect(node);
-    http.begin("POST", "/nacos/v1/cs/configs/listener", lines, body.as_bytes());
+    http.send_request("POST", "/nacos/v1/cs/configs/listener", lines, body.as_bytes());
     http
 }
 
@@ -82,7 +82,7 @@ pub fn poll_response(mut poll: RawConnection) -> String {
     poll.response().expect("a poll response").text().to_owned()
 }
 
-pub fn nodes_see_each_others_writes(engine: &mut Engine) {
+pub fn nodes_see_each_others_writes(engine: &mut DatabaseServer) {
     let (one, other) = (start_node(engine, &[]), start_node(engine, &[]));
     for round in 0..5 {
         let text = format!("v{round}");
@@ -103,7 +103,7 @@ pub fn nodes_see_each_others_writes(engine: &mut Engine) {
         assert_ne!((response.status, response.text()), (200, "true"), "{stale}");
     }
     assert_eq!(read_config(&one, "shared").as_deref(), Some("v4"));
-    remove(&other, "shared");
+    remove_config(&other, "shared");
     wait_for_content(&one, "shared", None);
     // Concurrent writers on both nodes: both converge on the last acknowledged writes.
     std::thread::scope(|scope| {
@@ -125,7 +125,7 @@ pub fn nodes_see_each_others_writes(engine: &mut Engine) {
     wait_for_content(&other, "contended", Some(&last[0]));
 }
 
-pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
+pub fn gray_releases_sync_both_ways(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     publish_ok(&node, "c", "formal");
     nacos::add_beta(engine, "public", "c", "gray", "127.0.0.1");
@@ -163,7 +163,7 @@ pub fn gray_releases_sync_both_ways(engine: &mut Engine) {
     }
 }
 
-pub fn empty_and_public_tenant_are_one_namespace(engine: &mut Engine) {
+pub fn empty_and_public_tenant_are_one_namespace(engine: &mut DatabaseServer) {
     // Nacos 2 uses only the empty tenant ID.
     nacos::insert_config(engine, "", "of-2", "one");
     let both = start_node(engine, &[]);
@@ -177,7 +177,7 @@ pub fn empty_and_public_tenant_are_one_namespace(engine: &mut Engine) {
     wait_for_content(&both, "of-2", Some("three"));
     nacos::delete_config(engine, "", "of-2");
     wait_for_content(&both, "of-2", None);
-    remove(&both, "of-2");
+    remove_config(&both, "of-2");
     assert!(engine.sql("SELECT id FROM config_info").is_empty(), "the other row is gone too");
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
     assert_eq!(engine.sql(kept), ["two"], "the history keeps the content");
@@ -192,7 +192,7 @@ pub fn empty_and_public_tenant_are_one_namespace(engine: &mut Engine) {
     assert_eq!(engine.sql("SELECT tenant_id FROM config_info WHERE data_id = 'seen'"), ["public"]);
 }
 
-pub fn history_is_read_from_the_table(engine: &mut Engine) {
+pub fn history_is_read_from_the_database(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     publish_ok(&node, "c", "one");
     nacos::update_config(engine, "public", "c", "two");
@@ -217,7 +217,7 @@ pub fn history_is_read_from_the_table(engine: &mut Engine) {
     assert_eq!(read_config(&node, "c").as_deref(), Some("two"));
 }
 
-pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
+pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     engine.sql("ALTER TABLE config_info ADD CONSTRAINT own CHECK (app_name <> 'forbidden')");
     assert_eq!(publish(&node, "c", "one", "&appName=forbidden").text(), "false");
@@ -245,7 +245,7 @@ pub fn constraint_violation_is_rejected_with_the_reason(engine: &mut Engine) {
     }
 }
 
-pub fn rows_written_by_nacos_are_served(engine: &mut Engine) {
+pub fn rows_written_by_nacos_are_served(engine: &mut DatabaseServer) {
     // Insert rows as Java does: omitted columns are NULL, and a long content takes a single row.
     let add = |name: &str, content: &str| {
         engine.sql(&format!(
@@ -275,7 +275,7 @@ pub fn rows_written_by_nacos_are_served(engine: &mut Engine) {
 }
 
 /// Nacos before 2.4 writes times in its JDBC URL's time zone, which may not be the database's.
-pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Engine) {
+pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut DatabaseServer) {
     let both = start_node(engine, &[]);
     let shifted = |hours: i32, statements: &str| {
         let time = match engine.kind() {

@@ -2,9 +2,9 @@
 
 use crate::database::starts::failed_start_log;
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind, OTHER_ADDRESS};
+use nacre_testkit::database::{DatabaseServer, Kind, OTHER_ADDRESS};
 
-pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
+pub fn connections_use_the_configured_tls_mode(engine: &mut DatabaseServer) {
     // Each database's names for the modes: encrypt only, verify the CA, verify the host name.
     let (modes, file) = match engine.kind() {
         Kind::MariaDb => (
@@ -15,12 +15,12 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
             (["sslmode=require", "sslmode=verify-ca", "sslmode=verify-full"], "sslrootcert=")
         }
     };
-    let assert_fails = |engine: &Engine, parameters: &str| {
+    let assert_fails = |engine: &DatabaseServer, parameters: &str| {
         let log = failed_start_log(&engine.settings(), &[&engine.url(parameters)]);
         assert!(log.contains("the database is unavailable"), "{parameters}: {log}");
         log
     };
-    let assert_works = |engine: &Engine, parameters: &str| {
+    let assert_works = |engine: &DatabaseServer, parameters: &str| {
         let node = start_node(engine, &[&engine.url(parameters)]);
         publish_ok(&node, "c", "one");
     };
@@ -32,7 +32,7 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
     assert_works(engine, "");
     let ca_file = format!("{file}{}", engine.enable_tls());
     if engine.kind() == Kind::MariaDb {
-        engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("require TLS");
+        engine.try_admin_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("require TLS");
     }
     // The default prefers TLS, like the Java drivers.
     assert_works(engine, "");
@@ -41,7 +41,7 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut Engine) {
     if engine.kind() == Kind::PostgreSql {
         let node = start_node(engine, &[&engine.url(modes[0])]);
         publish_ok(&node, "c", "two");
-        let rows = engine.try_sql(
+        let rows = engine.try_admin_sql(
             "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) \
              WHERE application_name = 'nacre'",
         );

@@ -1,14 +1,14 @@
 //! Database outages and failover.
 
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::wait::{POLL_INTERVAL, StopOnDrop};
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 const WRITERS: usize = 4;
 
-pub fn acknowledged_writes_survive_a_database_crash(engine: &mut Engine) {
+pub fn acknowledged_writes_survive_a_database_crash(engine: &mut DatabaseServer) {
     let node = &start_node(engine, &[]);
     publish_ok(node, "known", "one");
     let (is_stopped, mut acknowledged, mut rejected) = (&AtomicBool::new(false), HashMap::new(), 0);
@@ -70,14 +70,15 @@ pub fn acknowledged_writes_survive_a_database_crash(engine: &mut Engine) {
 
 #[test]
 fn node_uses_the_writable_database_and_follows_a_failover() {
-    let (Some(one), Some(other)) = (Engine::start(Kind::MariaDb), Engine::start(Kind::MariaDb))
+    let (Some(one), Some(other)) =
+        (DatabaseServer::start(Kind::MariaDb), DatabaseServer::start(Kind::MariaDb))
     else {
         return;
     };
     for engine in [&one, &other] {
         engine.create_tables();
     }
-    other.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
+    other.try_admin_sql("SET GLOBAL read_only = 1").expect("make it a replica");
     let second = format!("db.url.1=jdbc:mysql://127.0.0.1:{}/nacos", other.port());
     let node = start_node(&one, &["db.num=2", &second]);
     publish_ok(&node, "c", "one");
@@ -87,11 +88,11 @@ fn node_uses_the_writable_database_and_follows_a_failover() {
         "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
                VALUES ('c', 'g', 'public', 'one', 'f97c5d29941bfb1b2fdab0874906ab82')",
     );
-    one.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
+    one.try_admin_sql("SET GLOBAL read_only = 1").expect("make it a replica");
     let rejected = publish(&node, "c", "two", "");
     assert!(rejected.text().contains("read-only"), "{}", rejected.text());
     assert_eq!(read_config(&node, "c").as_deref(), Some("one"));
-    other.try_sql("SET GLOBAL read_only = 0").expect("make it the master");
+    other.try_admin_sql("SET GLOBAL read_only = 0").expect("make it the master");
     until("writes go to the new master", || publish(&node, "c", "two", "").text() == "true");
     assert_eq!(one.sql("SELECT content FROM config_info WHERE tenant_id = 'public'"), ["one"]);
     assert_eq!(other.sql("SELECT content FROM config_info WHERE tenant_id = 'public'"), ["two"]);

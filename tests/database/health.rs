@@ -1,12 +1,12 @@
 //! Tests of the MySQL health check for databases that are registered as instances.
 
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::server::Server;
 
 #[test]
 fn database_is_healthy_while_reachable_and_writable() {
-    let Some(mut engine) = Engine::start(Kind::MariaDb) else { return };
+    let Some(mut engine) = DatabaseServer::start(Kind::MariaDb) else { return };
     let node = Server::start();
     let put = |target: &str| {
         let response = call(&node, "PUT", &format!("/nacos/v1/ns/{target}"), "");
@@ -19,7 +19,7 @@ fn database_is_healthy_while_reachable_and_writable() {
     let instance = format!("serviceName=db&ip=127.0.0.1&port={}&ephemeral=false", engine.port());
     let created = call(&node, "POST", "/nacos/v1/ns/instance", &instance);
     assert_eq!(created.text(), "ok");
-    let check = |password: &str| {
+    let set_checker = |password: &str| {
         let command = "show%20global%20variables%20where%20variable_name='read_only'";
         let checker = format!(
             "%7B%22type%22:%22MYSQL%22,%22user%22:%22nacos%22,%22pwd%22:%22{password}%22,\
@@ -34,13 +34,13 @@ fn database_is_healthy_while_reachable_and_writable() {
             response.json()["healthy"] == healthy
         });
     };
-    check("wrong");
+    set_checker("wrong");
     wait_health(false, "a rejected login is unhealthy");
-    check("secret");
+    set_checker("secret");
     wait_health(true, "a writable database is healthy");
-    engine.try_sql("SET GLOBAL read_only = 1").expect("make it a replica");
+    engine.try_admin_sql("SET GLOBAL read_only = 1").expect("make it a replica");
     wait_health(false, "a read-only replica is unhealthy");
-    engine.try_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("require TLS");
+    engine.try_admin_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("require TLS");
     engine.enable_tls();
     wait_health(true, "a database that requires TLS is healthy");
     engine.kill();

@@ -1,6 +1,6 @@
 //! Helpers that mimic a Nacos server by running its SQL statements.
 
-use nacre_testkit::database::Engine;
+use nacre_testkit::database::DatabaseServer;
 
 pub fn md5(content: &str) -> String {
     let output = std::process::Command::new("sh")
@@ -28,7 +28,7 @@ fn history_insert_sql(
     )
 }
 
-pub fn insert_config(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
+pub fn insert_config(engine: &DatabaseServer, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "BEGIN; INSERT INTO config_info (data_id, group_id, tenant_id, app_name, content, md5, \
          src_ip, src_user, gmt_create, gmt_modified, c_desc, c_use, effect, type, c_schema, \
@@ -39,7 +39,7 @@ pub fn insert_config(engine: &Engine, tenant: &str, data_id: &str, content: &str
     ));
 }
 
-pub fn update_config(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
+pub fn update_config(engine: &DatabaseServer, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "BEGIN; UPDATE config_info SET content = '{content}', md5 = '{}', src_ip = '10.0.0.9', \
          src_user = 'java', gmt_modified = NOW(), app_name = '' \
@@ -49,7 +49,7 @@ pub fn update_config(engine: &Engine, tenant: &str, data_id: &str, content: &str
     ));
 }
 
-pub fn delete_config(engine: &Engine, tenant: &str, data_id: &str) {
+pub fn delete_config(engine: &DatabaseServer, tenant: &str, data_id: &str) {
     engine.sql(&format!(
         "BEGIN; DELETE FROM config_info \
          WHERE data_id = '{data_id}' AND group_id = 'g' AND tenant_id = '{tenant}'; {} COMMIT;",
@@ -57,7 +57,7 @@ pub fn delete_config(engine: &Engine, tenant: &str, data_id: &str) {
     ));
 }
 
-pub fn add_beta(engine: &Engine, tenant: &str, data_id: &str, content: &str, ips: &str) {
+pub fn add_beta(engine: &DatabaseServer, tenant: &str, data_id: &str, content: &str, ips: &str) {
     let rule = format!(
         "{{\"type\":\"beta\",\"version\":\"1.0.0\",\"expr\":\"{ips}\",\"priority\":2147483647}}"
     );
@@ -71,7 +71,7 @@ pub fn add_beta(engine: &Engine, tenant: &str, data_id: &str, content: &str, ips
     ));
 }
 
-pub fn remove_beta(engine: &Engine, tenant: &str, data_id: &str) {
+pub fn remove_beta(engine: &DatabaseServer, tenant: &str, data_id: &str) {
     engine.sql(&format!(
         "BEGIN; DELETE FROM config_info_gray WHERE data_id = '{data_id}' AND group_id = 'g' \
          AND tenant_id = '{tenant}' AND gray_name = 'beta'; {} COMMIT;",

@@ -2,16 +2,16 @@
 
 use crate::database::nacos;
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::server::Server;
 
-fn history_rows(node: &Server, tenant: &str, data_id: &str) -> serde_json::Value {
+fn history_count(node: &Server, tenant: &str, data_id: &str) -> serde_json::Value {
     let page = "/nacos/v1/cs/history?search=accurate&group=g";
     call(node, "GET", &format!("{page}&tenant={tenant}&dataId={data_id}"), "").json()["totalCount"]
         .clone()
 }
 
-pub fn names_are_compared_exactly_under_any_collation(engine: &mut Engine) {
+pub fn names_are_compared_exactly_under_any_collation(engine: &mut DatabaseServer) {
     if engine.kind() == Kind::MariaDb {
         // Make all columns case-insensitive, and drop the unique keys that reject these names.
         for (table, key) in [
@@ -49,7 +49,7 @@ pub fn names_are_compared_exactly_under_any_collation(engine: &mut Engine) {
     let config = "v1/cs/configs?tenant=dev&group=g&dataId=c";
     assert_eq!(publish(&node, "c", "mine", "&tenant=dev").text(), "true");
     assert_eq!(succeeds("GET", config), "mine");
-    assert_eq!(history_rows(&node, "dev", "c"), 1);
+    assert_eq!(history_count(&node, "dev", "c"), 1);
     succeeds("DELETE", &format!("{config}&beta=true"));
     succeeds("DELETE", config);
     assert_eq!(engine.sql("SELECT content FROM config_info"), ["hidden"; 3]);
@@ -64,7 +64,7 @@ pub fn names_are_compared_exactly_under_any_collation(engine: &mut Engine) {
     assert_eq!(engine.sql("SELECT role FROM roles"), ["Ops"]);
 }
 
-pub fn history_lists_changes_regardless_of_author_name(engine: &mut Engine) {
+pub fn history_lists_changes_regardless_of_author_name(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     let authors =
         ["nacos_namespace_migrate", "nacos_namespace_migrate%20", "NACOS_namespace_migrate"];
@@ -73,7 +73,7 @@ pub fn history_lists_changes_regardless_of_author_name(engine: &mut Engine) {
             let more = format!("&tenant={tenant}&src_user={author}");
             assert_eq!(publish(&node, "c", &number.to_string(), &more).text(), "true");
         }
-        assert_eq!(history_rows(&node, tenant, "c"), authors.len(), "{tenant}");
+        assert_eq!(history_count(&node, tenant, "c"), authors.len(), "{tenant}");
     }
     let copies = "SELECT COUNT(*) FROM his_config_info WHERE src_user LIKE '%(client)'";
     assert_eq!(engine.sql(copies), ["2"]);

@@ -1,12 +1,12 @@
 //! Compatibility with the database schemas of Nacos before 2.5.
 
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 
 /// Downgrades the current schema to that of Nacos 1.4.
-fn downgrade_schema(engine: &Engine) {
+fn downgrade_schema(engine: &DatabaseServer) {
     let big = if engine.kind() == Kind::MariaDb { "longtext" } else { "text" };
     let serial = match engine.kind() {
         Kind::MariaDb => "bigint NOT NULL AUTO_INCREMENT PRIMARY KEY",
@@ -31,7 +31,7 @@ fn downgrade_schema(engine: &Engine) {
     ));
 }
 
-pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut Engine) {
+pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut DatabaseServer) {
     downgrade_schema(engine);
     engine.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
@@ -81,15 +81,15 @@ pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut Engine) 
     assert_eq!(engine.sql("SELECT data_id FROM config_info_beta"), ["beta"]);
     assert_eq!(engine.sql("SELECT nid FROM his_config_info WHERE data_id = 'stopped'"), [""; 0]);
     // After the migration scripts, the tables store everything, and gray releases continue.
-    engine.run_file("-2.1");
-    engine.run_file("-2.5");
+    engine.run_schema_file("-2.1");
+    engine.run_schema_file("-2.5");
     first.terminate();
     let second = start_node(engine, &[]);
     assert!(!second.log_tail().contains("older Nacos"), "{}", second.log_tail());
     assert_eq!(read_config(&second, "beta").as_deref(), Some("for some"));
     assert_eq!(release(&second).text(), "true");
     assert_eq!(read_config(&second, "old").as_deref(), Some("gray"));
-    assert_gray_releases_in_old_tables(engine, &second);
+    assert_old_gray_tables_stay_in_sync(engine, &second);
 }
 
 fn stop_gray_release(node: &Server, query: &str) {
@@ -98,7 +98,7 @@ fn stop_gray_release(node: &Server, query: &str) {
 }
 
 /// Nacos copies the old gray tables to `config_info_gray` at startup, so they must be current.
-fn assert_gray_releases_in_old_tables(engine: &Engine, node: &Server) {
+fn assert_old_gray_tables_stay_in_sync(engine: &DatabaseServer, node: &Server) {
     let rows = |table: &str, rule: &str| {
         engine
             .sql(&format!("SELECT data_id, tenant_id, content, {rule} FROM {table} ORDER BY 1, 2"))

@@ -23,7 +23,7 @@ fn every_form_of_the_tz_variable_is_accepted() {
                 hours.is_none_or(|hours: i32| offset == [hours.to_string()]),
                 "{zone}: {offset:?}"
             );
-            remove(&node, "c");
+            remove_config(&node, "c");
         }
     });
 }

@@ -1,6 +1,6 @@
 //! A TCP relay in front of a test's database, which can stall and rewrite what a node sends.
 
-use nacre_testkit::database::Engine;
+use nacre_testkit::database::DatabaseServer;
 use nacre_testkit::wait::POLL_INTERVAL;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -18,7 +18,7 @@ pub struct Relay {
 
 impl Relay {
     /// Starts a relay on a free port. Its threads run until the test process exits.
-    pub fn start(engine: &Engine, rewrite: Rewrite) -> Self {
+    pub fn start(engine: &DatabaseServer, rewrite: Rewrite) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("bind the relay");
         let port = listener.local_addr().expect("its address").port();
         let is_stalled = Arc::new(AtomicBool::new(false));
@@ -39,12 +39,12 @@ impl Relay {
     }
 
     /// The setting that makes a node connect through the relay.
-    pub fn url(&self, engine: &Engine, parameters: &str) -> String {
+    pub fn url(&self, engine: &DatabaseServer, parameters: &str) -> String {
         engine.url(parameters).replace(&format!(":{}/", engine.port()), &format!(":{}/", self.port))
     }
 
     /// While stalled, connections are accepted and stay open, but no byte is forwarded.
-    pub fn stall(&self, is_stalled: bool) {
+    pub fn set_stalled(&self, is_stalled: bool) {
         self.is_stalled.store(is_stalled, Ordering::Relaxed);
     }
 }

@@ -2,23 +2,23 @@
 
 use crate::database::nacos;
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 
 /// Inserts a row without history. `tenant` and `content` are SQL expressions.
-fn insert_row(engine: &Engine, tenant: &str, data_id: &str, content: &str) {
+fn insert_row(engine: &DatabaseServer, tenant: &str, data_id: &str, content: &str) {
     engine.sql(&format!(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content) \
          VALUES ('{data_id}', 'g', {tenant}, {content})"
     ));
 }
 
-pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
+pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut DatabaseServer) {
     let mut node = start_node(engine, &[]);
     for name in ["plain", "restored", "half", "diverged"] {
         publish_ok(&node, name, "ours");
     }
     assert_eq!(publish_with(&node, "betaIps: 127.0.0.1", "dataId=beta&content=b").text(), "true");
-    remove(&node, "restored");
+    remove_config(&node, "restored");
     node.terminate();
     insert_row(engine, "''", "restored", "'from a dump'");
     nacos::delete_config(engine, "", "half");
@@ -56,24 +56,24 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut Engine) {
     assert_eq!(rows(), before);
 }
 
-pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
+pub fn deletion_by_nacos_2_takes_effect_without_a_database_write(engine: &mut DatabaseServer) {
     let mut node = start_node(engine, &[]);
     let names = ["deleted", "published", "restored"];
     names.iter().for_each(|name| publish_ok(&node, name, "ours"));
-    assert_eq!(status_code(&node), Some(0));
+    assert_eq!(status_exit_code(&node), Some(0));
     names.iter().for_each(|name| nacos::delete_config(engine, "", name));
     for name in names {
         wait_for_content(&node, name, None);
     }
     until("the rows are reported", || status(&node).contains("PROBLEMS (3)"));
-    assert_eq!(status_code(&node), Some(1));
+    assert_eq!(status_exit_code(&node), Some(1));
     assert_eq!(engine.sql("SELECT tenant_id FROM config_info"), ["public"; 3]);
     assert_eq!(engine.sql("SELECT COUNT(*) FROM his_config_info"), ["9"]);
     node.terminate();
     node.start_again();
     assert_eq!(names.map(|name| read_config(&node, name)), [None, None, None]);
 
-    remove(&node, "deleted");
+    remove_config(&node, "deleted");
     publish_ok(&node, "published", "again");
     insert_row(engine, "''", "restored", "'ours'");
     wait_for_content(&node, "restored", Some("ours"));
@@ -81,13 +81,13 @@ pub fn a_deletion_by_nacos_2_is_served_without_a_write(engine: &mut Engine) {
     assert_eq!(rows, ["again", "again", "ours", "ours"]);
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
     assert_eq!(engine.sql(kept), ["ours"; 2]);
-    until("no problem is left", || status_code(&node) == Some(0));
+    until("no problem is left", || status_exit_code(&node) == Some(0));
 }
 
-pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
+pub fn a_restored_row_survives_a_restart(engine: &mut DatabaseServer) {
     insert_row(engine, "''", "c", "'precious'");
     let (mut node, other) = (start_node(engine, &[]), start_node(engine, &[]));
-    remove(&node, "c");
+    remove_config(&node, "c");
     insert_row(engine, "''", "c", "'restored'");
     wait_for_content(&node, "c", Some("restored"));
     wait_for_content(&other, "c", Some("restored"));
@@ -109,7 +109,7 @@ pub fn a_restored_row_survives_a_restart(engine: &mut Engine) {
     assert_eq!(read_config(&node, "c").as_deref(), Some("again"));
 }
 
-pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
+pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut DatabaseServer) {
     let mut node = start_node(engine, &[]);
     let mut names = Vec::new();
     let columns = ["", ", md5 = md5('edited')", ", md5 = md5('edited'), gmt_modified = NOW()"];
@@ -156,11 +156,11 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut Engine) {
     assert_eq!(engine.sql(kept), ["in-", "in-public"]);
 }
 
-pub fn invalid_rows_are_reported_and_affect_no_others(engine: &mut Engine) {
+pub fn invalid_rows_are_reported_and_affect_no_others(engine: &mut DatabaseServer) {
     if engine.kind() == Kind::PostgreSql {
         let unchecked = "DROP DATABASE nacos; \
                          CREATE DATABASE nacos OWNER nacos ENCODING 'SQL_ASCII' TEMPLATE template0";
-        engine.try_sql(unchecked).expect("make a database that accepts any bytes");
+        engine.try_admin_sql(unchecked).expect("make a database that accepts any bytes");
         engine.create_tables();
     }
     insert_row(engine, "NULL", "no-tenant", "'x'");
@@ -183,7 +183,7 @@ pub fn invalid_rows_are_reported_and_affect_no_others(engine: &mut Engine) {
         );
         insert_row(engine, "'public'", "binary", "x'61ff'");
         insert_row(engine, "'public'", "large", "REPEAT('x', 2000000)");
-        engine.try_sql("SET GLOBAL max_allowed_packet = 1048576").expect("lower the limit");
+        engine.try_admin_sql("SET GLOBAL max_allowed_packet = 1048576").expect("lower the limit");
     }
     let node = start_node(engine, &[]);
     assert_eq!(read_config(&node, "good").as_deref(), Some("fine"));
@@ -208,7 +208,7 @@ pub fn invalid_rows_are_reported_and_affect_no_others(engine: &mut Engine) {
     until("no problem is left", || count() == Some(0.0));
 }
 
-pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
+pub fn configs_stay_served_during_a_database_restore(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[]);
     for number in 0..12 {
         publish_ok(&node, &format!("c{number}"), "dumped");
@@ -231,6 +231,6 @@ pub fn a_restore_does_not_delete_configs_from_clients(engine: &mut Engine) {
     // After the restore, the history table reuses IDs that the node has already seen.
     nacos::delete_config(engine, "", "c2");
     wait_for_content(&node, "c2", None);
-    remove(&node, "c2");
+    remove_config(&node, "c2");
     until("no problem is left", || !status(&node).contains("PROBLEMS"));
 }

@@ -1,18 +1,18 @@
 //! Row and table locks, and a database that responds late or not at all.
 
 use crate::database::accounts::login;
-use crate::database::configs::{listen, poll_response};
+use crate::database::configs::{poll_response, start_long_poll};
 use crate::database::nacos;
 use crate::database::relay::Relay;
 use crate::database::support::*;
-use nacre_testkit::database::{Engine, Kind};
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::http::send_with;
 use std::thread;
 
 const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
     WHERE data_id = 'locked' AND group_id = 'g' AND tenant_id = 'public'";
 
-pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
+pub fn a_locked_row_blocks_only_its_own_config(engine: &mut DatabaseServer) {
     let long_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout(600))]);
     let short_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout(3))]);
     publish_ok(&long_timeout, "locked", "before");
@@ -36,7 +36,7 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut Engine) {
     until("the timeout is counted", || metric(&short_timeout, timeouts) == Some(1.0));
 }
 
-pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
+pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut DatabaseServer) {
     let node = start_node(engine, &[&engine.url(&engine.socket_timeout(3))]);
     publish_ok(&node, "c", "one");
     let lock = |table: &str| match engine.kind() {
@@ -47,12 +47,12 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     engine.sql("UPDATE config_info SET content = 'during'");
     wait_for_content(&node, "c", Some("during"));
     assert!(
-        poll_response(listen(&node, "c", "one")).starts_with('c'),
+        poll_response(start_long_poll(&node, "c", "one")).starts_with('c'),
         "an outdated listener is notified"
     );
     drop(history);
     let permissions = lock("permissions");
-    assert!(poll_response(listen(&node, "c", "one")).starts_with('c'));
+    assert!(poll_response(start_long_poll(&node, "c", "one")).starts_with('c'));
     drop(permissions);
     let configs = lock("config_info");
     until("the lock is reported", || status(&node).contains("is locked"));
@@ -62,7 +62,7 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut Engine) {
     until("the problem clears", || !status(&node).contains("is locked"));
 }
 
-pub fn sql_edit_never_sends_listeners_older_content(engine: &mut Engine) {
+pub fn sql_edit_never_sends_listeners_older_content(engine: &mut DatabaseServer) {
     nacos::insert_config(engine, "", "c0", "old");
     nacos::insert_config(engine, "", "c1", "old");
     // With 2,025 more rows, a pass over the table takes three polls.
@@ -92,22 +92,22 @@ pub fn sql_edit_never_sends_listeners_older_content(engine: &mut Engine) {
     assert_eq!(read_config(&node, "c0"), None);
 }
 
-pub fn a_stalled_database_times_out_and_recovers(engine: &mut Engine) {
+pub fn a_stalled_database_times_out_and_recovers(engine: &mut DatabaseServer) {
     let relay = Relay::start(engine, None);
     let node = start_node(engine, &[&relay.url(engine, &engine.socket_timeout(2))]);
     until("a write is accepted", || publish(&node, "c", "one", "").text() == "true");
-    relay.stall(true);
+    relay.set_stalled(true);
     assert_eq!(publish(&node, "c", "never", "").status, 503);
     until("the timeout is reported", || status(&node).contains("within socketTimeout"));
     assert_eq!(read_config(&node, "c").as_deref(), Some("one"));
     nacos::insert_config(engine, "public", "meanwhile", "x");
-    relay.stall(false);
+    relay.set_stalled(false);
     wait_for_content(&node, "meanwhile", Some("x"));
     assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info WHERE data_id = 'c'"), ["one"]);
     until("writes are accepted again", || publish(&node, "c", "two", "").text() == "true");
 }
 
-pub fn logins_work_after_a_slow_database_start(engine: &mut Engine) {
+pub fn logins_work_after_a_slow_database_start(engine: &mut DatabaseServer) {
     let mut node = start_node(engine, &["nacos.core.auth.enabled=true"]);
     assert_eq!(call(&node, "POST", "/nacos/v3/auth/user/admin", "password=secret-1").status, 200);
     let token = login(&node, "nacos", "secret-1").json()["accessToken"].clone();
@@ -116,7 +116,7 @@ pub fn logins_work_after_a_slow_database_start(engine: &mut Engine) {
     node.respawn();
     until("the node waits", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
-    node.wait();
+    node.wait_ready();
     let token = token.as_str().expect("a token");
     let read = format!("/nacos/v1/cs/configs?dataId=c&group=g&accessToken={token}");
     assert_eq!(call(&node, "GET", &read, "").status, 404);

@@ -1,7 +1,7 @@
 //! Startup with an unusable database.
 
 use crate::database::support::*;
-use nacre_testkit::database::Engine;
+use nacre_testkit::database::DatabaseServer;
 use nacre_testkit::hosts_file::binary_with_hosts;
 use nacre_testkit::server::{Directory, Server, free_port};
 
@@ -16,7 +16,7 @@ pub fn failed_start_log(settings: &[String], more: &[&str]) -> String {
 }
 
 /// Checks the peak memory at startup when a single statement reads all rows.
-pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
+pub fn startup_keeps_one_copy_of_large_contents(engine: &mut DatabaseServer) {
     const ROWS: u64 = 60;
     const CONTENT_BYTES: u64 = 2_000_000;
     let insert = |number| {
@@ -28,12 +28,12 @@ pub fn startup_keeps_one_copy_of_large_contents(engine: &mut Engine) {
     engine.sql(&(0..ROWS).map(insert).collect::<String>());
     let node = start_node(engine, &[]);
     assert_eq!(read_config(&node, "c7").map(|text| text.len() as u64), Some(CONTENT_BYTES));
-    let (peak, contents) = (node.peak_bytes(), ROWS * CONTENT_BYTES);
+    let (peak, contents) = (node.peak_rss_bytes(), ROWS * CONTENT_BYTES);
     eprintln!("{contents} bytes of contents, at most {peak} resident");
     assert!(peak < contents * 2, "{contents} bytes of contents took {peak}");
 }
 
-pub fn every_address_of_the_host_is_tried(engine: &mut Engine) {
+pub fn every_address_of_the_host_is_tried(engine: &mut DatabaseServer) {
     let directory = Directory::new("hosts");
     // The database does not listen on IPv6.
     let entries = "::1 database\n127.0.0.1 database\n";
@@ -42,11 +42,11 @@ pub fn every_address_of_the_host_is_tried(engine: &mut Engine) {
         engine.settings().iter().map(|it| it.replace("127.0.0.1", "database")).collect();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     let mut node = Server::spawn_with_binary(binary, free_port(), &arguments);
-    node.wait();
+    node.wait_ready();
     publish_ok(&node, "key", "value");
 }
 
-pub fn failed_startup_logs_the_cause(engine: &mut Engine) {
+pub fn failed_startup_logs_the_cause(engine: &mut DatabaseServer) {
     let settings = engine.settings();
     let log = failed_start_log(&settings, &["db.password.0=wrong-secret"]);
     assert!(log.contains("the database is unavailable"), "{log}");
@@ -63,11 +63,11 @@ pub fn failed_startup_logs_the_cause(engine: &mut Engine) {
     let mut node = Server::spawn_on(free_port(), &arguments);
     until("the cause is logged", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
-    node.wait();
+    node.wait_ready();
     publish_ok(&node, "c", "one");
 }
 
-pub fn a_panic_in_the_client_only_drops_the_connection(engine: &mut Engine) {
+pub fn database_driver_panic_only_drops_the_connection(engine: &mut DatabaseServer) {
     let node = start_node_with_env(engine, ("NACRE_FAILPOINT_PANIC", "database"));
     assert!(node.log_tail().contains("internal error in database"), "{}", node.log_tail());
     publish_ok(&node, "c", "one");

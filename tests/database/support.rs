@@ -1,20 +1,20 @@
 //! Shared helpers for calling a node's HTTP API.
 
-use nacre_testkit::database::Engine;
+use nacre_testkit::database::DatabaseServer;
 pub use nacre_testkit::http::metric;
 use nacre_testkit::http::{Response, send_with};
 use nacre_testkit::server::{Directory, Server};
 pub use nacre_testkit::wait::{WAIT, until};
 use std::time::Duration;
 
-pub fn start_node(engine: &Engine, more: &[&str]) -> Server {
+pub fn start_node(engine: &DatabaseServer, more: &[&str]) -> Server {
     let settings = engine.settings();
     let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
     Server::start_with(&arguments)
 }
 
-pub fn start_node_with_env(engine: &Engine, variable: (&str, &str)) -> Server {
+pub fn start_node_with_env(engine: &DatabaseServer, variable: (&str, &str)) -> Server {
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
     Server::start_in(Directory::new("node"), &arguments, &[variable])
@@ -46,7 +46,7 @@ pub fn read_config(node: &Server, data_id: &str) -> Option<String> {
     }
 }
 
-pub fn remove(node: &Server, data_id: &str) {
+pub fn remove_config(node: &Server, data_id: &str) {
     let response = call(node, "DELETE", &format!("{CONFIGS}?dataId={data_id}&group=g"), "");
     assert_eq!((response.status, response.text()), (200, "true"), "{data_id}");
 }
@@ -68,12 +68,12 @@ pub fn status(node: &Server) -> String {
     String::from_utf8_lossy(&node.run_command(&["status"]).stdout).into_owned()
 }
 
-pub fn status_code(node: &Server) -> Option<i32> {
+pub fn status_exit_code(node: &Server) -> Option<i32> {
     node.run_command(&["status"]).status.code()
 }
 
 /// Waits until the node has polled all tables since this call, without changing any config.
-pub fn wait_for_poll(engine: &Engine, node: &Server) {
+pub fn wait_for_poll(engine: &DatabaseServer, node: &Server) {
     let is_listed =
         || call(node, "GET", "/nacos/v1/console/namespaces", "").text().contains("probe");
     engine.sql(

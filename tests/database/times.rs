@@ -8,14 +8,14 @@ use std::time::UNIX_EPOCH;
 #[test]
 fn timestamps_are_written_in_the_time_zone_of_the_jdbc_url() {
     crate::database::with_tables(Kind::MariaDb, |engine| {
-        engine.try_sql("SET GLOBAL time_zone = '+00:00'").expect("set the server's zone");
+        engine.try_admin_sql("SET GLOBAL time_zone = '+00:00'").expect("set the server's zone");
         let shanghai = || engine.sql("SELECT UTC_TIMESTAMP(3) + INTERVAL 8 HOUR").remove(0);
         let node = start_node(engine, &[&engine.url("serverTimezone=Asia/Shanghai")]);
         assert!(node.log_tail().contains("serverTimezone is ahead"), "{}", node.log_tail());
         let last_poll = shanghai();
         publish_ok(&node, "c", "one");
         publish_ok(&node, "gone", "one");
-        remove(&node, "gone");
+        remove_config(&node, "gone");
         assert_eq!(publish_with(&node, "betaIps: 127.0.0.2", "dataId=c&content=b").text(), "true");
         let since = format!("BETWEEN '{last_poll}' AND '{}' + INTERVAL 1 SECOND", shanghai());
         for table in ["config_info", "config_info_gray", "his_config_info"] {
@@ -35,10 +35,10 @@ fn timestamps_are_written_in_the_time_zone_of_the_jdbc_url() {
 }
 
 #[test]
-fn a_wrong_clock_is_reported() {
+fn database_clock_skew_is_reported() {
     crate::database::with_tables(Kind::MariaDb, |engine| {
         let behind = "SET GLOBAL init_connect = 'SET timestamp = UNIX_TIMESTAMP() - 7200'";
-        engine.try_sql(behind).expect("set the clock of new sessions");
+        engine.try_admin_sql(behind).expect("set the clock of new sessions");
         let node = start_node(engine, &[]);
         assert!(status(&node).contains("clock is more than 10 s behind"), "{}", status(&node));
         publish_ok(&node, "c", "one");

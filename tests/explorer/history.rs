@@ -18,7 +18,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The checker's expectations for one node.
 #[derive(Default)]
-struct Expectation {
+struct NodeExpectation {
     /// Incremented at each start. An observation that spans a restart is ignored.
     incarnation: u64,
     is_outsider: bool,
@@ -32,7 +32,7 @@ pub struct History {
     longest: String,
     /// The longest content that each node has served or acknowledged.
     served: HashMap<usize, String>,
-    nodes: HashMap<usize, Expectation>,
+    nodes: HashMap<usize, NodeExpectation>,
     tokens: u64,
     pub acknowledged: u64,
     pub violation: Option<Violation>,
@@ -52,12 +52,13 @@ impl History {
         self.longest = base;
         self.served.clear();
         for node in self.nodes.values_mut() {
-            *node = Expectation { incarnation: node.incarnation + 1, ..Expectation::default() };
+            *node =
+                NodeExpectation { incarnation: node.incarnation + 1, ..NodeExpectation::default() };
         }
     }
 
     /// Invalidates the node's requests in flight, and returns its expectations.
-    fn new_incarnation(&mut self, node: usize) -> &mut Expectation {
+    fn new_incarnation(&mut self, node: usize) -> &mut NodeExpectation {
         let expectation = self.nodes.entry(node).or_default();
         expectation.incarnation += 1;
         expectation
@@ -71,7 +72,7 @@ impl History {
         self.new_incarnation(node).required_len = self.longest.len();
     }
 
-    pub fn observe(&mut self, node: usize, content: &str) -> Result<(), Violation> {
+    pub fn record_content(&mut self, node: usize, content: &str) -> Result<(), Violation> {
         if content.starts_with(&self.longest) {
             content.clone_into(&mut self.longest);
         } else if !self.longest.starts_with(content) {
@@ -89,7 +90,7 @@ impl History {
     }
 
     fn check_read(&mut self, node: usize, is_ready: bool, content: &str) -> Result<(), Violation> {
-        let Expectation { is_outsider, required_len: required, .. } = self.nodes[&node];
+        let NodeExpectation { is_outsider, required_len: required, .. } = self.nodes[&node];
         if is_ready && is_outsider {
             return Err(Invariant::OneHistory.violated(format!("outsider {node} is ready")));
         }
@@ -98,7 +99,7 @@ impl History {
             let detail = format!("node {node} is ready with {length} of {required} history bytes");
             return Err(Invariant::HealthSignals.violated(detail));
         }
-        if is_outsider { Ok(()) } else { self.observe(node, content) }
+        if is_outsider { Ok(()) } else { self.record_content(node, content) }
     }
 
     fn check_write(&mut self, node: usize, content: &str) -> Result<(), Violation> {
@@ -107,7 +108,7 @@ impl History {
             return Err(Invariant::OneHistory.violated(detail));
         }
         self.acknowledged += 1;
-        self.observe(node, content)
+        self.record_content(node, content)
     }
 }
 
@@ -180,8 +181,8 @@ fn read_and_append(history: &Mutex<History>, node: usize, endpoint: &Endpoint) {
 fn history_check_accepts_stale_reads_and_rejects_forks() {
     let mut history = History::default();
     for content in ["first.1.", "first.1.3.", "first.", ""] {
-        assert!(history.observe(0, content).is_ok(), "{content}");
+        assert!(history.record_content(0, content).is_ok(), "{content}");
     }
-    let violation = history.observe(1, "first.1.4.").expect_err("write 3 is lost");
+    let violation = history.record_content(1, "first.1.4.").expect_err("write 3 is lost");
     assert_eq!(violation.to_string(), "OneHistory: node 1 has the writes 4., but 3. exist");
 }

@@ -57,13 +57,13 @@ impl LockHistory {
 
     /// Records a grant and checks it against all others. Grants may be recorded in any order.
     fn record(&mut self, grant: Grant) -> Result<(), Violation> {
-        self.grants.iter().try_for_each(|other| check_pair(other, &grant))?;
+        self.grants.iter().try_for_each(|other| check_grants_are_exclusive(other, &grant))?;
         self.grants.push(grant);
         Ok(())
     }
 }
 
-fn check_pair(a: &Grant, b: &Grant) -> Result<(), Violation> {
+fn check_grants_are_exclusive(a: &Grant, b: &Grant) -> Result<(), Violation> {
     let (low, high) = if a.token <= b.token { (a, b) } else { (b, a) };
     let problem = if low.token == high.token {
         "the token was granted twice".to_owned()
@@ -88,7 +88,7 @@ impl Contenders {
             let mut contender = Contender { history: self.0.clone(), random: Random::new(index) };
             thread::spawn(move || {
                 for round in 0.. {
-                    if contender.take_lock(format!("client-{index}-{round}")).is_none() {
+                    if contender.run_lock_cycle(format!("client-{index}-{round}")).is_none() {
                         break;
                     }
                 }
@@ -137,7 +137,7 @@ impl Contender {
     }
 
     /// Acquires and renews the lock, then releases or abandons it. `None` if the run has ended.
-    fn take_lock(&mut self, owner: String) -> Option<()> {
+    fn run_lock_cycle(&mut self, owner: String) -> Option<()> {
         let key = Some(Key { name: "explorer".into(), ..Key::default() });
         let acquire = AcquireLockRequest {
             key: key.clone(),

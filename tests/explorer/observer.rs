@@ -36,14 +36,14 @@ const LISTEN_DELAY: Duration = Duration::from_secs(6);
 const CONFIG_NOT_FOUND: i64 = 300;
 
 /// The ports of the healthy and enabled instances that a ready node lists.
-struct View {
+struct NodeView {
     /// The node's index in the member list.
     member: usize,
     has_quorum: bool,
     lists: [BTreeSet<u16>; Service::ALL.len()],
 }
 
-impl View {
+impl NodeView {
     fn list(&self, service: Service) -> &BTreeSet<u16> {
         &self.lists[service as usize]
     }
@@ -98,23 +98,24 @@ impl Observer {
     }
 
     /// Starts the workload's changes during the fault. Call it right after the fault has begun.
-    pub fn begin(&mut self) -> Result<(), String> {
-        self.workload.begin()
+    pub fn begin_fault(&mut self) -> Result<(), String> {
+        self.workload.begin_fault()
     }
 
     /// Runs all checks once. `has_majority` is true if a majority of members can reach each other.
-    pub fn check(&mut self, has_majority: bool) {
+    pub fn run_checks(&mut self, has_majority: bool) {
         if let Err(error) = self.workload.move_again_if_due() {
             self.report_once(Invariant::Availability, &error);
         }
-        let views: Vec<View> = (0..self.nodes.len()).filter_map(|at| self.view(at)).collect();
+        let views: Vec<NodeView> =
+            (0..self.nodes.len()).filter_map(|at| self.read_view(at)).collect();
         // Read the providers after the lists, because an unready node disconnects its clients.
         let providers = self.workload.connected_providers();
         for view in &views {
             self.check_instances(view, &providers);
             self.check_listener(view.member);
         }
-        let views: Vec<View> = views.into_iter().filter(|view| view.has_quorum).collect();
+        let views: Vec<NodeView> = views.into_iter().filter(|view| view.has_quorum).collect();
         self.check_readiness(&views, &providers);
         views.iter().for_each(|view| self.check_heartbeats(view));
         if has_majority {
@@ -123,9 +124,9 @@ impl Observer {
     }
 
     /// Succeeds once every node is ready, lists all changes, and has kept all overrides.
-    pub fn is_repaired(&self) -> Result<(), String> {
+    pub fn check_repaired(&self) -> Result<(), String> {
         for (member, node) in self.nodes.iter().enumerate() {
-            let view = self.view(member).ok_or(format!("node {node} is not ready"))?;
+            let view = self.read_view(member).ok_or(format!("node {node} is not ready"))?;
             let providers = self.workload.connected_providers();
             if !view.is_complete(&providers) || !view.list(Service::Dead).is_empty() {
                 return Err(format!("node {node} has outdated lists: {:?}", view.lists));
@@ -139,14 +140,15 @@ impl Observer {
     }
 
     /// Reads a member's instance lists. `None` unless it is ready both before and after.
-    fn view(&self, member: usize) -> Option<View> {
+    fn read_view(&self, member: usize) -> Option<NodeView> {
         let server = &self.workload.requests.servers[member];
         let acknowledged_at = self.workload.requests.progress().acknowledged_at[member];
         let has_quorum = acknowledged_at.is_some_and(|at| at.elapsed() < QUORUM_WINDOW);
-        let mut view = View { member, has_quorum, lists: Default::default() };
+        let mut view = NodeView { member, has_quorum, lists: Default::default() };
         server.is_ready().then_some(())?;
         for service in Service::ALL {
-            view.lists[service as usize] = self.workload.requests.ports(member, service).ok()?;
+            view.lists[service as usize] =
+                self.workload.requests.healthy_ports(member, service).ok()?;
         }
         server.is_ready().then_some(view)
     }
@@ -163,7 +165,7 @@ impl Observer {
         }
     }
 
-    fn has_lost_override(&self, view: &View, provider: usize) -> bool {
+    fn has_lost_override(&self, view: &NodeView, provider: usize) -> bool {
         // Only the provider's node is known to have applied an override made during the fault.
         let disabled_at = self.workload.requests.progress().disabled_at[provider];
         let is_applied =
@@ -172,7 +174,7 @@ impl Observer {
             || is_applied && view.list(Service::DisabledLater).contains(&port(provider))
     }
 
-    fn check_instances(&mut self, view: &View, providers: &[usize]) {
+    fn check_instances(&mut self, view: &NodeView, providers: &[usize]) {
         for &provider in providers {
             let node = self.nodes[provider];
             if !view.list(Service::Live).contains(&port(provider)) {
@@ -186,13 +188,13 @@ impl Observer {
         }
     }
 
-    fn check_readiness(&mut self, views: &[View], providers: &[usize]) {
+    fn check_readiness(&mut self, views: &[NodeView], providers: &[usize]) {
         if !views.iter().any(|view| view.has_first_move(providers)) {
             return;
         }
         // The first port change races with the link failure, so it does not prove a complete view.
         let complete = views.iter().find(|view| view.is_complete(providers));
-        let is_behind = |view: &View| match complete {
+        let is_behind = |view: &NodeView| match complete {
             Some(_) => !view.is_complete(providers),
             None => !view.has_first_move(providers),
         };
@@ -211,7 +213,7 @@ impl Observer {
         }
     }
 
-    fn check_heartbeats(&mut self, view: &View) {
+    fn check_heartbeats(&mut self, view: &NodeView) {
         let dead = view.list(Service::Dead);
         let mut bound = DEAD_TIMEOUT + EXPIRY_DELAY_MAX + SLACK;
         if self.reconnecting.contains(&self.nodes[view.member]) {

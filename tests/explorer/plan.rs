@@ -35,14 +35,15 @@ impl Plan {
         let size = if random.below(8) == 0 { MEMBERS_MAX } else { MEMBERS_MIN };
         let members = (0..size).collect();
         let (has_partial_faults, actions) = (seed >= FIRST_PARTIAL_SEED, Vec::new());
-        let mut generator = Generator { random, has_partial_faults, members, nodes: size, actions };
+        let mut generator =
+            PlanGenerator { random, has_partial_faults, members, nodes: size, actions };
         let upgrades = seed.is_multiple_of(UPGRADE_EVERY);
         generator.bootstrap(upgrades);
         if upgrades {
             generator.upgrade();
         }
         for index in 0..operations.saturating_sub(upgrades.into()) {
-            generator.operation(index);
+            generator.emit_operation(index);
         }
         // A clock that was ahead weakens the `lastRefTime` check, so skew only half of these plans.
         if !has_partial_faults || generator.one_in(2) {
@@ -55,7 +56,7 @@ impl Plan {
     }
 }
 
-struct Generator {
+struct PlanGenerator {
     random: Random,
     has_partial_faults: bool,
     /// The membership once the current operation has completed.
@@ -65,7 +66,7 @@ struct Generator {
     actions: Vec<Action>,
 }
 
-impl Generator {
+impl PlanGenerator {
     fn below(&mut self, end: usize) -> usize {
         self.random.below(end as u64) as usize
     }
@@ -79,14 +80,14 @@ impl Generator {
     }
 
     /// The members in random order.
-    fn shuffled(&mut self) -> Vec<usize> {
+    fn shuffled_members(&mut self) -> Vec<usize> {
         let mut rest = self.members.clone();
         (1..=rest.len()).rev().map(|left| rest.swap_remove(self.below(left))).collect()
     }
 
     /// A random member, and the others in random order.
     fn pick_member(&mut self) -> (usize, Vec<usize>) {
-        let mut others = self.shuffled();
+        let mut others = self.shuffled_members();
         (others.remove(0), others)
     }
 
@@ -98,13 +99,13 @@ impl Generator {
         Action::Stop(node, self.stop_mode())
     }
 
-    fn sleep(&mut self, max_ms: u64) -> Action {
+    fn random_sleep(&mut self, max_ms: u64) -> Action {
         SleepMs(self.random.below(max_ms))
     }
 
     /// Picks random faults for a node in `nodes`. Only `bystanders`, which the operation neither
     /// starts nor stops, may be taken down or paused.
-    fn faults(&mut self, nodes: &[usize], bystanders: &[usize]) -> Vec<Fault> {
+    fn pick_faults(&mut self, nodes: &[usize], bystanders: &[usize]) -> Vec<Fault> {
         let at = self.below(nodes.len());
         let (node, peer) = (nodes[at], nodes[(at + 1) % nodes.len()]);
         if self.has_partial_faults && self.one_in(2) {
@@ -126,7 +127,7 @@ impl Generator {
     }
 }
 
-impl Generator {
+impl PlanGenerator {
     fn push(&mut self, actions: impl IntoIterator<Item = Action>) {
         self.actions.extend(actions);
     }
@@ -153,7 +154,7 @@ impl Generator {
             members.iter().copied().filter(|node| !bystanders.contains(node)).collect();
         let (has_fault, interruptions) = (!self.one_in(3), self.pick(&[0, 1, 1, 2]));
         if has_fault {
-            let (at, faults) = (self.below(steps.len()), self.faults(&members, bystanders));
+            let (at, faults) = (self.below(steps.len()), self.pick_faults(&members, bystanders));
             steps.splice(at..at, faults.into_iter().map(Inject));
         }
         for _ in 0..interruptions {
@@ -165,11 +166,11 @@ impl Generator {
             };
             // Favour the end, because most of an operation's work happens after its last step.
             let at = if self.one_in(2) { steps.len() } else { 1 + self.below(steps.len()) };
-            let interruption = [self.sleep(900), Interrupt(victim, self.stop_mode())];
+            let interruption = [self.random_sleep(900), Interrupt(victim, self.stop_mode())];
             steps.splice(at..at, interruption);
         }
         if has_fault {
-            steps.extend([self.sleep(4_000), Heal]);
+            steps.extend([self.random_sleep(4_000), Heal]);
         }
         self.push(steps);
         !has_fault && interruptions == 0
@@ -190,12 +191,12 @@ impl Generator {
 
     /// Starts all members in random order, with pauses.
     fn staggered_starts(&mut self) -> Vec<Action> {
-        let order = self.shuffled();
-        order.into_iter().flat_map(|node| [self.sleep(400), self.start(node)]).collect()
+        let order = self.shuffled_members();
+        order.into_iter().flat_map(|node| [self.random_sleep(400), self.start(node)]).collect()
     }
 
     fn stop_all(&mut self) {
-        for node in self.shuffled() {
+        for node in self.shuffled_members() {
             let stop = self.stop(node);
             self.push([stop]);
         }
@@ -215,20 +216,20 @@ impl Generator {
 }
 
 /// A name, and the function that emits the operation.
-type Operation = (&'static str, fn(&mut Generator));
+type Operation = (&'static str, fn(&mut PlanGenerator));
 
 /// Each operation in this block begins with a healthy cluster and must end with one.
-impl Generator {
+impl PlanGenerator {
     const OPERATIONS: &[Operation] = &[
         ("restart", Self::restart),
         ("rolling restart", Self::rolling_restart),
         ("wipe", Self::wipe),
         ("wipe", Self::wipe),
         ("restore a member", Self::restore_member),
-        ("roll back", Self::roll_back),
+        ("roll back", Self::roll_back_member),
         ("clone", Self::clone_member),
-        ("move one", Self::move_one),
-        ("move all", Self::move_all),
+        ("move one", Self::move_one_member),
+        ("move all", Self::move_all_members),
         ("resize", Self::resize),
         ("resize", Self::resize),
         ("replace", Self::replace),
@@ -239,7 +240,7 @@ impl Generator {
         ("faulty member", Self::faulty_member),
     ];
 
-    fn operation(&mut self, index: usize) {
+    fn emit_operation(&mut self, index: usize) {
         let (name, emit) = match (self.has_partial_faults, index % 3) {
             (true, 0) => Self::NETWORK_FAULT,
             (true, 1) if self.one_in(2) => Self::WRONG_CLOCK,
@@ -264,7 +265,7 @@ impl Generator {
     /// Emits a rolling upgrade without faults, which the old binary does not survive.
     fn upgrade(&mut self) {
         self.push([Begin("upgrade")]);
-        let order = self.shuffled();
+        let order = self.shuffled_members();
         for (done, &node) in order.iter().enumerate() {
             if done > 0 {
                 self.push([ExpectOldVersion(order[0])]);
@@ -273,7 +274,7 @@ impl Generator {
             self.push([stop, Upgrade(node), self.start(node)]);
             if self.one_in(2) {
                 let interruption =
-                    [self.sleep(900), Interrupt(Victim::Node(node), self.stop_mode())];
+                    [self.random_sleep(900), Interrupt(Victim::Node(node), self.stop_mode())];
                 self.push(interruption);
             }
             self.push([AwaitReady(node), AwaitWrites(self.members.clone())]);
@@ -284,12 +285,12 @@ impl Generator {
 
     fn restart(&mut self) {
         let (node, others) = self.pick_member();
-        let steps = vec![self.stop(node), self.sleep(2_000), self.start(node)];
+        let steps = vec![self.stop(node), self.random_sleep(2_000), self.start(node)];
         self.emit_with_faults(steps, &others);
     }
 
     fn rolling_restart(&mut self) {
-        for node in self.shuffled() {
+        for node in self.shuffled_members() {
             let restart = [Action::Stop(node, Stop::Terminate), RequireCurrent(node)];
             self.push(restart.into_iter().chain([self.start(node), AwaitReady(node)]));
         }
@@ -311,7 +312,7 @@ impl Generator {
         self.push([AwaitExit(node), Wipe(node), RequireCurrent(node), self.start(node)]);
     }
 
-    fn roll_back(&mut self) {
+    fn roll_back_member(&mut self) {
         let (node, others) = self.pick_member();
         let (first, second) = (self.stop(node), self.stop(node));
         self.push([first, TakeSnapshot(node), self.start(node), AwaitReady(node)]);
@@ -338,19 +339,20 @@ impl Generator {
             self.push([Inject(Fault::SlowNetwork)]);
         }
         self.push([ApplySnapshot(clone), Outsider(clone), MayExit(clone), Start(clone, list)]);
-        let interruption = [self.sleep(2_000), Interrupt(Victim::Node(clone), self.stop_mode())];
+        let interruption =
+            [self.random_sleep(2_000), Interrupt(Victim::Node(clone), self.stop_mode())];
         self.push(interruption);
         self.push([SleepMs(3_000), AwaitWrites(self.members.clone())]);
         self.push([Action::Stop(clone, Stop::Kill), Heal]);
     }
 
-    fn move_one(&mut self) {
+    fn move_one_member(&mut self) {
         let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), ChangeAddress(node), self.start(node)];
         self.emit_with_faults(steps, &others);
     }
 
-    fn move_all(&mut self) {
+    fn move_all_members(&mut self) {
         self.stop_all();
         self.push(self.members.clone().into_iter().map(ChangeAddress));
         let starts = self.staggered_starts();
@@ -360,7 +362,7 @@ impl Generator {
     fn resize(&mut self) {
         let size = self.members.len();
         if size == MEMBERS_MIN || (size < MEMBERS_MAX && self.one_in(3)) {
-            let (old, new) = (self.shuffled(), self.provision());
+            let (old, new) = (self.shuffled_members(), self.provision());
             self.members.push(new);
             self.push([RequireCurrent(new)]);
             self.change(MembershipChange::Add(new), Some(self.start(new)), &old);
@@ -407,7 +409,7 @@ impl Generator {
         }
         let stop = self.stop(survivor);
         self.push([stop, Recover(survivor)]);
-        self.rebuild();
+        self.start_new_cluster();
         if let Some(node) = returns {
             // A member of the old cluster returns with its data.
             self.converge();
@@ -423,10 +425,10 @@ impl Generator {
         self.stop_all();
         self.push(self.members.clone().into_iter().map(Wipe));
         self.push([Restore(target)]);
-        self.rebuild();
+        self.start_new_cluster();
     }
 
-    fn rebuild(&mut self) {
+    fn start_new_cluster(&mut self) {
         self.push([NewCluster]);
         self.push(self.members.clone().into_iter().map(RequireCurrent));
         let starts = self.staggered_starts();
@@ -462,7 +464,7 @@ impl Generator {
 fn two_hundred_seeds_are_reproducible_and_cover_every_operation() {
     let plans: Vec<Plan> = (1..=200).map(|seed| Plan::generate(seed, 3)).collect();
     assert_eq!(plans[6], Plan::generate(7, 3));
-    for name in Generator::OPERATIONS.iter().map(|(name, _)| *name).chain(["upgrade"]) {
+    for name in PlanGenerator::OPERATIONS.iter().map(|(name, _)| *name).chain(["upgrade"]) {
         let count = plans.iter().filter(|plan| plan.actions.contains(&Begin(name))).count();
         assert!(count >= 15, "only {count} seeds contain {name}");
     }

@@ -7,7 +7,7 @@ use crate::explorer::violation::{Invariant, Violation};
 use nacre_client::{Client, Profile, Push, ServiceName, instance};
 use nacre_testkit::random::Random;
 use nacre_testkit::testbed::endpoint::Endpoint;
-use nacre_testkit::testbed::network::advertised;
+use nacre_testkit::testbed::network::advertised_ip;
 use serde_json::Value;
 use std::collections::HashSet;
 use std::net::{Ipv4Addr, TcpStream};
@@ -20,7 +20,7 @@ const SUBSCRIBERS: usize = 3;
 const REDO_DELAY: Duration = Duration::from_secs(3);
 /// A provider that could not register cluster-wide for this long may disappear. Shorter than the
 /// 15 s for which nodes keep the instances of a lost connection.
-const GRACE: Duration = Duration::from_secs(12);
+const GRACE_PERIOD: Duration = Duration::from_secs(12);
 const INTERVAL: Duration = Duration::from_millis(100);
 
 pub fn service(provider: usize) -> String {
@@ -28,7 +28,7 @@ pub fn service(provider: usize) -> String {
 }
 
 #[derive(Default)]
-pub struct Registry {
+pub struct RegistryState {
     /// The server list of the clients.
     pub servers: Vec<Endpoint>,
     /// Whether lists are checked. Set once all instances have reached all nodes of the cluster.
@@ -42,17 +42,17 @@ pub struct Registry {
     is_stopped: bool,
 }
 
-impl Registry {
+impl RegistryState {
     fn check_list(&mut self, server: Ipv4Addr, name: &str, instances: usize) {
         let provider = (0..PROVIDERS).find(|&provider| service(provider) == name);
         let registered_at = self.registered_at[provider.expect("a subscribed service")];
         let Some(age) = registered_at.map(|at| at.elapsed()) else { return };
-        if !self.is_checked || age > GRACE {
+        if !self.is_checked || age > GRACE_PERIOD {
             return;
         }
         self.checked_lists += 1;
         if instances == 0 {
-            let server = advertised(server);
+            let server = advertised_ip(server);
             let detail = format!("{server} sent {name} empty; it was registered {age:.1?} ago");
             self.violation.get_or_insert(Invariant::LiveProviders.violated(detail));
         }
@@ -60,49 +60,53 @@ impl Registry {
 }
 
 #[derive(Clone, Default)]
-struct SharedRegistry(Arc<Mutex<Registry>>);
+struct SharedRegistry(Arc<Mutex<RegistryState>>);
 
 /// Handle to the providers and subscribers, which run until it is dropped.
 #[derive(Default)]
-pub struct Clients(SharedRegistry);
+pub struct NamingClients(SharedRegistry);
 
-impl Clients {
+impl NamingClients {
     pub fn start(&self) {
         for index in 0..PROVIDERS {
             let shared = self.0.clone();
-            thread::spawn(move || shared.provide(index));
+            thread::spawn(move || shared.run_provider(index));
         }
         for index in 0..SUBSCRIBERS {
             let shared = self.0.clone();
-            thread::spawn(move || shared.subscribe(index));
+            thread::spawn(move || shared.run_subscriber(index));
         }
     }
 
-    pub fn registry(&self) -> MutexGuard<'_, Registry> {
+    pub fn registry(&self) -> MutexGuard<'_, RegistryState> {
         self.0.lock()
     }
 }
 
-impl Drop for Clients {
+impl Drop for NamingClients {
     fn drop(&mut self) {
         self.0.lock().is_stopped = true;
     }
 }
 
 impl SharedRegistry {
-    fn lock(&self) -> MutexGuard<'_, Registry> {
+    fn lock(&self) -> MutexGuard<'_, RegistryState> {
         self.0.lock().expect("no client has panicked")
     }
 
     /// Reconnects in a loop and runs `session`, which returns its redirect push, if any.
-    fn reconnect(&self, index: usize, mut session: impl FnMut(&Client, Ipv4Addr) -> Option<Push>) {
+    fn run_sessions(
+        &self,
+        index: usize,
+        mut session: impl FnMut(&Client, Ipv4Addr) -> Option<Push>,
+    ) {
         let mut random = Random::new(index as u64);
         let (mut position, mut target) = (index, Value::Null);
         // After a redirect, the old connection stays open until the new one is established.
         let mut _previous = None;
         while !self.lock().is_stopped {
             let servers = self.lock().servers.clone();
-            let is_target = |server: &Endpoint| target == advertised(server.ip()).to_string();
+            let is_target = |server: &Endpoint| target == advertised_ip(server.ip()).to_string();
             position = servers.iter().position(is_target).unwrap_or(position) % servers.len();
             target = Value::Null;
             let server = &servers[position];
@@ -113,18 +117,18 @@ impl SharedRegistry {
             };
             _previous = None;
             match session(&client, server.ip()) {
-                Some(redirect) => target = body(&redirect)["serverIp"].take(),
+                Some(redirect) => target = push_body(&redirect)["serverIp"].take(),
                 None => thread::sleep(INTERVAL),
             }
             _previous = Some(client);
         }
     }
 
-    fn provide(&self, index: usize) {
+    fn run_provider(&self, index: usize) {
         let name = ServiceName::public(service(index));
         let provider_instance = instance("127.0.0.1", 8_000 + index as u16, &[]);
         let mut redo_delay = Duration::ZERO;
-        self.reconnect(index, |client, _| {
+        self.run_sessions(index, |client, _| {
             let redo_at = Instant::now() + std::mem::replace(&mut redo_delay, REDO_DELAY);
             let mut is_registered = false;
             while !self.lock().is_stopped && !client.is_closed() {
@@ -145,8 +149,8 @@ impl SharedRegistry {
         });
     }
 
-    fn subscribe(&self, index: usize) {
-        self.reconnect(index, |client, server| {
+    fn run_subscriber(&self, index: usize) {
+        self.run_sessions(index, |client, server| {
             // A list may have been sent before the instance existed, and be read only after the
             // checks have begun. So a service is checked once it is known to have had an instance.
             let mut existing = HashSet::new();
@@ -169,7 +173,7 @@ impl SharedRegistry {
                 if is_redirect(&push) {
                     return Some(push);
                 }
-                let list = &body(&push)["serviceInfo"];
+                let list = &push_body(&push)["serviceInfo"];
                 if let (Some(name), Some(hosts)) = (list["name"].as_str(), list["hosts"].as_array())
                 {
                     check(name, hosts.len());
@@ -190,6 +194,6 @@ fn is_redirect(push: &Push) -> bool {
     push.kind == "ConnectResetRequest"
 }
 
-fn body(push: &Push) -> Value {
+fn push_body(push: &Push) -> Value {
     serde_json::from_slice(&push.body).expect("a push is JSON")
 }

@@ -9,7 +9,7 @@ use crate::explorer::history::Writers;
 use crate::explorer::locks::Contenders;
 use crate::explorer::observer;
 use crate::explorer::plan::Plan;
-use crate::explorer::registry::Clients;
+use crate::explorer::registry::NamingClients;
 use crate::explorer::violation::{Invariant, Violation};
 use nacre_testkit::server::binary;
 use nacre_testkit::testbed::Testbed;
@@ -28,11 +28,11 @@ const LARGE_CONFIG_BYTES: usize = 600 << 10;
 
 type Outcome<T = ()> = Result<T, Violation>;
 
-pub struct Run {
+pub struct ExplorerRun {
     /// The actions so far, with the time of day in UTC as in the nodes' logs.
     pub journal: String,
     writers: Writers,
-    clients: Clients,
+    clients: NamingClients,
     contenders: Contenders,
     pub bed: Testbed,
     /// The ID of the current cluster; `None` until it has converged for the first time.
@@ -58,7 +58,7 @@ pub struct Run {
     was_clock_ahead: bool,
 }
 
-impl Run {
+impl ExplorerRun {
     pub fn new(plan: &Plan, old_binary: Option<PathBuf>) -> Self {
         let mut settings = vec!["nacre.cluster.bootstrap=all"];
         if plan.has_partial_faults {
@@ -71,7 +71,7 @@ impl Run {
         Self {
             journal: String::new(),
             writers: Writers::default(),
-            clients: Clients::default(),
+            clients: NamingClients::default(),
             contenders: Contenders::default(),
             bed,
             cluster_id: None,
@@ -102,7 +102,7 @@ impl Run {
                 operations.push(*name);
             }
             self.apply(action)
-                .and_then(|()| self.poll())
+                .and_then(|()| self.check_violations())
                 .inspect_err(|_| self.record_journal("failed"))?;
         }
         let grants = self.await_grant(grants)?;
@@ -133,9 +133,11 @@ impl Run {
             Action::Wipe(node) => self.wipe(node),
             Action::ChangeAddress(node) => {
                 self.bed[node].change_address();
-                self.publish_server_list();
+                self.update_server_lists();
             }
-            Action::TakeSnapshot(node) => copy_directory(&self.bed[node].data, &self.snapshot()),
+            Action::TakeSnapshot(node) => {
+                copy_directory(&self.bed[node].data, &self.snapshot_path())
+            }
             Action::ApplySnapshot(node) => self.apply_snapshot(node),
             Action::Backup(node) => self.backup(node)?,
             Action::Restore(node) => self.command(node, &["restore", &self.backup_path()])?,
@@ -155,7 +157,7 @@ impl Run {
             Action::PublishLarge(node) => self.publish_large(node)?,
             Action::Inject(fault) => self.inject(fault)?,
             Action::Heal => self.heal()?,
-            Action::Observe(ref faults) => self.observe(faults)?,
+            Action::Observe(ref faults) => self.observe_under_faults(faults)?,
             Action::Interrupt(victim, mode) => self.interrupt(victim, mode)?,
             Action::ShiftClock(node, seconds) => {
                 self.was_clock_ahead |= seconds > 0;
@@ -165,7 +167,7 @@ impl Run {
             Action::Outsider(node) => self.writers.history().set_outsider(node, true),
             Action::MayExit(node) => drop(self.may_exit.insert(node)),
             Action::RequireCurrent(node) => self.writers.history().require_current(node),
-            Action::NewCluster => self.new_cluster(),
+            Action::NewCluster => self.reset_for_new_cluster(),
             Action::AwaitWrites(ref nodes) => self.await_writes(nodes)?,
             Action::AwaitReady(node) => self.await_readiness(node, true)?,
             Action::AwaitUnready(node) => self.await_readiness(node, false)?,
@@ -179,7 +181,7 @@ impl Run {
         Ok(())
     }
 
-    fn new_cluster(&mut self) {
+    fn reset_for_new_cluster(&mut self) {
         self.earlier_cluster_ids.extend(self.cluster_id.take());
         self.writers.history().truncate(self.saved_history.clone());
         self.clients.registry().is_checked = false;
@@ -201,7 +203,7 @@ impl Run {
 
     /// Stops the running nodes among `nodes` simultaneously.
     fn stop(&mut self, nodes: &[usize], mode: Stop) -> Outcome {
-        self.poll()?;
+        self.check_violations()?;
         let mut running = nodes.to_vec();
         running.retain(|&node| self.bed[node].is_started());
         for &node in &running {
@@ -241,11 +243,11 @@ impl Run {
     }
 
     fn apply_snapshot(&mut self, node: usize) {
-        copy_directory(&self.snapshot(), &self.bed[node].data);
+        copy_directory(&self.snapshot_path(), &self.bed[node].data);
         self.forget_revision(node);
     }
 
-    fn snapshot(&self) -> PathBuf {
+    fn snapshot_path(&self) -> PathBuf {
         self.bed.path("snapshot")
     }
 
@@ -285,7 +287,7 @@ impl Run {
     /// Repeats a membership command until it succeeds or has taken effect, as an operator would if
     /// its outcome were unknown. Every command must therefore be idempotent.
     fn ensure_change(&mut self, via: usize, change: MembershipChange) -> Outcome {
-        self.wait(Invariant::Availability, |run| {
+        self.retry(Invariant::Availability, |run| {
             if let Some(request) = &mut run.request {
                 request.try_wait().expect("poll a command").ok_or("the command hangs")?;
                 run.request = None;
@@ -308,7 +310,7 @@ impl Run {
 
     fn transfer_leader(&mut self, node: usize) -> Outcome {
         let address = self.bed[node].address();
-        self.wait(Invariant::Availability, |run| {
+        self.retry(Invariant::Availability, |run| {
             run.bed[node].run(&["cluster", "transfer-leader", &address])?;
             let leads = run.bed[node].endpoint().is_leader();
             leads.then_some(()).ok_or(format!("node {node} is not the leader"))
@@ -316,7 +318,7 @@ impl Run {
     }
 
     fn redirect(&mut self, node: usize) -> Outcome {
-        self.wait(Invariant::Availability, |run| {
+        self.retry(Invariant::Availability, |run| {
             match run.bed[node].endpoint().get("/nacos/v2/core/loader/reloadCurrent?count=0")? {
                 (200, _) => Ok(()),
                 (status, body) => Err(format!("the loader API responds {status}: {body}")),
@@ -328,10 +330,10 @@ impl Run {
 
     fn publish_large(&mut self, node: usize) -> Outcome {
         let content = "x".repeat(LARGE_CONFIG_BYTES);
-        self.wait(Invariant::Progress, |run| run.bed[node].endpoint().publish("large", &content))
+        self.retry(Invariant::Progress, |run| run.bed[node].endpoint().publish("large", &content))
     }
 
-    fn publish_server_list(&mut self) {
+    fn update_server_lists(&mut self) {
         let servers = self.members.iter().map(|&node| self.bed[node].endpoint().clone());
         let servers: Vec<_> = servers.collect();
         self.contenders.history().servers = servers.iter().map(|server| server.grpc()).collect();
@@ -339,7 +341,7 @@ impl Run {
     }
 }
 
-impl Drop for Run {
+impl Drop for ExplorerRun {
     fn drop(&mut self) {
         if let Some(request) = &mut self.request {
             let _ = request.kill();

@@ -19,8 +19,8 @@ fn assert_closed(wire: &mut TestConnection, reason: Reason) {
 fn rapid_reset_closes_the_connection() {
     let mut wire = TestConnection::new();
     let cancel = |stream| frame(RST_STREAM, 0, stream, &8u32.to_be_bytes());
-    let (accepted, closed) =
-        wire.flood(|number| [call(2 * number + 1, "/unary"), cancel(2 * number + 1)].concat());
+    let (accepted, closed) = wire
+        .flood(|number| [call_headers(2 * number + 1, "/unary"), cancel(2 * number + 1)].concat());
     assert_eq!((accepted, closed.reason), (1_000, Reason::ResetFlood));
     assert_closed(&mut wire, Reason::ResetFlood);
 }
@@ -42,11 +42,11 @@ fn cancellations_at_a_low_rate_are_allowed() {
 #[test]
 fn flood_of_stream_errors_closes_the_connection() {
     let provocations: [fn(u32) -> Vec<u8>; 6] = [
-        |stream| [call(stream, "/unary"), window_update(stream, 0)].concat(),
-        |stream| [call(stream, "/unary"), window_update(stream, 0x7fff_ffff)].concat(),
+        |stream| [call_headers(stream, "/unary"), window_update(stream, 0)].concat(),
+        |stream| [call_headers(stream, "/unary"), window_update(stream, 0x7fff_ffff)].concat(),
         |stream| [unary_call(stream, b"x"), frame(DATA, 0, stream, b"more")].concat(),
-        |stream| [call(stream, "/unary"), frame(PRIORITY, 0, stream, &[0; 4])].concat(),
-        |stream| [unary_call(stream, b"x"), call(stream, "/unary")].concat(),
+        |stream| [call_headers(stream, "/unary"), frame(PRIORITY, 0, stream, &[0; 4])].concat(),
+        |stream| [unary_call(stream, b"x"), call_headers(stream, "/unary")].concat(),
         |stream| frame(HEADERS, END_HEADERS, stream, &header_block(&[(":method", "POST")])),
     ];
     for provoke in provocations {
@@ -62,7 +62,7 @@ fn flood_of_stream_errors_closes_the_connection() {
 }
 
 #[test]
-fn provoked_reset_cancels_the_call_in_the_service() {
+fn stream_error_cancels_the_call_in_the_service() {
     let mut wire = TestConnection::new();
     wire.send([unary_call(1, b"x"), frame(DATA, 0, 1, b"more")].concat());
     assert_eq!(wire.take_events(), ["message 1 x", "reset 1"]);
@@ -85,7 +85,7 @@ fn continuation_flood_closes_the_connection() {
 #[test]
 fn header_bomb_closes_the_connection() {
     let mut wire = TestConnection::new();
-    let mut bomb = header_block(&head_fields("/unary"));
+    let mut bomb = header_block(&request_fields("/unary"));
     hpack::encode::write_indexed_literal(&mut bomb, b"x", &[b'a'; 4_000]);
     bomb.extend([0xbe; 200]);
     let error = wire.try_send(frame(HEADERS, END_HEADERS, 1, &bomb)).unwrap_err();
@@ -110,7 +110,7 @@ fn header_bomb_of_long_names_is_not_expanded() {
 #[test]
 fn one_byte_window_updates_close_the_connection() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call_headers(1, "/bidi")].concat());
     wire.push(1, &[7; 60_000]);
     let (accepted, closed) = wire.flood(|_| window_update(1, 1));
     assert_eq!((accepted, closed.reason), (10_000, Reason::IdleFrameFlood));
@@ -122,7 +122,7 @@ fn oversized_headers_get_431_and_keep_the_connection() {
     let long = "a".repeat(9_000);
     wire.send(call_headers_with(1, "/unary", &[("x", &long[..7_000])]));
     wire.send(final_data_frame(1, b"fits"));
-    let mut block = header_block(&head_fields("/unary"));
+    let mut block = header_block(&request_fields("/unary"));
     for _ in 0..2 {
         block.extend(super::support::header_block(&[("x", &long[..8_100])]));
     }
@@ -158,7 +158,9 @@ fn ping_and_settings_floods_close_the_connection() {
 fn one_ping_per_push_is_allowed() {
     // grpc-go's bandwidth estimator sends one PING per message on a busy stream.
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat());
+    wire.send(
+        [call_headers(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat(),
+    );
     for _ in 0..20_000 {
         wire.push(1, b"x");
         wire.send(frame(PING, 0, 0, &[7; 8]));
@@ -185,7 +187,7 @@ fn unread_ping_acks_close_the_connection() {
 #[test]
 fn unread_error_responses_close_the_connection() {
     let mut wire = TestConnection::new();
-    let fields = header_block(&head_fields("/nowhere"));
+    let fields = header_block(&request_fields("/nowhere"));
     let request = |stream| frame(HEADERS, END_HEADERS | END_STREAM, stream, &fields);
     let (accepted, closed) = wire.flood(|number| request(2 * number + 1));
     assert_eq!(closed.reason, Reason::Unread);
@@ -210,7 +212,7 @@ fn floods_of_no_op_frames_close_the_connection() {
     ];
     for flood in floods {
         let mut wire = TestConnection::new();
-        wire.send(call(1, "/bidi"));
+        wire.send(call_headers(1, "/bidi"));
         let (accepted, closed) = wire.flood(|_| flood.clone());
         assert_eq!((accepted, closed.reason), (10_000, Reason::IdleFrameFlood));
         assert_closed(&mut wire, Reason::IdleFrameFlood);
@@ -222,7 +224,7 @@ fn empty_data_flood_closes_the_connection() {
     let padding = frame(DATA, PADDED, 1, &[&[10][..], &[0; 10]].concat());
     for flood in [frame(DATA, 0, 1, b""), padding] {
         let mut wire = TestConnection::new();
-        wire.send(call(1, "/bidi"));
+        wire.send(call_headers(1, "/bidi"));
         let (accepted, closed) = wire.flood(|_| flood.clone());
         assert_eq!((accepted, closed.reason), (1_000, Reason::EmptyDataFlood));
         assert_closed(&mut wire, Reason::EmptyDataFlood);
@@ -230,13 +232,13 @@ fn empty_data_flood_closes_the_connection() {
 }
 
 #[test]
-fn more_streams_than_allowed_are_refused_and_counted() {
+fn streams_over_the_concurrency_limit_are_refused_and_counted() {
     let mut wire = TestConnection::new();
     for number in 0..256 {
-        wire.send(call(2 * number + 1, "/unary"));
+        wire.send(call_headers(2 * number + 1, "/unary"));
     }
     assert!(wire.take_frames().is_empty());
-    wire.send([call(513, "/unary"), final_data_frame(513, b"refused")].concat());
+    wire.send([call_headers(513, "/unary"), final_data_frame(513, b"refused")].concat());
     assert_eq!(wire.take_frames(), ["RST_STREAM 513 REFUSED_STREAM"]);
     wire.send(final_data_frame(1, b"x"));
     wire.reply(1, b"y");
@@ -244,7 +246,7 @@ fn more_streams_than_allowed_are_refused_and_counted() {
     wire.send(unary_call(515, b"room again"));
     assert_eq!(wire.take_events(), ["message 1 x", "message 515 room again"]);
     assert_eq!(wire.codec.http2.counters.streams_refused, 1);
-    let (accepted, closed) = wire.flood(|number| call(517 + 2 * number, "/unary"));
+    let (accepted, closed) = wire.flood(|number| call_headers(517 + 2 * number, "/unary"));
     assert!(accepted < 1_000);
     assert_eq!(closed.reason, Reason::ProvokedResets);
 }
@@ -261,7 +263,7 @@ fn interned_header_limit_rejects_only_new_strings() {
         }
         block
     };
-    let good = indexed(&head_fields("/unary"));
+    let good = indexed(&request_fields("/unary"));
     wire.send([frame(HEADERS, END_HEADERS, 1, &good), final_data_frame(1, b"x")].concat());
     let long = "a".repeat(3_000);
     let bad = [good.clone(), indexed(&[("x", &long)])].concat();
@@ -308,10 +310,10 @@ fn unacknowledged_settings_time_out() {
 #[test]
 fn incomplete_frames_and_header_blocks_time_out() {
     let starts = [
-        call(1, "/unary")[..20].to_vec(),
+        call_headers(1, "/unary")[..20].to_vec(),
         vec![0, 0],
         frame(HEADERS, 0, 1, b"\x82"),
-        [call(1, "/unary"), frame(DATA, 0, 1, &[0; 100])[..50].to_vec()].concat(),
+        [call_headers(1, "/unary"), frame(DATA, 0, 1, &[0; 100])[..50].to_vec()].concat(),
     ];
     for start in starts {
         let mut wire = TestConnection::new();
@@ -338,7 +340,7 @@ fn continuation_frames_do_not_extend_the_timeout() {
 #[test]
 fn steady_upload_with_partial_frames_does_not_time_out() {
     let mut wire = TestConnection::new();
-    wire.send(call(1, "/bidi"));
+    wire.send(call_headers(1, "/bidi"));
     let bytes = frame(DATA, 0, 1, &grpc_message(&[7; 16_000]));
     let stream = bytes.repeat(40);
     wire.send(&stream[..100]);

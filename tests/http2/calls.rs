@@ -68,7 +68,7 @@ fn responses_skip_hpack_indexing_if_peer_table_is_too_small() {
 #[test]
 fn empty_data_frame_can_end_a_request() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"hello"))].concat());
+    wire.send([call_headers(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"hello"))].concat());
     assert!(wire.take_events().is_empty());
     let progress = wire.send([]);
     assert!(progress.incomplete);
@@ -80,8 +80,11 @@ fn empty_data_frame_can_end_a_request() {
 #[test]
 fn request_is_assembled_from_single_bytes() {
     let mut wire = TestConnection::new();
-    let parts =
-        [unary_call(1, b"slow"), call(3, "/bidi"), frame(DATA, 0, 3, &grpc_message(b"too"))];
+    let parts = [
+        unary_call(1, b"slow"),
+        call_headers(3, "/bidi"),
+        frame(DATA, 0, 3, &grpc_message(b"too")),
+    ];
     for (number, part) in parts.iter().enumerate() {
         for (position, byte) in part.iter().enumerate() {
             // Part 1 is the HEADERS frame of a stream whose first message has not arrived yet.
@@ -95,7 +98,7 @@ fn request_is_assembled_from_single_bytes() {
 #[test]
 fn bidi_stream_exchanges_messages_until_both_sides_end() {
     let mut wire = TestConnection::new();
-    wire.send(call(1, "/bidi"));
+    wire.send(call_headers(1, "/bidi"));
     assert_eq!(wire.take_frames(), [format!("HEADERS 1 {OK_HEAD}")], "sent before any message");
     let (one, two) = (grpc_message(b"one"), grpc_message(b"two"));
     wire.send(frame(DATA, 0, 1, &[&one[..], &two[..3]].concat()));
@@ -116,18 +119,18 @@ fn bidi_stream_exchanges_messages_until_both_sides_end() {
 fn stream_is_incomplete_until_its_first_message() {
     // Without TCP_NODELAY, a client sends the message only after our kernel acks the headers.
     let mut wire = TestConnection::new();
-    assert!(wire.send(call(1, "/bidi")).incomplete);
+    assert!(wire.send(call_headers(1, "/bidi")).incomplete);
     assert!(!wire.send(frame(DATA, 0, 1, &grpc_message(b"setup"))).incomplete);
-    assert!(wire.send(call(3, "/bidi")).incomplete);
+    assert!(wire.send(call_headers(3, "/bidi")).incomplete);
     assert!(!wire.send(frame(RST_STREAM, 0, 3, &8u32.to_be_bytes())).incomplete);
     assert!(!wire.send(frame(RST_STREAM, 0, 1, &8u32.to_be_bytes())).incomplete);
-    assert!(wire.send(call(5, "/unary")).incomplete);
+    assert!(wire.send(call_headers(5, "/unary")).incomplete);
 }
 
 #[test]
 fn stream_without_responses_gets_headers_and_trailers() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), frame(DATA, END_STREAM, 1, b"")].concat());
+    wire.send([call_headers(1, "/bidi"), frame(DATA, END_STREAM, 1, b"")].concat());
     wire.connection.finish(1, &mut wire.codec, &mut wire.out);
     assert_eq!(
         wire.take_frames(),
@@ -138,7 +141,7 @@ fn stream_without_responses_gets_headers_and_trailers() {
 #[test]
 fn unknown_method_is_unimplemented_and_keeps_the_connection() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/a/b"), final_data_frame(1, b"x"), unary_call(3, b"y")].concat());
+    wire.send([call_headers(1, "/a/b"), final_data_frame(1, b"x"), unary_call(3, b"y")].concat());
     assert_eq!(wire.take_events(), ["message 3 y"]);
     assert_eq!(
         wire.take_frames(),
@@ -186,7 +189,7 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
     let mut wire = TestConnection::new();
     let size: u32 = 12_487_978;
     let prefix = [&[0][..], &size.to_be_bytes()].concat();
-    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &prefix)].concat());
+    wire.send([call_headers(1, "/unary"), frame(DATA, 0, 1, &prefix)].concat());
     assert_eq!(
         wire.take_frames(),
         ["HEADERS 1 end :status=200 content-type=application/grpc grpc-status=8 \
@@ -211,7 +214,7 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
 fn message_of_maximum_size_is_accepted() {
     let mut wire = TestConnection::new();
     let body = grpc_message(&vec![7; 10_485_760]);
-    wire.send(call(1, "/unary"));
+    wire.send(call_headers(1, "/unary"));
     for chunk in body.chunks(16_384) {
         wire.send(frame(DATA, 0, 1, chunk));
     }
@@ -232,9 +235,9 @@ fn buffered_requests_are_limited_per_connection_and_core() {
         *budget = 1_000;
         let mut wire = TestConnection::with_limits(limits);
         let half = [&[0, 0, 0, 2, 88][..], &[7; 595]].concat();
-        wire.send([call(1, "/unary"), frame(DATA, 0, 1, &half)].concat());
+        wire.send([call_headers(1, "/unary"), frame(DATA, 0, 1, &half)].concat());
         assert!(wire.take_frames().is_empty());
-        wire.send([call(3, "/unary"), frame(DATA, 0, 3, &half)].concat());
+        wire.send([call_headers(3, "/unary"), frame(DATA, 0, 3, &half)].concat());
         let frames = wire.take_frames();
         assert!(frames[0].contains("grpc-status=8"), "{frames:?}");
         assert_eq!(wire.codec.counters.bodies_rejected, 1);
@@ -257,7 +260,7 @@ fn invalid_message_framing_returns_internal() {
     ];
     for (expected, body) in cases {
         let mut wire = TestConnection::new();
-        wire.send([call(1, "/unary"), frame(DATA, END_STREAM, 1, body)].concat());
+        wire.send([call_headers(1, "/unary"), frame(DATA, END_STREAM, 1, body)].concat());
         let frames = wire.take_frames();
         assert!(frames[0].contains("grpc-status=13") && frames[0].contains(expected), "{frames:?}");
         assert_eq!(
@@ -266,7 +269,7 @@ fn invalid_message_framing_returns_internal() {
         );
         assert!(wire.take_events().is_empty());
         // Send the same body again, one byte per frame.
-        wire.send(call(3, "/unary"));
+        wire.send(call_headers(3, "/unary"));
         for byte in body {
             wire.send(frame(DATA, 0, 3, &[*byte]));
         }
@@ -279,12 +282,12 @@ fn invalid_message_framing_returns_internal() {
 fn malformed_stream_is_reported_to_the_service_as_reset() {
     let mut wire = TestConnection::new();
     let open = frame(DATA, 0, 1, &grpc_message(b"a"));
-    wire.send([call(1, "/bidi"), open, frame(DATA, 0, 1, &[9, 0, 0, 0, 0])].concat());
+    wire.send([call_headers(1, "/bidi"), open, frame(DATA, 0, 1, &[9, 0, 0, 0, 0])].concat());
     assert_eq!(wire.take_events(), ["message 1 a", "reset 1"]);
     assert!(wire.take_frames()[1].contains("grpc-status=13"));
 }
 
-fn gzip(data: &[u8]) -> Vec<u8> {
+fn gzip_message(data: &[u8]) -> Vec<u8> {
     use std::io::Write;
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
     encoder.write_all(data).unwrap();
@@ -296,13 +299,13 @@ fn gzip(data: &[u8]) -> Vec<u8> {
 fn gzip_requests_are_inflated_within_the_message_limit() {
     let mut wire = TestConnection::new();
     let encoded = |stream| call_headers_with(stream, "/unary", &[("grpc-encoding", "gzip")]);
-    wire.send([encoded(1), frame(DATA, END_STREAM, 1, &gzip(b"squeezed"))].concat());
+    wire.send([encoded(1), frame(DATA, END_STREAM, 1, &gzip_message(b"squeezed"))].concat());
     wire.send([encoded(3), frame(DATA, END_STREAM, 3, &grpc_message(b"not squeezed"))].concat());
-    wire.send([encoded(5), frame(DATA, 0, 5, &gzip(b"late end"))].concat());
+    wire.send([encoded(5), frame(DATA, 0, 5, &gzip_message(b"late end"))].concat());
     wire.send(frame(DATA, END_STREAM, 5, &[]));
     let expected = ["message 1 squeezed", "message 3 not squeezed", "message 5 late end"];
     assert_eq!(wire.take_events(), expected);
-    let bomb = gzip(&vec![0; 10_485_761]);
+    let bomb = gzip_message(&vec![0; 10_485_761]);
     wire.send([encoded(7), frame(DATA, END_STREAM, 7, &bomb)].concat());
     wire.send([encoded(9), frame(DATA, END_STREAM, 9, &[1, 0, 0, 0, 2, 1, 2])].concat());
     let frames = wire.take_frames();
@@ -357,9 +360,9 @@ fn unfinished_request_times_out() {
     let mut wire = TestConnection::new();
     wire.send(unary_call(1, b"x"));
     wire.reply(1, b"y");
-    wire.send([call(3, "/unary"), frame(DATA, 0, 3, &grpc_message(b"x"))].concat());
-    wire.send(call(5, "/nowhere"));
-    wire.send(call(7, "/bidi"));
+    wire.send([call_headers(3, "/unary"), frame(DATA, 0, 3, &grpc_message(b"x"))].concat());
+    wire.send(call_headers(5, "/nowhere"));
+    wire.send(call_headers(7, "/bidi"));
     wire.take_frames();
     wire.now_ms += 60_000;
     assert!(wire.connection.next_check(&wire.codec).unwrap() <= wire.now_ms);
@@ -373,7 +376,7 @@ fn unfinished_request_times_out() {
 #[test]
 fn unfinished_stream_message_times_out() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), frame(DATA, 0, 1, &grpc_message(b"a"))].concat());
+    wire.send([call_headers(1, "/bidi"), frame(DATA, 0, 1, &grpc_message(b"a"))].concat());
     wire.now_ms += 100_000;
     wire.check_timeouts().unwrap();
     wire.send(frame(DATA, 0, 1, &grpc_message(b"abc")[..6]));
@@ -393,7 +396,7 @@ fn unfinished_stream_message_times_out() {
 #[test]
 fn cancelled_call_is_reported_to_the_service_as_reset() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"abc")[..6])].concat());
+    wire.send([call_headers(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"abc")[..6])].concat());
     wire.send(unary_call(3, b"x"));
     for stream in [1, 3] {
         wire.send(frame(RST_STREAM, 0, stream, &8u32.to_be_bytes()));
@@ -406,7 +409,7 @@ fn cancelled_call_is_reported_to_the_service_as_reset() {
 #[test]
 fn goaway_completes_open_calls_and_refuses_new_ones() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), unary_call(3, b"x"), call(5, "/unary")].concat());
+    wire.send([call_headers(1, "/bidi"), unary_call(3, b"x"), call_headers(5, "/unary")].concat());
     wire.take_frames();
     wire.connection.go_away("app_requested", &mut wire.out);
     wire.send(unary_call(7, b"too late"));
@@ -426,7 +429,7 @@ fn goaway_completes_open_calls_and_refuses_new_ones() {
 #[test]
 fn failed_stream_sends_trailers_after_pushed_messages() {
     let mut wire = TestConnection::new();
-    wire.send(call(1, "/bidi"));
+    wire.send(call_headers(1, "/bidi"));
     wire.push(1, b"a");
     wire.connection.fail(1, Status::Unavailable, "going 50%", &mut wire.codec, &mut wire.out);
     let frames = wire.take_frames();

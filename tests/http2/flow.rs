@@ -13,7 +13,7 @@ fn send_shared(wire: &mut TestConnection, stream: u32, body: &Bytes, last: bool)
     }
 }
 
-fn data_bytes(lines: &[String], stream: u32) -> Vec<String> {
+fn data_payloads(lines: &[String], stream: u32) -> Vec<String> {
     let prefix = format!("DATA {stream} ");
     lines.iter().filter_map(|line| line.strip_prefix(&prefix)).map(str::to_owned).collect()
 }
@@ -27,7 +27,7 @@ fn large_response_is_split_into_frames_and_waits_for_the_window() {
     // A window of 65,535 bytes: three full frames and a remainder.
     let frames = wire.take_frames();
     assert_eq!(
-        data_bytes(&frames, 1),
+        data_payloads(&frames, 1),
         ["(16384 bytes)"; 3].into_iter().chain(["(16383 bytes)"]).collect::<Vec<_>>()
     );
     assert_eq!(wire.connection.pending_bytes(), 100_007 - 65_535);
@@ -61,7 +61,7 @@ fn blocked_streams_are_served_round_robin() {
 #[test]
 fn initial_window_change_can_make_stream_windows_negative() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), window_update(0, 1 << 20)].concat());
+    wire.send([call_headers(1, "/bidi"), window_update(0, 1 << 20)].concat());
     let body = Bytes::from(vec![b'b'; 993]);
     assert_eq!(send_shared(&mut wire, 1, &body, false), Outcome::Written);
     wire.take_frames();
@@ -80,7 +80,7 @@ fn initial_window_change_can_make_stream_windows_negative() {
 #[test]
 fn buffered_pushes_keep_their_order() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 8), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 8), call_headers(1, "/bidi")].concat());
     assert_eq!(wire.push(1, b"first"), Outcome::Queued);
     assert_eq!(wire.push(1, b"second"), Outcome::Queued);
     wire.connection.finish(1, &mut wire.codec, &mut wire.out);
@@ -94,7 +94,9 @@ fn buffered_pushes_keep_their_order() {
 #[test]
 fn full_socket_blocks_data_despite_open_windows() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 1 << 30), window_update(0, 1 << 30), call(1, "/bidi")].concat());
+    wire.send(
+        [settings_frame(4, 1 << 30), window_update(0, 1 << 30), call_headers(1, "/bidi")].concat(),
+    );
     wire.take_frames();
     let body = Bytes::from(vec![b'b'; 1 << 20]);
     assert_eq!(send_shared(&mut wire, 1, &body, false), Outcome::Queued);
@@ -107,10 +109,10 @@ fn full_socket_blocks_data_despite_open_windows() {
     connection.set_backlog(first / 2, codec, out);
     assert!(!out.is_empty(), "a smaller backlog allows more output");
     while connection.pending_bytes() > 0 {
-        sent.extend(Decoder::new().lines(&std::mem::take(out)));
+        sent.extend(FrameDecoder::new().format_frames(&std::mem::take(out)));
         connection.set_backlog(0, codec, out);
     }
-    sent.extend(Decoder::new().lines(&std::mem::take(out)));
+    sent.extend(FrameDecoder::new().format_frames(&std::mem::take(out)));
     assert!(sent.iter().filter(|line| line.starts_with("DATA")).count() >= 64);
 }
 
@@ -128,7 +130,7 @@ fn exceeding_connection_or_core_buffer_closes_the_connection() {
 
 fn assert_closed_above_10_000_buffered_bytes(limits: nacre_transport::grpc::Limits) {
     let mut wire = TestConnection::with_limits(limits);
-    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call_headers(1, "/bidi")].concat());
     let body = || Bytes::from(vec![b'b'; 4_000]);
     assert_eq!(send_shared(&mut wire, 1, &body(), false), Outcome::Queued);
     assert_eq!(send_shared(&mut wire, 1, &body(), false), Outcome::Queued);
@@ -143,7 +145,7 @@ fn assert_closed_above_10_000_buffered_bytes(limits: nacre_transport::grpc::Limi
 #[test]
 fn stalled_output_times_out_and_progress_resets_the_timer() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call_headers(1, "/bidi")].concat());
     wire.push(1, b"never read");
     for _ in 0..3 {
         wire.now_ms += 29_999;
@@ -161,7 +163,7 @@ fn stalled_output_times_out_and_progress_resets_the_timer() {
 #[test]
 fn an_unread_stream_is_reset_and_the_other_streams_continue() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 0), call(1, "/bidi"), call(3, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call_headers(1, "/bidi"), call_headers(3, "/bidi")].concat());
     wire.push(1, b"never read");
     wire.take_frames();
     wire.take_events();
@@ -192,7 +194,7 @@ fn stalled_socket_is_closed_as_too_slow() {
 #[test]
 fn headers_frames_do_not_reset_the_data_stall_timer() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 0), call(1, "/bidi")].concat());
+    wire.send([settings_frame(4, 0), call_headers(1, "/bidi")].concat());
     wire.push(1, b"never read");
     wire.now_ms += 29_999;
     for bytes in [60, 0] {
@@ -221,7 +223,7 @@ fn reset_stream_frees_its_buffered_output() {
 #[test]
 fn window_update_is_sent_at_half_the_window() {
     let mut wire = TestConnection::new();
-    wire.send(call(1, "/bidi"));
+    wire.send(call_headers(1, "/bidi"));
     wire.take_frames();
     let chunk = frame(DATA, 0, 1, &grpc_message(&[7; 16_379]));
     for _ in 0..31 {
@@ -235,14 +237,14 @@ fn window_update_is_sent_at_half_the_window() {
 #[test]
 fn padding_counts_for_flow_control_and_is_stripped() {
     let mut wire = TestConnection::new();
-    wire.send(call(1, "/unary"));
+    wire.send(call_headers(1, "/unary"));
     let body = [&[200][..], &grpc_message(b"padded"), &[0; 200]].concat();
     let bytes = frame(DATA, PADDED | END_STREAM, 1, &body);
     for byte in &bytes {
         wire.send([*byte]);
     }
     assert_eq!(wire.take_events(), ["message 1 padded"]);
-    wire.send(call(3, "/bidi"));
+    wire.send(call_headers(3, "/bidi"));
     let padding_only = frame(DATA, PADDED, 3, &[&[255][..], &[0; 255]].concat());
     for _ in 0..2_000 {
         wire.now_ms += 100;
@@ -258,7 +260,7 @@ fn padding_counts_for_flow_control_and_is_stripped() {
 }
 
 #[test]
-fn cancelling_a_waiting_response_stops_the_progress_timer() {
+fn cancelling_a_queued_response_stops_the_stall_timer() {
     let mut wire = TestConnection::new();
     wire.send([settings_frame(4, 0), unary_call(1, b"x")].concat());
     assert_eq!(send_shared(&mut wire, 1, &Bytes::from_static(b"waits"), true), Outcome::Queued);
@@ -271,7 +273,9 @@ fn cancelling_a_waiting_response_stops_the_progress_timer() {
 #[test]
 fn a_ping_during_a_download_is_acknowledged() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat());
+    wire.send(
+        [call_headers(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat(),
+    );
     assert_eq!(
         send_shared(&mut wire, 1, &Bytes::from(vec![b'b'; 1 << 20]), false),
         Outcome::Queued

@@ -11,10 +11,11 @@ use super::support::*;
 
 #[allow(clippy::disallowed_methods, reason = "a time budget needs a clock")]
 fn run_fuzz(target: &str, mut round: impl FnMut(&mut SeededRng)) {
-    let seed_of = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let budget = std::time::Duration::from_secs(seed_of("NACRE_FUZZ_SECONDS").unwrap_or(2));
+    let env_number =
+        |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
+    let budget = std::time::Duration::from_secs(env_number("NACRE_FUZZ_SECONDS").unwrap_or(2));
     let start = std::time::Instant::now();
-    if let Some(seed) = seed_of("NACRE_FUZZ_SEED") {
+    if let Some(seed) = env_number("NACRE_FUZZ_SEED") {
         return round(&mut SeededRng(seed));
     }
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
@@ -73,7 +74,7 @@ fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
         17 => {
             let mut block = Vec::new();
             hpack::encode::write_indexed_literal(&mut block, b"x-a", &random_bytes(random, 50));
-            let fields = super::support::header_block(&head_fields("/unary"));
+            let fields = super::support::header_block(&request_fields("/unary"));
             *open += 2;
             let first = frame(HEADERS, 0, *open, &fields);
             [first, frame(CONTINUATION, END_HEADERS, *open, &block)].concat()
@@ -144,7 +145,10 @@ fn assert_independent_of_chunking(bytes: &[u8], random: &mut SeededRng) {
     let reply_seed = random.next();
     let whole = feed_chunks(&[bytes], reply_seed);
     let chunked = feed_chunks(&split_randomly(bytes, random), reply_seed);
-    assert_eq!(Decoder::new().lines(&whole.0), Decoder::new().lines(&chunked.0));
+    assert_eq!(
+        FrameDecoder::new().format_frames(&whole.0),
+        FrameDecoder::new().format_frames(&chunked.0)
+    );
     assert_eq!((whole.1, whole.2), (chunked.1, chunked.2));
 }
 
@@ -246,7 +250,7 @@ fn grpc_messages_survive_any_framing() {
             expected.push(bytes);
         }
         let mut wire = TestConnection::new();
-        wire.send(call(1, "/bidi"));
+        wire.send(call_headers(1, "/bidi"));
         for chunk in split_randomly(&body, random) {
             let pad = random.below(5) as u8;
             let bytes = match pad {
@@ -262,7 +266,7 @@ fn grpc_messages_survive_any_framing() {
         assert_eq!(seen, expected);
         assert_eq!(wire.take_events().pop().unwrap(), "half-closed 1");
         let body = random_bytes(random, 60);
-        wire.send([call(3, "/unary"), frame(DATA, END_STREAM, 3, &body)].concat());
+        wire.send([call_headers(3, "/unary"), frame(DATA, END_STREAM, 3, &body)].concat());
         wire.reply(3, b"x");
         assert!(wire.take_frames().len() <= 4);
     });

@@ -55,7 +55,7 @@ fn split_messages(mut payload: &[u8]) -> Vec<&[u8]> {
 }
 
 /// Replays a capture; the client's bytes arrive in chunks of `chunk_size` bytes.
-fn replay(capture: &str, chunk_size: usize) {
+fn assert_replay_matches(capture: &str, chunk_size: usize) {
     let lines: Vec<(&str, Vec<u8>)> =
         capture.lines().map(|line| (&line[..1], from_hex(&line[2..]))).collect();
     let mut codec = Codec::new(super::support::test_limits());
@@ -96,7 +96,7 @@ fn replay(capture: &str, chunk_size: usize) {
 
 fn replay_in_all_chunk_sizes(capture: &str) {
     for chunk_size in [usize::MAX, 1, 2, 7, 9, 10, 100] {
-        replay(capture, chunk_size);
+        assert_replay_matches(capture, chunk_size);
     }
 }
 

@@ -169,7 +169,7 @@ async fn serve_echo(mut io: DuplexStream) {
     connection.release(&mut codec);
 }
 
-async fn echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
+async fn assert_echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
     let mut random = SeededRng(seed);
     let body: Vec<u8> = (0..random.below(200_000)).map(|_| random.next() as u8).collect();
     let request = Request::post("http://localhost/unary")
@@ -210,7 +210,8 @@ fn messages_survive_any_window_and_chunk_size() {
                 }
                 let (send, connection) = builder.handshake::<_, Bytes>(near).await.unwrap();
                 let calls = async move {
-                    let calls = (0..10).map(|call| echo_call(send.clone(), seed * 100 + call));
+                    let calls =
+                        (0..10).map(|call| assert_echo_call(send.clone(), seed * 100 + call));
                     let mut set = tokio::task::JoinSet::new();
                     for call in calls {
                         set.spawn(call);

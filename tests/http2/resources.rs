@@ -15,7 +15,7 @@ fn from_hex(hex: &str) -> Vec<u8> {
 }
 
 /// Replays the client's side of a capture, echoing each message as a response or a push.
-fn replay(capture: &str, codec: &mut Codec) -> Connection {
+fn replay_client_frames(capture: &str, codec: &mut Codec) -> Connection {
     let mut connection = Connection::new(0);
     let (mut out, mut service) = (Vec::new(), RecordingService::default());
     for line in capture.lines().filter_map(|line| line.strip_prefix("C ")) {
@@ -42,12 +42,13 @@ fn idle_connection_with_an_open_stream_stays_small() {
     ];
     for capture in captures {
         let mut codec = Codec::new(super::support::test_limits());
-        let mut connection = replay(capture, &mut codec);
+        let mut connection = replay_client_frames(capture, &mut codec);
         assert_eq!(connection.stream_count(), 1);
         let total = size_of::<Connection>() + connection.heap_bytes();
         assert!(total <= IDLE_BYTES_MAX, "{total}");
         let atoms = codec.http2.atoms.bytes();
-        let mut others: Vec<_> = (0..100).map(|_| replay(capture, &mut codec)).collect();
+        let mut others: Vec<_> =
+            (0..100).map(|_| replay_client_frames(capture, &mut codec)).collect();
         assert_eq!(codec.http2.atoms.bytes(), atoms, "equal strings are interned once");
         for other in &mut others {
             other.release(&mut codec);
@@ -63,7 +64,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     let mut wire = super::support::TestConnection::new();
     let mut atom_count = 0;
     for number in 0..500u32 {
-        let mut block = super::support::header_block(&super::support::head_fields("/unary"));
+        let mut block = super::support::header_block(&super::support::request_fields("/unary"));
         let timeout = format!("{}u", 29_994_383 - number);
         encode::write_indexed_literal(&mut block, b"grpc-timeout", timeout.as_bytes());
         let stream = 2 * number + 1;
@@ -77,7 +78,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");
     // Refer to the oldest entry in the table: 77 entries of 12 + 9 + 32 bytes fit into 4,096.
-    let mut block = super::support::header_block(&super::support::head_fields("/unary"));
+    let mut block = super::support::header_block(&super::support::request_fields("/unary"));
     block.push(0x80 | 127);
     block.push(61 + 77 - 127);
     wire.send(frame(HEADERS, END_HEADERS, 2_001, &block));
@@ -89,7 +90,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
 #[test]
 fn memory_is_released_after_a_burst() {
     let mut wire = super::support::TestConnection::new();
-    wire.send(super::support::call(1, "/bidi"));
+    wire.send(super::support::call_headers(1, "/bidi"));
     wire.connection.shrink();
     let before = wire.connection.heap_bytes();
     for stream in (3..400).step_by(2) {

@@ -11,7 +11,7 @@ fn headers_frame(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
 /// on stream 3. Returns the server's last frame.
 fn response_to(bytes: &[u8]) -> String {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/bidi"), unary_call(3, b"x")].concat());
+    wire.send([call_headers(1, "/bidi"), unary_call(3, b"x")].concat());
     let _ = wire.try_send(bytes);
     wire.take_frames().pop().unwrap_or_default()
 }
@@ -28,7 +28,7 @@ fn connection_errors_send_goaway() {
         ("padding over the payload", frame(DATA, PADDED, 1, &padded(5)), "PROTOCOL_ERROR"),
         ("padded without padding length", frame(DATA, PADDED, 1, b""), "FRAME_SIZE_ERROR"),
         ("HEADERS on stream 0", frame(HEADERS, END_HEADERS, 0, b""), "PROTOCOL_ERROR"),
-        ("HEADERS on an even stream", call(6, "/unary"), "PROTOCOL_ERROR"),
+        ("HEADERS on an even stream", call_headers(6, "/unary"), "PROTOCOL_ERROR"),
         ("HEADERS with a large padding", frame(HEADERS, 0xc, 5, &padded(5)), "PROTOCOL_ERROR"),
         ("HEADERS too short for priority", frame(HEADERS, 0x24, 5, &[0; 4]), "FRAME_SIZE_ERROR"),
         ("PRIORITY on stream 0", frame(PRIORITY, 0, 0, &[0; 5]), "PROTOCOL_ERROR"),
@@ -63,7 +63,7 @@ fn connection_errors_send_goaway() {
         ),
         (
             "a stream id below the last",
-            [call(7, "/bidi"), call(5, "/bidi")].concat(),
+            [call_headers(7, "/bidi"), call_headers(5, "/bidi")].concat(),
             "PROTOCOL_ERROR",
         ),
         ("index 0", frame(HEADERS, END_HEADERS, 5, b"\x80"), "COMPRESSION_ERROR"),
@@ -84,12 +84,12 @@ fn stream_errors_keep_the_connection_open() {
     let itself = |stream: u32| [&stream.to_be_bytes()[..], &[7]].concat();
     let cases: &[(&str, Vec<u8>, &str)] = &[
         ("DATA after END_STREAM", frame(DATA, 0, 3, b"x"), "RST_STREAM 3 STREAM_CLOSED"),
-        ("HEADERS after END_STREAM", call(3, "/unary"), "RST_STREAM 3 STREAM_CLOSED"),
+        ("HEADERS after END_STREAM", call_headers(3, "/unary"), "RST_STREAM 3 STREAM_CLOSED"),
         ("WINDOW_UPDATE 0", window_update(1, 0), "RST_STREAM 1 PROTOCOL_ERROR"),
         ("WINDOW_UPDATE over 2^31-1", window_update(1, full), "RST_STREAM 1 FLOW_CONTROL_ERROR"),
         ("PRIORITY of 4 bytes", frame(PRIORITY, 0, 1, &[0; 4]), "RST_STREAM 1 FRAME_SIZE_ERROR"),
         ("a self-dependency", frame(PRIORITY, 0, 1, &itself(1)), "RST_STREAM 1 PROTOCOL_ERROR"),
-        ("trailers without END_STREAM", call(1, "/bidi"), "RST_STREAM 1 PROTOCOL_ERROR"),
+        ("trailers without END_STREAM", call_headers(1, "/bidi"), "RST_STREAM 1 PROTOCOL_ERROR"),
         (
             "pseudo-fields in trailers",
             headers_frame(1, &[(":path", "/")]),
@@ -151,9 +151,9 @@ fn content_length_must_match_the_body() {
 }
 
 #[test]
-fn trailers_of_the_client_end_the_request() {
+fn client_trailers_end_the_request() {
     let mut wire = TestConnection::new();
-    wire.send([call(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"x"))].concat());
+    wire.send([call_headers(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"x"))].concat());
     wire.send(frame(HEADERS, END_HEADERS | END_STREAM, 1, &header_block(&[("a", "b")])));
     assert_eq!(wire.take_events(), ["message 1 x"]);
 }
@@ -169,7 +169,7 @@ fn closed_stream_rejects_only_data_and_headers() {
         wire.take_frames().pop().unwrap_or_default()
     };
     assert!(response_after_close(&frame(DATA, 0, 1, b"x")).contains("STREAM_CLOSED"));
-    assert!(response_after_close(&call(1, "/unary")).contains("STREAM_CLOSED"));
+    assert!(response_after_close(&call_headers(1, "/unary")).contains("STREAM_CLOSED"));
     assert_eq!(response_after_close(&window_update(1, 5)), "");
     assert_eq!(response_after_close(&frame(RST_STREAM, 0, 1, &[0; 4])), "");
     assert_eq!(response_after_close(&frame(PRIORITY, 0, 1, &[0; 5])), "");
@@ -178,7 +178,7 @@ fn closed_stream_rejects_only_data_and_headers() {
 #[test]
 fn in_flight_frames_for_a_reset_stream_are_dropped() {
     let mut wire = TestConnection::new();
-    wire.send(call(1, "/unary"));
+    wire.send(call_headers(1, "/unary"));
     wire.send(window_update(1, 0));
     assert_eq!(wire.take_frames(), ["RST_STREAM 1 PROTOCOL_ERROR"]);
     assert_eq!(wire.take_events(), ["reset 1"]);
@@ -198,7 +198,7 @@ fn unknown_frames_and_flags_are_ignored() {
 #[test]
 fn fragmented_header_block_is_reassembled() {
     let mut wire = TestConnection::new();
-    let block = header_block(&head_fields("/unary"));
+    let block = header_block(&request_fields("/unary"));
     let mut bytes = frame(HEADERS, 0, 1, &block[..10]);
     for chunk in block[10..].chunks(7) {
         bytes.extend(frame(CONTINUATION, 0, 1, chunk));

@@ -47,7 +47,7 @@ pub fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     block
 }
 
-pub fn head_fields(path: &str) -> Vec<(&str, &str)> {
+pub fn request_fields(path: &str) -> Vec<(&str, &str)> {
     vec![
         (":method", "POST"),
         (":scheme", "http"),
@@ -58,12 +58,12 @@ pub fn head_fields(path: &str) -> Vec<(&str, &str)> {
     ]
 }
 
-pub fn call(stream: u32, path: &str) -> Vec<u8> {
-    frame(HEADERS, END_HEADERS, stream, &header_block(&head_fields(path)))
+pub fn call_headers(stream: u32, path: &str) -> Vec<u8> {
+    frame(HEADERS, END_HEADERS, stream, &header_block(&request_fields(path)))
 }
 
 pub fn call_headers_with(stream: u32, path: &str, more: &[(&str, &str)]) -> Vec<u8> {
-    let mut fields = head_fields(path);
+    let mut fields = request_fields(path);
     fields.extend_from_slice(more);
     frame(HEADERS, END_HEADERS, stream, &header_block(&fields))
 }
@@ -77,7 +77,7 @@ pub fn final_data_frame(stream: u32, bytes: &[u8]) -> Vec<u8> {
 }
 
 pub fn unary_call(stream: u32, bytes: &[u8]) -> Vec<u8> {
-    [call(stream, "/unary"), final_data_frame(stream, bytes)].concat()
+    [call_headers(stream, "/unary"), final_data_frame(stream, bytes)].concat()
 }
 
 pub fn settings_frame(id: u16, value: u32) -> Vec<u8> {
@@ -130,7 +130,7 @@ pub struct TestConnection {
     pub service: RecordingService,
     pub out: Vec<u8>,
     pub now_ms: u64,
-    decoder: Decoder,
+    decoder: FrameDecoder,
 }
 
 impl Drop for TestConnection {
@@ -157,7 +157,7 @@ impl TestConnection {
         let now_ms = 1_000_000;
         let mut connection = Connection::new(now_ms);
         connection.send_preface(&mut codec, &mut out);
-        let (service, decoder) = (RecordingService::default(), Decoder::new());
+        let (service, decoder) = (RecordingService::default(), FrameDecoder::new());
         Self { codec, connection, service, out, now_ms, decoder }
     }
 
@@ -220,22 +220,22 @@ impl TestConnection {
     /// Frames sent since the last call, one line each.
     pub fn take_frames(&mut self) -> Vec<String> {
         let out = std::mem::take(&mut self.out);
-        self.decoder.lines(&out)
+        self.decoder.format_frames(&out)
     }
 }
 
 /// Decodes HPACK as a client does, and formats frames as text.
-pub struct Decoder {
+pub struct FrameDecoder {
     table: Table,
     atoms: Atoms,
 }
 
-impl Decoder {
+impl FrameDecoder {
     pub fn new() -> Self {
         Self { table: Table::default(), atoms: Atoms::new(1 << 20) }
     }
 
-    pub fn lines(&mut self, mut bytes: &[u8]) -> Vec<String> {
+    pub fn format_frames(&mut self, mut bytes: &[u8]) -> Vec<String> {
         let mut lines = Vec::new();
         while !bytes.is_empty() {
             let length = u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize;

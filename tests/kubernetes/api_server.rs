@@ -32,7 +32,7 @@ impl ApiServer {
     pub fn shared() -> Option<&'static Self> {
         static SHARED: OnceLock<Result<ApiServer, String>> = OnceLock::new();
         SHARED
-            .get_or_init(|| install().map(Self::start))
+            .get_or_init(|| install_binaries().map(Self::start))
             .as_ref()
             .inspect_err(|reason| skipped(reason))
             .ok()
@@ -64,13 +64,13 @@ impl ApiServer {
             client: OnceLock::new(),
             _supervisor: supervisor.expect("start the control plane"),
         };
-        server.wait_for("/readyz");
-        server.define_resources();
+        server.wait_until_served("/readyz");
+        server.create_crds();
         server.grant_permissions();
         server
     }
 
-    fn wait_for(&self, path: &str) {
+    fn wait_until_served(&self, path: &str) {
         let started = Instant::now();
         // Wait for the port first: the certificate file is complete only once the port is open.
         let is_open = || std::net::TcpStream::connect(("127.0.0.1", self.port)).is_ok();
@@ -82,7 +82,7 @@ impl ApiServer {
     }
 
     /// Creates the CRDs. Like those of `nacos-controller`, they drop unknown status fields.
-    fn define_resources(&self) {
+    fn create_crds(&self) {
         let any = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
         let (text, list) =
             (json!({"type": "string"}), |items| json!({"type": "array", "items": items}));
@@ -112,7 +112,7 @@ impl ApiServer {
             let definition =
                 json!({"metadata": {"name": format!("{plural}.nacos.io")}, "spec": spec});
             self.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", &definition);
-            self.wait_for(&format!("/apis/nacos.io/v1/{plural}"));
+            self.wait_until_served(&format!("/apis/nacos.io/v1/{plural}"));
         }
     }
 
@@ -170,7 +170,7 @@ impl ApiServer {
     }
 
     /// Compacts etcd's history, so that no watch of Services can resume.
-    pub fn compact(&self) {
+    pub fn compact_etcd(&self) {
         let (_, list) = self.request("GET", "/api/v1/services?limit=1", None);
         let output = Command::new(self.binaries.join("etcdctl"))
             .arg(format!("--endpoints=127.0.0.1:{}", self.etcd_port))
@@ -183,7 +183,7 @@ impl ApiServer {
 }
 
 /// Returns the directory of the binaries, or the reason why they cannot be installed.
-fn install() -> Result<PathBuf, String> {
+fn install_binaries() -> Result<PathBuf, String> {
     let output = Command::new(format!("{SCRIPTS}/prepare")).output().expect("run prepare");
     let stdout = String::from_utf8_lossy(&output.stdout);
     match output.status.code() {

@@ -1,7 +1,8 @@
 //! `DynamicConfiguration` resources sync configs with ConfigMaps and Secrets, and lose no data.
 
 use crate::kubernetes::support::{
-    CONFIGURATIONS, MAPS, Namespace, SECRETS, request_ok, until, wait_for_alert, wait_for_log,
+    CONFIG_MAPS, CONFIGURATIONS, Namespace, SECRETS, request_ok, until, wait_for_alert,
+    wait_for_log,
 };
 use nacre_testkit::http::{get_text, send};
 use nacre_testkit::server::{Server, binary};
@@ -26,8 +27,8 @@ impl SyncFixture {
     fn start(policy: &str, data: &Value) -> Option<Self> {
         let kube = Namespace::create()?;
         kube.add(CONFIGURATIONS, "all", dynamic_configuration(policy));
-        kube.add(MAPS, "app", json!({ "data": data }));
-        let synced = Self { node: kube.start(&["resources=NS=prod"]), kube };
+        kube.add(CONFIG_MAPS, "app", json!({ "data": data }));
+        let synced = Self { node: kube.start_node(&["resources=NS=prod"]), kube };
         until("the first sync", || synced.status()["phase"] == "succeed");
         Some(synced)
     }
@@ -52,7 +53,7 @@ impl SyncFixture {
         request_ok(&self.node, "POST", &target);
     }
 
-    fn remove(&self, key: &str) {
+    fn remove_config(&self, key: &str) {
         request_ok(
             &self.node,
             "DELETE",
@@ -61,16 +62,16 @@ impl SyncFixture {
     }
 
     fn data(&self) -> Value {
-        self.kube.get(MAPS, "app")["data"].take()
+        self.kube.get(CONFIG_MAPS, "app")["data"].take()
     }
 
     fn patch_data(&self, data: &Value) {
-        self.kube.patch(MAPS, "app", &json!({ "data": data }));
+        self.kube.patch(CONFIG_MAPS, "app", &json!({ "data": data }));
     }
 
     /// Waits until a key of `app` has this content on both sides, and the baseline has recorded it.
     #[track_caller]
-    fn wait_for(&self, key: &str, content: Option<&str>) {
+    fn wait_synced(&self, key: &str, content: Option<&str>) {
         let hex = |content| nacre_shards::config::md5::Md5::digest(content).hex_bytes().to_vec();
         let md5 = content.map(|content| String::from_utf8(hex(content)).expect("hex"));
         until(&format!("{key} is {content:?}"), || {
@@ -94,7 +95,7 @@ impl SyncFixture {
     }
 
     /// Resolves a conflict by setting `annotation` to the token at the end of a status message.
-    fn resolve(&self, annotation: &str, message: &str) {
+    fn resolve_conflict(&self, annotation: &str, message: &str) {
         let token = message.trim_end_matches(')').rsplit([' ', '=']).next();
         let patch = json!({"metadata": {"annotations": {annotation: token}}});
         self.kube.patch(CONFIGURATIONS, "all", &patch);
@@ -126,25 +127,25 @@ fn changes_are_synced_both_ways() {
     sync.kube.add(SECRETS, "keys", json!({"data": {"key": "c2VjcmV0"}}));
     until("the Secret", || sync.config("secret.keys", "key").as_deref() == Some("c2VjcmV0"));
     let metadata = json!({"labels": {"team": "shop"}, "finalizers": ["example.test/keep"]});
-    sync.kube.patch(MAPS, "app", &json!({ "metadata": metadata }));
+    sync.kube.patch(CONFIG_MAPS, "app", &json!({ "metadata": metadata }));
     sync.publish(APP, "a", "2&type=yaml&desc=kept");
-    sync.wait_for("a", Some("2"));
-    let written = sync.kube.get(MAPS, "app")["metadata"].take();
+    sync.wait_synced("a", Some("2"));
+    let written = sync.kube.get(CONFIG_MAPS, "app")["metadata"].take();
     assert!(["labels", "finalizers"].iter().all(|field| written[field] == metadata[field]));
     wait_for_log(&sync.node, "synced a config key");
     sync.publish("configmap.new", "c", "1");
-    until("a new ConfigMap", || sync.kube.get(MAPS, "new")["data"]["c"] == "1");
+    until("a new ConfigMap", || sync.kube.get(CONFIG_MAPS, "new")["data"]["c"] == "1");
     sync.patch_data(&json!({"a": "3", "b": null}));
-    sync.wait_for("a", Some("3"));
-    sync.wait_for("b", None);
+    sync.wait_synced("a", Some("3"));
+    sync.wait_synced("b", None);
     let path = format!("/nacos/v1/cs/configs?show=all&tenant=prod&dataId=a&group={APP}");
     let details = get_text(sync.node.http_port(), &path).expect("a response");
     assert!(details.contains(r#""type":"yaml""#) && details.contains("kept"), "{details}");
-    sync.remove("a");
-    sync.wait_for("a", None);
+    sync.remove_config("a");
+    sync.wait_synced("a", None);
     assert_eq!(sync.config("replaced.configmap.app", "a"), None, "the history keeps it");
     sync.publish(APP, "a", "4");
-    sync.wait_for("a", Some("4"));
+    sync.wait_synced("a", Some("4"));
 }
 
 #[test]
@@ -152,11 +153,11 @@ fn wiped_node_deletes_nothing_in_kubernetes() {
     let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "1"})) else { return };
     sync.kube.add(SECRETS, "db", json!({"data": {"word": "eA=="}}));
     until("the Secret is synced", || sync.key_status("secret.db", "word")["ready"] == true);
-    let before = (sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db"));
+    let before = (sync.kube.get(CONFIG_MAPS, "app"), sync.kube.get(SECRETS, "db"));
     sync.restart(|data, _| wipe_data_dir(data));
-    sync.wait_for("a", Some("1"));
+    sync.wait_synced("a", Some("1"));
     until("the Secret is copied", || sync.config("secret.db", "word").is_some());
-    assert_eq!((sync.kube.get(MAPS, "app"), sync.kube.get(SECRETS, "db")), before);
+    assert_eq!((sync.kube.get(CONFIG_MAPS, "app"), sync.kube.get(SECRETS, "db")), before);
 }
 
 /// Saves the node's state, changes every key and restores it; Kubernetes must keep the changes.
@@ -167,9 +168,9 @@ fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Pa
     sync.restart(|data, _| save(data, &copy));
     sync.publish(APP, "changed", "new");
     sync.publish(APP, "added", "new");
-    sync.remove("deleted");
+    sync.remove_config("deleted");
     for (key, content) in [("changed", Some("new")), ("added", Some("new")), ("deleted", None)] {
-        sync.wait_for(key, content);
+        sync.wait_synced(key, content);
     }
     sync.restart(|data, _| {
         wipe_data_dir(data);
@@ -178,12 +179,15 @@ fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Pa
     for key in ["changed", "deleted"] {
         sync.wait_for_error(APP, key, "conflict: nacre was restored");
     }
-    sync.wait_for("added", Some("new"));
+    sync.wait_synced("added", Some("new"));
     assert_eq!(sync.data(), json!({"changed": "new", "added": "new"}));
     until("the metrics name it", || sync.kube.has_problem(&sync.node, "app", "conflict"));
-    sync.resolve("nacre/use-kubernetes", sync.status()["message"].as_str().expect("a message"));
-    sync.wait_for("changed", Some("new"));
-    sync.wait_for("deleted", None);
+    sync.resolve_conflict(
+        "nacre/use-kubernetes",
+        sync.status()["message"].as_str().expect("a message"),
+    );
+    sync.wait_synced("changed", Some("new"));
+    sync.wait_synced("deleted", None);
     until("the metrics are clear", || !sync.kube.has_problem(&sync.node, "app", "conflict"));
 }
 
@@ -205,15 +209,15 @@ fn restoring_a_disk_snapshot_reverts_nothing_in_kubernetes() {
 fn disk_rollback_masked_by_later_writes_loses_nothing() {
     let data = json!({"edited": "old", "deleted": "old", "recreated": "same"});
     let Some(mut sync) = SyncFixture::start("preferServer", &data) else { return };
-    sync.remove("recreated");
-    sync.wait_for("recreated", None);
+    sync.remove_config("recreated");
+    sync.wait_synced("recreated", None);
     let copy = sync.node.home().join("copy");
     sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
     sync.patch_data(
         &json!({"edited": "new", "added": "new", "recreated": "same", "deleted": null}),
     );
-    sync.wait_for("added", Some("new"));
-    sync.wait_for("deleted", None);
+    sync.wait_synced("added", Some("new"));
+    sync.wait_synced("deleted", None);
     // An invalid spec suspends the sync until the Raft log has grown beyond its lost length.
     let scope = |scope| json!({"spec": {"strategy": {"scope": scope}}});
     sync.restart(|data, kube| {
@@ -228,7 +232,7 @@ fn disk_rollback_masked_by_later_writes_loses_nothing() {
         sync.wait_for_error(APP, key, "its history records no deletion");
     }
     sync.wait_for_error(APP, "deleted", "conflict");
-    sync.wait_for("edited", Some("newer"));
+    sync.wait_synced("edited", Some("newer"));
     assert_eq!(sync.data(), json!({"edited": "newer", "added": "new", "recreated": "same"}));
     assert_eq!(sync.config("replaced.configmap.app", "edited").as_deref(), Some("new"));
 }
@@ -241,7 +245,7 @@ fn overlapping_resource_inherits_an_unresolved_conflict() {
     for content in ["1", "2", "3", "new"] {
         sync.publish(APP, "a", content);
     }
-    sync.wait_for("a", Some("new"));
+    sync.wait_synced("a", Some("new"));
     sync.restart(|data, _| {
         wipe_data_dir(data);
         std::fs::rename(&copy, data).expect("restore the copy");
@@ -262,9 +266,9 @@ fn overlapping_resource_inherits_an_unresolved_conflict() {
 #[test]
 fn deleting_the_last_config_of_a_config_map_is_paused() {
     let Some(sync) = SyncFixture::start("", &json!({"a": "1", "b": "1"})) else { return };
-    sync.remove("a");
-    sync.wait_for("a", None);
-    sync.remove("b");
+    sync.remove_config("a");
+    sync.wait_synced("a", None);
+    sync.remove_config("b");
     sync.wait_for_error(APP, "b", "deletion paused: deleted in nacre");
     assert_eq!(sync.data(), json!({"b": "1"}));
 }
@@ -272,8 +276,8 @@ fn deleting_the_last_config_of_a_config_map_is_paused() {
 #[test]
 fn cluster_stops_syncing_when_another_cluster_owns_the_baseline() {
     let Some(mut sync) = SyncFixture::start("", &json!({"a": "1"})) else { return };
-    let first = std::mem::replace(&mut sync.node, sync.kube.start(&["resources=NS=prod"]));
-    sync.wait_for("a", Some("1"));
+    let first = std::mem::replace(&mut sync.node, sync.kube.start_node(&["resources=NS=prod"]));
+    sync.wait_synced("a", Some("1"));
     request_ok(
         &first,
         "POST",
@@ -281,18 +285,18 @@ fn cluster_stops_syncing_when_another_cluster_owns_the_baseline() {
     );
     wait_for_alert(&first, "another nacre cluster syncs the resource");
     sync.publish(APP, "a", "second");
-    sync.wait_for("a", Some("second"));
+    sync.wait_synced("a", Some("second"));
     assert_eq!(sync.status()["phase"], "succeed");
 }
 
 #[test]
-fn the_baseline_survives_a_restart_and_conflicts_wait_for_the_operator() {
+fn baseline_survives_restart_and_conflicts_need_manual_resolution() {
     let data = json!({"a": "1", "b": "1", "c": "1"});
     let Some(mut sync) = SyncFixture::start("", &data) else { return };
     let edits = json!({"data": {"a": "2", "b": null}});
-    sync.restart(|_, kube| kube.patch(MAPS, "app", &edits));
-    sync.wait_for("a", Some("2"));
-    sync.wait_for("b", None);
+    sync.restart(|_, kube| kube.patch(CONFIG_MAPS, "app", &edits));
+    sync.wait_synced("a", Some("2"));
+    sync.wait_synced("b", None);
     // An invalid spec suspends the sync while both sides are edited.
     let set_scope = |scope| {
         sync.kube.patch(CONFIGURATIONS, "all", &json!({"spec": {"strategy": {"scope": scope}}}));
@@ -305,8 +309,8 @@ fn the_baseline_survives_a_restart_and_conflicts_wait_for_the_operator() {
     let message = sync.wait_for_error(APP, "c", "conflict: both sides changed");
     assert_eq!(sync.data()["c"], "theirs");
     assert_eq!(sync.config(APP, "c").as_deref(), Some("ours"));
-    sync.resolve("nacre/use-nacre", &message);
-    sync.wait_for("c", Some("ours"));
+    sync.resolve_conflict("nacre/use-nacre", &message);
+    sync.wait_synced("c", Some("ours"));
     assert_eq!(sync.config("replaced.configmap.app", "c").as_deref(), Some("theirs"));
 }
 
@@ -315,14 +319,14 @@ fn mass_deletions_wait_for_confirmation() {
     let data: Value = (0..11).map(|number| (format!("k{number}"), json!("1"))).collect();
     let Some(sync) = SyncFixture::start("preferCluster", &data) else { return };
     for (annotation, content) in [("nacre/use-nacre", Some("1")), ("nacre/use-kubernetes", None)] {
-        sync.kube.delete(MAPS, "app");
+        sync.kube.delete(CONFIG_MAPS, "app");
         sync.wait_for_error(APP, "k0", "deletion paused: deleted in Kubernetes");
         until("the metrics name it", || {
             sync.kube.has_problem(&sync.node, "app", "deletion_paused")
         });
         assert!((0..11).all(|number| sync.config(APP, &format!("k{number}")).is_some()));
-        sync.resolve(annotation, sync.status()["message"].as_str().expect("a message"));
-        (0..11).for_each(|number| sync.wait_for(&format!("k{number}"), content));
+        sync.resolve_conflict(annotation, sync.status()["message"].as_str().expect("a message"));
+        (0..11).for_each(|number| sync.wait_synced(&format!("k{number}"), content));
     }
 }
 
@@ -330,14 +334,14 @@ fn mass_deletions_wait_for_confirmation() {
 fn rejected_object_does_not_block_syncing_of_others() {
     let Some(sync) = SyncFixture::start("preferCluster", &json!({"a": "1"})) else { return };
     sync.kube.add(CONFIGURATIONS, "broken", json!({"spec": {"strategy": {"syncDeletion": "yes"}}}));
-    sync.kube.add(MAPS, "a-frozen", json!({"immutable": true, "data": {"a": "1"}}));
+    sync.kube.add(CONFIG_MAPS, "a-frozen", json!({"immutable": true, "data": {"a": "1"}}));
     until("the first sync", || sync.key_status("configmap.a-frozen", "a")["ready"] == true);
     sync.publish("configmap.My_App", "a", "1");
     sync.publish("configmap.a-frozen", "a", "2");
     sync.wait_for_error("configmap.My_App", "a", "invalid object name");
     sync.wait_for_error("configmap.a-frozen", "a", "immutable");
     sync.publish(APP, "a", "2");
-    sync.wait_for("a", Some("2"));
+    sync.wait_synced("a", Some("2"));
     assert_eq!(sync.status()["phase"], "failed");
     assert_eq!(sync.config("configmap.a-frozen", "a").as_deref(), Some("2"));
     for name in ["My_App", "a-frozen", "broken"] {
@@ -383,6 +387,6 @@ fn rapid_publishes_are_not_reverted() {
         sync.kube.patch(CONFIGURATIONS, "all", &touch);
         synced.insert(sync.data()["n"].to_string());
     }
-    sync.wait_for("n", Some(&number.to_string()));
+    sync.wait_synced("n", Some(&number.to_string()));
     assert_eq!(sync.key_status(APP, "n")["lastSyncFrom"], "server");
 }

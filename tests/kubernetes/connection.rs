@@ -33,7 +33,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
         kube.patch(SERVICES, name, &json!({"metadata": {"labels": {"paged": "yes"}}}));
     }
     let relay = start_relay(&kube);
-    let node = kube.start(&["enabled=true", "namespaces=*=prod", "selector=paged=yes"]);
+    let node = kube.start_node(&["enabled=true", "namespaces=*=prod", "selector=paged=yes"]);
     let port = node.http_port();
     wait_for_instances(port, "orders", &["192.0.2.1"]);
     wait_for_instances(port, "users", &["192.0.2.1"]);
@@ -51,7 +51,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
     kube.delete(SERVICES, "users");
     kube.delete(SERVICES, "a0");
     kube.delete(SERVICES, "a1");
-    kube.api.compact();
+    kube.api.compact_etcd();
     relay.resume();
     wait_for_instances(port, "users", &[]);
     until("the objects are listed again", || counter_value(port, LIST_COUNT) > lists);
@@ -64,7 +64,7 @@ fn imported_instances_are_kept_during_an_api_server_outage() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1", "192.0.2.2"]);
     let relay = start_relay(&kube);
-    let mut node = kube.start(&IMPORT);
+    let mut node = kube.start_node(&IMPORT);
     let port = node.http_port();
     wait_for_instances(port, "orders", &["192.0.2.1", "192.0.2.2"]);
     relay.interrupt();
@@ -87,7 +87,7 @@ fn imported_instances_are_kept_during_an_api_server_outage() {
 fn sync_recovers_after_a_panic() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
-    let node = kube.start_with(&IMPORT, &[("NACRE_FAILPOINT_PANIC", "kubernetes")]);
+    let node = kube.start_node_with(&IMPORT, &[("NACRE_FAILPOINT_PANIC", "kubernetes")]);
     wait_for_log(&node, "internal error in kubernetes");
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     until("the alert is cleared", || status(&node).is_ok());
@@ -99,7 +99,7 @@ fn forbidden_namespace_does_not_block_other_namespaces() {
     kube.add_service("orders", &["192.0.2.1"]);
     other.add_service("users", &["192.0.2.2"]);
     let namespaces = format!("namespaces=NS=prod,{}=prod", other.name);
-    let mut node = kube.start(&["enabled=true", &namespaces]);
+    let mut node = kube.start_node(&["enabled=true", &namespaces]);
     wait_for_instances(node.http_port(), "users", &["192.0.2.2"]);
     node.kill();
     let binding = json!({
@@ -136,7 +136,7 @@ fn tls_server_name_and_proxy_url_are_used() {
         }),
     ] {
         kube.write_kubeconfig(cluster, &json!({"token": NACRE_TOKEN}));
-        let node = kube.start(&IMPORT);
+        let node = kube.start_node(&IMPORT);
         wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     }
 }

@@ -17,7 +17,7 @@ fn invalid_credentials_are_reported_and_reloaded() {
     let (certificate, other_key) = (certificates.path("client"), certificates.path("server-key"));
     let mismatched = json!({"client-certificate": certificate, "client-key": other_key});
     kube.write_kubeconfig(json!({}), &mismatched);
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     wait_for_log(&node, "invalid client certificate or key");
     let token_file = kube.directory.path().join("token");
     fs::write(&token_file, "expired\n").expect("write the token");
@@ -37,7 +37,7 @@ fn rotated_kubeconfig_token_is_used() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     kube.write_kubeconfig(json!({}), &json!({"token": "expired"}));
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     wait_for_log(&node, "HTTP 401: Unauthorized");
     kube.write_kubeconfig(json!({}), &json!({"token": NACRE_TOKEN}));
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
@@ -48,7 +48,7 @@ fn impersonation_limits_the_permissions() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "nobody"}));
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     wait_for_alert(&node, "HTTP 403");
     assert!(healthy_addresses(node.http_port(), "prod", "orders").is_empty());
     kube.write_kubeconfig(json!({}), &json!({"token": ADMIN_TOKEN, "as": "nacre"}));
@@ -56,7 +56,7 @@ fn impersonation_limits_the_permissions() {
 }
 
 /// Configures a shell script as the credential plugin. `$DIR` is the test's directory.
-fn use_plugin(kube: &Namespace, script: &str) {
+fn use_exec_plugin(kube: &Namespace, script: &str) {
     let exec = json!({
         "apiVersion": "client.authentication.k8s.io/v1",
         "interactiveMode": "Never",
@@ -71,8 +71,8 @@ fn use_plugin(kube: &Namespace, script: &str) {
 fn an_exec_plugin_is_run_again_after_a_401() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
-    use_plugin(&kube, "echo not logged in >&2; exit 7");
-    let node = kube.start(&IMPORT);
+    use_exec_plugin(&kube, "echo not logged in >&2; exit 7");
+    let node = kube.start_node(&IMPORT);
     wait_for_alert(&node, "plugin 'sh' failed: exit status: 7: not logged in");
     let file = |name| kube.directory.path().join(name);
     let set_token = |token: &str| {
@@ -80,7 +80,7 @@ fn an_exec_plugin_is_run_again_after_a_401() {
         fs::write(file("output"), json!({ "status": status }).to_string()).expect("write a file");
     };
     set_token("revoked");
-    use_plugin(&kube, r#"echo "$KUBERNETES_EXEC_INFO" >"$DIR/info"; cat "$DIR/output""#);
+    use_exec_plugin(&kube, r#"echo "$KUBERNETES_EXEC_INFO" >"$DIR/info"; cat "$DIR/output""#);
     wait_for_log(&node, "HTTP 401");
     set_token(NACRE_TOKEN);
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
@@ -94,8 +94,8 @@ fn an_exec_plugin_that_hangs_is_killed() {
     kube.add_service("orders", &["192.0.2.1"]);
     let output = json!({"status": {"token": NACRE_TOKEN}});
     let hang_once = r#"[ -e "$DIR/pid" ] || { echo $$ >"$DIR/pid"; exec sleep 300; }"#;
-    use_plugin(&kube, &format!("{hang_once}; echo '{output}'"));
-    let node = kube.start(&IMPORT);
+    use_exec_plugin(&kube, &format!("{hang_once}; echo '{output}'"));
+    let node = kube.start_node(&IMPORT);
     wait_for_log(&node, "timed out after 15s and was killed");
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
     let pid = fs::read_to_string(kube.directory.path().join("pid")).expect("the plugin's pid");

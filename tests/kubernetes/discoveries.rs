@@ -17,10 +17,10 @@ fn a_service_discovery_imports_services_and_reports_them() {
     kube.add(DISCOVERIES, "some", json!({"metadata": metadata, "spec": spec}));
     kube.add(DISCOVERIES, "foreign", json!({"spec": {"nacosServer": {"namespace": "other"}}}));
     kube.add(DISCOVERIES, "invalid", json!({"spec": {"services": 7}}));
-    let node = kube.start(&["resources=NS=prod"]);
-    let has =
+    let node = kube.start_node(&["resources=NS=prod"]);
+    let addresses =
         |service: &str| healthy_addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", service]);
-    until("the service is imported", || has("orders") == ["192.0.2.1:8080"]);
+    until("the service is imported", || addresses("orders") == ["192.0.2.1:8080"]);
     let status = |name: &str| kube.get(DISCOVERIES, name)["status"].take();
     until("it is ready", || {
         status("some")["syncStatuses"]["orders@@DEFAULT_GROUP"]["ready"] == true
@@ -28,9 +28,9 @@ fn a_service_discovery_imports_services_and_reports_them() {
     for (name, error) in [("foreign", "belong to 'prod'"), ("invalid", "invalid resource")] {
         until(error, || status(name)["message"].as_str().is_some_and(|text| text.contains(error)));
     }
-    assert_eq!(has("users"), [""; 0]);
+    assert_eq!(addresses("users"), [""; 0]);
     kube.delete(DISCOVERIES, "some");
-    until("its services are removed", || has("orders").is_empty());
+    until("its services are removed", || addresses("orders").is_empty());
     until("its finalizer is removed", || kube.get(DISCOVERIES, "some").is_null());
 }
 
@@ -39,7 +39,7 @@ fn deleted_imported_service_is_not_republished_to_kubernetes() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
-    let node = kube.start(&["resources=NS=prod", "publish=prod=NS"]);
+    let node = kube.start_node(&["resources=NS=prod", "publish=prod=NS"]);
     let orders = || healthy_addresses_in(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
     until("the service is imported", || orders().len() == 1);
     kube.delete(SERVICES, "orders");
@@ -56,7 +56,7 @@ fn deleted_imported_service_is_not_republished_to_kubernetes() {
 fn nacos_controller_instances_are_adopted_or_reported() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
-    let node = kube.start(&["resources=NS=prod"]);
+    let node = kube.start_node(&["resources=NS=prod"]);
     register(&node, "orders", "192.0.2.1");
     let instance = "ns/instance?namespaceId=prod&serviceName=orders&port=8080&ephemeral=false";
     let mark = "metadata=%7B%22synced_by_nacos_controller%22%3A%22true%22%7D";
@@ -64,7 +64,7 @@ fn nacos_controller_instances_are_adopted_or_reported() {
         request_ok(&node, "POST", &format!("{instance}&ip={ip}&weight=100&{mark}"));
     }
     kube.add(DISCOVERIES, "all", json!({"spec": {"nacosServer": {"namespace": "prod"}}}));
-    let has = |expected: &[&str]| {
+    let wait_for_hosts = |expected: &[&str]| {
         until(&format!("{expected:?}"), || {
             let list = instance_list_in(node.http_port(), ["prod", "DEFAULT_GROUP", "orders"]);
             let hosts = list["hosts"].as_array().into_iter().flatten();
@@ -80,8 +80,8 @@ fn nacos_controller_instances_are_adopted_or_reported() {
     until("the conflict shows", || status()["message"].to_string().contains("nacos-controller"));
     wait_for_alert(&node, &format!("Service {}/orders", kube.name));
     kube.set_endpoints("orders", &["192.0.2.3"]);
-    has(&["192.0.2.2 100.0", "192.0.2.3 100.0"]);
+    wait_for_hosts(&["192.0.2.2 100.0", "192.0.2.3 100.0"]);
     request_ok(&node, "DELETE", &format!("{instance}&ip=192.0.2.2"));
-    has(&["192.0.2.3 1.0"]);
+    wait_for_hosts(&["192.0.2.3 1.0"]);
     until("it is ready", || status()["ready"] == true);
 }

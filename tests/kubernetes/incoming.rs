@@ -24,7 +24,7 @@ fn ready_endpoints_are_imported_as_instances() {
     let (Some(kube), Some(other)) = (Namespace::create(), Namespace::create()) else { return };
     kube.add_service("orders", &["192.0.2.1", "192.0.2.2!"]);
     other.add_service("orders", &["192.0.2.9"]);
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     let port = node.http_port();
     wait_for_instances(port, "orders", &["192.0.2.1"]);
     let host = &instance_list(port, "prod", "orders")["hosts"][0];
@@ -56,7 +56,7 @@ fn ready_endpoints_are_imported_as_instances() {
 fn kubernetes_is_authoritative_for_imported_instances() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     let port = node.http_port();
     wait_for_instances(port, "orders", &["192.0.2.1"]);
     let instance = "ns/instance?namespaceId=prod&groupName=KUBERNETES&serviceName=orders&\
@@ -80,7 +80,7 @@ fn kubernetes_is_authoritative_for_imported_instances() {
 #[test]
 fn other_instances_of_an_imported_service_keep_their_health_checks() {
     let Some(kube) = Namespace::create() else { return };
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     let port = node.http_port();
     let process = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = process.local_addr().expect("an address");
@@ -113,7 +113,7 @@ fn a_service_without_a_selector_may_have_any_address_type() {
         slice["addressType"] = json!(address_type);
         kube.add(SLICES, name, slice);
     }
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     for (name, _, address) in cases {
         wait_for_instances(node.http_port(), name, &[address]);
     }
@@ -143,7 +143,7 @@ fn import_fails_over_when_the_active_node_dies() {
 #[test]
 fn import_keeps_instances_registered_by_clients() {
     let Some(kube) = Namespace::create() else { return };
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     let port = node.http_port();
     let instance = "ns/instance?namespaceId=prod&groupName=KUBERNETES&ip=127.0.0.9&port=8080";
     let timeouts =
@@ -169,7 +169,7 @@ fn mass_deletions_of_services_wait_for_confirmation() {
     let Some(kube) = Namespace::create() else { return };
     let names: Vec<_> = (0..12).map(|number| format!("s{number}")).collect();
     names.iter().for_each(|name| kube.add_service(name, &["192.0.2.1"]));
-    let mut node = kube.start(&IMPORT);
+    let mut node = kube.start_node(&IMPORT);
     let port = node.http_port();
     names.iter().for_each(|name| wait_for_instances(port, name, &["192.0.2.1"]));
     node.kill();

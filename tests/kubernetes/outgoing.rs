@@ -39,10 +39,10 @@ pub fn exported_addresses(kube: &Namespace, name: &str) -> Vec<String> {
 }
 
 #[test]
-fn instances_become_endpoints_and_are_removed() {
+fn endpoints_follow_instance_registrations_and_removals() {
     const SLICE: &str = "order-service-v4-8080-0";
     let Some(kube) = Namespace::create() else { return };
-    let mut node = kube.start(&[PUBLISH, "enabled=true", "namespaces=NS=prod"]);
+    let mut node = kube.start_node(&[PUBLISH, "enabled=true", "namespaces=NS=prod"]);
     let has = |expected: &[&str]| {
         until(&format!("{expected:?}"), || exported_addresses(&kube, "order-service") == expected);
     };
@@ -77,7 +77,7 @@ fn instances_become_endpoints_and_are_removed() {
 fn the_endpoints_of_a_private_mcp_server_are_not_published() {
     let Some(kube) = Namespace::create() else { return };
     let auth = [("NACOS_AUTH_ENABLE", "true"), ("NACOS_AUTH_ADMIN_ENABLE", "false")];
-    let node = kube.start_with(&["publish=public=NS"], &auth);
+    let node = kube.start_node_with(&["publish=public=NS"], &auth);
     let send = |method, path: &str, pairs: &[(&str, &str)]| {
         let path = format!("/nacos/v3/admin/{path}");
         nacre_testkit::http::request(&node, method, &path).query(pairs).send_ok();
@@ -105,7 +105,7 @@ fn objects_of_other_owners_are_never_changed() {
         all.filter(|it| it["metadata"]["labels"]["nacre/owner"] != "nacre").collect::<Vec<_>>()
     };
     let before = foreign();
-    let node = kube.start(&[PUBLISH]);
+    let node = kube.start_node(&[PUBLISH]);
     for service in ["orders", "users", "mine"] {
         register(&node, service, "192.0.2.9");
     }
@@ -120,7 +120,7 @@ fn objects_of_other_owners_are_never_changed() {
 #[test]
 fn a_service_that_a_user_takes_over_is_not_deleted() {
     let Some(kube) = Namespace::create() else { return };
-    let node = kube.start(&[PUBLISH]);
+    let node = kube.start_node(&[PUBLISH]);
     register(&node, "orders", "192.0.2.1");
     until("it is published", || exported_addresses(&kube, "orders").len() == 1);
     let spec = json!({"selector": {"app": "orders"}, "ipFamilyPolicy": "SingleStack", "ipFamilies": ["IPv4"]});
@@ -137,7 +137,7 @@ fn a_service_that_a_user_takes_over_is_not_deleted() {
 #[test]
 fn name_collisions_are_reported_and_host_names_are_not_published() {
     let Some(kube) = Namespace::create() else { return };
-    let node = kube.start(&[PUBLISH]);
+    let node = kube.start_node(&[PUBLISH]);
     register(&node, "a-host", "localhost");
     register(&node, "order.api", "192.0.2.1");
     until("the first is published", || exported_addresses(&kube, "order-api") == ["192.0.2.1"]);
@@ -153,7 +153,7 @@ fn name_collisions_are_reported_and_host_names_are_not_published() {
 #[test]
 fn wiped_node_deletes_no_service_without_confirmation() {
     let Some(kube) = Namespace::create() else { return };
-    let mut node = kube.start(&[PUBLISH]);
+    let mut node = kube.start_node(&[PUBLISH]);
     for name in ["orders", "users"] {
         register(&node, name, "192.0.2.1");
         until(name, || exported_addresses(&kube, name).len() == 1);

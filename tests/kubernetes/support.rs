@@ -8,14 +8,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// API version, kind and plural name.
-pub type Kind = [&'static str; 3];
+pub type ResourceKind = [&'static str; 3];
 
-pub const SERVICES: Kind = ["v1", "Service", "services"];
-pub const SLICES: Kind = ["discovery.k8s.io/v1", "EndpointSlice", "endpointslices"];
-pub const MAPS: Kind = ["v1", "ConfigMap", "configmaps"];
-pub const SECRETS: Kind = ["v1", "Secret", "secrets"];
-pub const DISCOVERIES: Kind = ["nacos.io/v1", "ServiceDiscovery", "servicediscoveries"];
-pub const CONFIGURATIONS: Kind = ["nacos.io/v1", "DynamicConfiguration", "dynamicconfigurations"];
+pub const SERVICES: ResourceKind = ["v1", "Service", "services"];
+pub const SLICES: ResourceKind = ["discovery.k8s.io/v1", "EndpointSlice", "endpointslices"];
+pub const CONFIG_MAPS: ResourceKind = ["v1", "ConfigMap", "configmaps"];
+pub const SECRETS: ResourceKind = ["v1", "Secret", "secrets"];
+pub const DISCOVERIES: ResourceKind = ["nacos.io/v1", "ServiceDiscovery", "servicediscoveries"];
+pub const CONFIGURATIONS: ResourceKind =
+    ["nacos.io/v1", "DynamicConfiguration", "dynamicconfigurations"];
 
 /// Waits for a condition. It polls less often than `wait::until`, to reduce API server load.
 #[track_caller]
@@ -70,50 +71,50 @@ impl Namespace {
         all.map(|setting| format!("nacre.kubernetes.{setting}")).collect()
     }
 
-    pub fn start(&self, settings: &[&str]) -> Server {
-        self.start_with(settings, &[])
+    pub fn start_node(&self, settings: &[&str]) -> Server {
+        self.start_node_with(settings, &[])
     }
 
-    pub fn start_with(&self, settings: &[&str], environment: &[(&str, &str)]) -> Server {
+    pub fn start_node_with(&self, settings: &[&str], environment: &[(&str, &str)]) -> Server {
         let settings = self.settings(settings);
         let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", setting]).collect();
         Server::start_in(Directory::new("server"), &arguments, environment)
     }
 
-    fn path(&self, [version, _, plural]: Kind) -> String {
+    fn resource_path(&self, [version, _, plural]: ResourceKind) -> String {
         let root = if version == "v1" { "api" } else { "apis" };
         format!("/{root}/{version}/namespaces/{}/{plural}", self.name)
     }
 
-    pub fn add(&self, kind: Kind, name: &str, mut object: Value) {
+    pub fn add(&self, kind: ResourceKind, name: &str, mut object: Value) {
         (object["apiVersion"], object["kind"]) = (json!(kind[0]), json!(kind[1]));
         object["metadata"]["name"] = json!(name);
-        self.api.create(&self.path(kind), &object);
+        self.api.create(&self.resource_path(kind), &object);
     }
 
-    pub fn patch(&self, kind: Kind, name: &str, patch: &Value) {
-        let path = format!("{}/{name}", self.path(kind));
+    pub fn patch(&self, kind: ResourceKind, name: &str, patch: &Value) {
+        let path = format!("{}/{name}", self.resource_path(kind));
         let (status, body) = self.api.request("PATCH", &path, Some(patch));
         assert_eq!(status, 200, "{path}: {body}");
     }
 
-    pub fn delete(&self, kind: Kind, name: &str) {
+    pub fn delete(&self, kind: ResourceKind, name: &str) {
         let (status, body) =
-            self.api.request("DELETE", &format!("{}/{name}", self.path(kind)), None);
+            self.api.request("DELETE", &format!("{}/{name}", self.resource_path(kind)), None);
         assert_eq!(status, 200, "{name}: {body}");
     }
 
     /// `Null` if the object does not exist.
-    pub fn get(&self, kind: Kind, name: &str) -> Value {
-        match self.api.request("GET", &format!("{}/{name}", self.path(kind)), None) {
+    pub fn get(&self, kind: ResourceKind, name: &str) -> Value {
+        match self.api.request("GET", &format!("{}/{name}", self.resource_path(kind)), None) {
             (200, object) => object,
             (404, _) => Value::Null,
             (status, body) => panic!("{name}: {status} {body}"),
         }
     }
 
-    pub fn list(&self, kind: Kind) -> Vec<Value> {
-        let (status, list) = self.api.request("GET", &self.path(kind), None);
+    pub fn list(&self, kind: ResourceKind) -> Vec<Value> {
+        let (status, list) = self.api.request("GET", &self.resource_path(kind), None);
         assert_eq!(status, 200, "{list}");
         list["items"].as_array().cloned().unwrap_or_default()
     }

@@ -23,7 +23,7 @@ enum Reply {
 fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> RequestTimes {
     let (api, arrivals) = (kube.api, RequestTimes::default());
     let (shared, mut held) = (arrivals.clone(), Vec::new());
-    let front = MockServer::start(move |request| {
+    let proxy = MockServer::start(move |request| {
         let path = &request.target;
         let is_watch = path.contains("watch=true");
         let reply = match path.contains("/services") {
@@ -45,13 +45,13 @@ fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> RequestTime
             }
         }
     });
-    let server = format!("http://127.0.0.1:{}", front.port());
+    let server = format!("http://127.0.0.1:{}", proxy.port());
     kube.write_kubeconfig(json!({ "server": server }), &json!({}));
     arrivals
 }
 
 /// Waits for request `number` (from 0), and returns how long after the first request it arrived.
-fn time_to_request(arrivals: &RequestTimes, number: usize) -> Duration {
+fn time_until_request(arrivals: &RequestTimes, number: usize) -> Duration {
     until("the request arrives", || arrivals.lock().unwrap().len() > number);
     let arrivals = arrivals.lock().unwrap();
     arrivals[number] - arrivals[0]
@@ -65,9 +65,9 @@ fn retry_after_is_honoured() {
         0 => Reply::Status(429, &[("Retry-After", "3")]),
         _ => Reply::Forward,
     });
-    let node = kube.start(&IMPORT);
+    let node = kube.start_node(&IMPORT);
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
-    assert!(time_to_request(&arrivals, 1) > Duration::from_millis(2_900));
+    assert!(time_until_request(&arrivals, 1) > Duration::from_millis(2_900));
     wait_for_log(&node, "HTTP 429");
 }
 
@@ -75,9 +75,9 @@ fn retry_after_is_honoured() {
 fn watches_that_end_immediately_are_reopened_with_backoff() {
     let Some(kube) = Namespace::create() else { return };
     let arrivals = start_proxy(&kube, |_, _| Reply::Forward);
-    let _node = kube.start(&IMPORT);
+    let _node = kube.start_node(&IMPORT);
     // Expect a list, a watch and four retries (after 0.25, 0.5, 1 and 2 s), or a 1 s watch.
-    assert!(time_to_request(&arrivals, 5) > Duration::from_millis(1_500));
+    assert!(time_until_request(&arrivals, 5) > Duration::from_millis(1_500));
 }
 
 #[test]
@@ -87,8 +87,8 @@ fn repeatedly_expiring_watch_is_relisted_with_backoff() {
         true => Reply::Status(410, &[]),
         false => Reply::Forward,
     });
-    let node = kube.start(&IMPORT);
-    assert!(time_to_request(&arrivals, 6) > Duration::from_millis(1_500));
+    let node = kube.start_node(&IMPORT);
+    assert!(time_until_request(&arrivals, 6) > Duration::from_millis(1_500));
     wait_for_alert(&node, "HTTP 410");
 }
 
@@ -96,5 +96,5 @@ fn repeatedly_expiring_watch_is_relisted_with_backoff() {
 fn a_request_without_a_response_times_out() {
     let Some(kube) = Namespace::create() else { return };
     start_proxy(&kube, |_, is_watch| if is_watch { Reply::NoResponse } else { Reply::Forward });
-    wait_for_alert(&kube.start(&IMPORT), "no response within 15s");
+    wait_for_alert(&kube.start_node(&IMPORT), "no response within 15s");
 }

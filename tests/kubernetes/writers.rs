@@ -8,7 +8,7 @@
 mod steps;
 mod stores;
 
-use crate::kubernetes::support::{CONFIGURATIONS, MAPS, Namespace, request_ok, until};
+use crate::kubernetes::support::{CONFIG_MAPS, CONFIGURATIONS, Namespace, request_ok, until};
 use nacre_testkit::random::Random;
 use nacre_testkit::server::{Server, binary};
 use serde_json::{Value, json};
@@ -78,7 +78,7 @@ fn concurrent_writers_never_undo_acknowledged_changes() {
 
 impl Scenario {
     fn new(kube: Namespace, seed: u64) -> Self {
-        let (node, old) = (kube.start(&["resources=NS=prod"]), Server::start());
+        let (node, old) = (kube.start_node(&["resources=NS=prod"]), Server::start());
         for (server, id) in [(&node, "prod"), (&node, "staging"), (&old, "prod")] {
             let namespace = format!("console/namespaces?customNamespaceId={id}&namespaceName={id}");
             request_ok(server, "POST", &namespace);
@@ -100,13 +100,13 @@ impl Scenario {
 
     /// Creates the shared configs in all stores, and checks that changes flow between them.
     fn set_up_shared_configs(&mut self) -> Bridge {
-        assert!(self.apply(&self.repository), "the first apply");
+        assert!(self.apply_files(&self.repository), "the first apply");
         for id in SHARED_IDS {
-            assert!(self.replace(Store::Old, id, None, "start\n"));
+            assert!(self.compare_and_swap(Store::Old, id, None, "start\n"));
         }
         let strategy = json!({"scope": "full", "syncDeletion": true});
         let spec = json!({"spec": {"nacosServer": {"namespace": "prod"}, "strategy": strategy}});
-        self.kube.add(MAPS, "app", json!({ "data": self.repository }));
+        self.kube.add(CONFIG_MAPS, "app", json!({ "data": self.repository }));
         self.kube.add(CONFIGURATIONS, "all", spec);
         let status = self.node.home().join("bridge.json");
         let mut command = Command::new(binary());
@@ -142,7 +142,7 @@ impl Scenario {
         let merged: String = lines.filter(|line| seen.insert(*line)).collect();
         let is_equal = contents.iter().all(|content| *content == contents[0]);
         for (store, content) in Store::ALL.into_iter().zip(&contents).filter(|_| !is_equal) {
-            self.replace(store, id, Some(content), &merged);
+            self.compare_and_swap(store, id, Some(content), &merged);
         }
         is_equal
     }
@@ -152,7 +152,7 @@ impl Scenario {
             // Read the stores before the history: a line leaves a store only after reaching the
             // node.
             let current = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
-            let versions = self.versions(id);
+            let versions = self.content_history(id);
             for pair in versions.windows(2).filter(|pair| !self.overwrites.contains(&pair[1])) {
                 let lost: Vec<_> =
                     pair[0].lines().filter(|line| !has_line(&pair[1], line)).collect();
@@ -163,8 +163,8 @@ impl Scenario {
                 assert!(contents.any(|content| has_line(content, line)), "{id} lost {line}");
             }
         }
-        for (id, (_, store, wants_registration)) in &self.private {
-            assert_eq!(self.read(*store, id).as_ref(), wants_registration.then_some(id), "{id}");
+        for (id, (_, store, must_exist)) in &self.private {
+            assert_eq!(self.read(*store, id).as_ref(), must_exist.then_some(id), "{id}");
         }
         for version in &self.prompt_versions {
             let prompt = self.prompt_api("GET", "version", &[("version", version)]);

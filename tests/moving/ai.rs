@@ -2,20 +2,24 @@
 
 use crate::moving::process;
 use crate::moving::recorded::MockNacos;
-use crate::moving::support::{data, delete, import, output, post, post_with, put, until};
+use crate::moving::support::{data, delete, import, post, post_with, put, run_command, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const CONFIG: &str = "/v3/admin/cs/config";
 
-fn ai(path: &str) -> String {
+fn ai_path(path: &str) -> String {
     format!("/v3/admin/ai/{path}")
 }
 
 fn publish_prompt(server: &Server, version: &str) {
     let prompt = ("promptKey", "greeting");
-    post(server, &ai("prompt/draft"), &[prompt, ("targetVersion", version), ("template", "Hi")]);
-    post(server, &ai("prompt/submit"), &[prompt, ("version", version)]);
+    post(
+        server,
+        &ai_path("prompt/draft"),
+        &[prompt, ("targetVersion", version), ("template", "Hi")],
+    );
+    post(server, &ai_path("prompt/submit"), &[prompt, ("version", version)]);
 }
 
 /// A skill name so long that the config groups of its versions are named by a digest.
@@ -36,7 +40,7 @@ fn create_resources_with(server: &Server, version: &str, port: &str) {
         ("toolSpecification", &tools),
         ("endpointSpecification", &address),
     ];
-    post(server, &ai("mcp"), &pairs);
+    post(server, &ai_path("mcp"), &pairs);
 
     let card = json!({
         "name": "Travel Agent", "version": version, "url": "http://192.0.2.1",
@@ -44,23 +48,31 @@ fn create_resources_with(server: &Server, version: &str, port: &str) {
     });
     let card = card.to_string();
     let pairs = [("agentName", "Travel Agent"), ("agentCard", &card), ("registrationType", "URL")];
-    post(server, &ai("a2a"), &pairs);
+    post(server, &ai_path("a2a"), &pairs);
 
     let prompt = ("promptKey", "greeting");
     publish_prompt(server, version);
     let labels = json!({"stable": version}).to_string();
-    put(server, &ai("prompt/labels"), &[prompt, ("labels", &labels)]);
-    post(server, &ai("prompt/draft"), &[prompt, ("targetVersion", "2.0.0"), ("template", "Yo")]);
+    put(server, &ai_path("prompt/labels"), &[prompt, ("labels", &labels)]);
+    post(
+        server,
+        &ai_path("prompt/draft"),
+        &[prompt, ("targetVersion", "2.0.0"), ("template", "Yo")],
+    );
 
     let text = format!("---\nname: {SKILL}\ndescription: Reviews\n---\nBe exact.\n");
     let card = json!({"name": SKILL, "description": "Reviews", "skillMd": text}).to_string();
     let skill = ("skillName", SKILL);
-    post(server, &ai("skills/draft"), &[skill, ("targetVersion", version), ("skillCard", &card)]);
-    post(server, &ai("skills/submit"), &[skill, ("version", version)]);
+    post(
+        server,
+        &ai_path("skills/draft"),
+        &[skill, ("targetVersion", version), ("skillCard", &card)],
+    );
+    post(server, &ai_path("skills/submit"), &[skill, ("version", version)]);
 }
 
 #[test]
-fn the_registry_of_another_nacre_is_copied() {
+fn ai_registry_is_imported_from_another_nacre() {
     let (old, new) = (Server::start(), Server::start());
     create_resources(&old);
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -68,7 +80,7 @@ fn the_registry_of_another_nacre_is_copied() {
 
     let mcp = [("mcpName", "weather")];
     until("the fixed address is listed", || {
-        data(&new, &ai("mcp"), &mcp)["backendEndpoints"][0]["port"] == 8001
+        data(&new, &ai_path("mcp"), &mcp)["backendEndpoints"][0]["port"] == 8001
     });
     let queries: [(&str, &[(&str, &str)]); 6] = [
         ("mcp", &mcp),
@@ -79,21 +91,21 @@ fn the_registry_of_another_nacre_is_copied() {
         ("skills/version", &[("skillName", SKILL), ("version", "1.0.0")]),
     ];
     for (path, pairs) in queries {
-        let original = data(&old, &ai(path), pairs);
+        let original = data(&old, &ai_path(path), pairs);
         assert!(original.is_object(), "{path}");
-        assert_eq!(data(&new, &ai(path), pairs), original, "{path}");
+        assert_eq!(data(&new, &ai_path(path), pairs), original, "{path}");
     }
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && text.contains("copied: 0 configs"), "{text}");
 }
 
 /// The group, data ID and MD5 of every config, in the order of creation.
-fn configs(server: &Server) -> Vec<[String; 3]> {
+fn list_configs(server: &Server) -> Vec<[String; 3]> {
     let pairs = [("includeInternal", "true"), ("pageNo", "1"), ("pageSize", "100")];
     let mut page = data(server, "/v3/admin/cs/config/list", &pairs);
     let rows = page["pageItems"].as_array_mut().expect("a list");
     for group in ["nacre-ai-record", "nacre-ai-content"] {
-        let internal = data(server, &ai("storage/list"), &[("groupName", group)]);
+        let internal = data(server, &ai_path("storage/list"), &[("groupName", group)]);
         rows.extend_from_slice(internal["pageItems"].as_array().expect("a list"));
     }
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -102,26 +114,26 @@ fn configs(server: &Server) -> Vec<[String; 3]> {
 }
 
 fn remove_config(server: &Server, [group, data_id, _]: &[String; 3]) {
-    delete(server, &ai("storage"), &[("groupName", group), ("dataId", data_id)]);
+    delete(server, &ai_path("storage"), &[("groupName", group), ("dataId", data_id)]);
 }
 
 fn mcp_ports(server: &Server) -> Vec<Value> {
-    let mcp = data(server, &ai("mcp"), &[("mcpName", "weather")]);
+    let mcp = data(server, &ai_path("mcp"), &[("mcpName", "weather")]);
     let endpoints = mcp["backendEndpoints"].as_array().into_iter().flatten();
     endpoints.map(|endpoint| endpoint["port"].clone()).collect()
 }
 
 #[test]
-fn differing_resource_is_skipped_entirely() {
+fn import_skips_a_conflicting_ai_resource_entirely() {
     let (old, new) = (Server::start(), Server::start());
     create_resources(&old);
     create_resources_with(&new, "1.5.0", "8002");
-    let existing = configs(&new);
+    let existing = list_configs(&new);
     let assert_skipped = |policy| {
         let (text, exit) = import(&old.address(), &new, &["--conflict", policy]);
         assert!(exit == 1 && text.contains("MCP server public weather: "), "{text}");
         assert!(text.contains("delete it on the new server"), "{text}");
-        assert_eq!(configs(&new), existing, "{text}");
+        assert_eq!(list_configs(&new), existing, "{text}");
         until("only its own address is listed", || mcp_ports(&new) == [8002]);
         text
     };
@@ -129,34 +141,35 @@ fn differing_resource_is_skipped_entirely() {
         assert!(assert_skipped(policy).contains("AI resources that were not imported: 4"));
     }
     // Remove nacre's records of MCP servers and agents, so that they are stored as in Nacos.
-    let records = configs(&old).into_iter().filter(|[group, ..]| group.starts_with("nacre-ai-"));
+    let records =
+        list_configs(&old).into_iter().filter(|[group, ..]| group.starts_with("nacre-ai-"));
     let is_kept = |id: &str| id.starts_with("prompt.") || id.starts_with("skill.");
     records.filter(|[_, id, _]| !is_kept(id)).for_each(|config| remove_config(&old, &config));
     assert_skipped("overwrite");
 
-    delete(&new, &ai("mcp"), &[("mcpName", "weather")]);
-    delete(&new, &ai("a2a"), &[("agentName", "Travel Agent")]);
-    delete(&new, &ai("prompt"), &[("promptKey", "greeting")]);
-    delete(&new, &ai("skills"), &[("skillName", SKILL)]);
+    delete(&new, &ai_path("mcp"), &[("mcpName", "weather")]);
+    delete(&new, &ai_path("a2a"), &[("agentName", "Travel Agent")]);
+    delete(&new, &ai_path("prompt"), &[("promptKey", "greeting")]);
+    delete(&new, &ai_path("skills"), &[("skillName", SKILL)]);
     let (text, exit) = import(&old.address(), &new, &[]);
     assert_eq!(exit, 0, "{text}");
     until("the imported address is listed", || mcp_ports(&new) == [8001]);
 
-    let imported = configs(&new);
-    delete(&old, &ai("mcp"), &[("mcpName", "weather")]);
-    delete(&old, &ai("prompt"), &[("promptKey", "greeting")]);
+    let imported = list_configs(&new);
+    delete(&old, &ai_path("mcp"), &[("mcpName", "weather")]);
+    delete(&old, &ai_path("prompt"), &[("promptKey", "greeting")]);
     let (text, exit) = import(&old.address(), &new, &["--conflict", "overwrite"]);
     assert!(exit == 1 && text.contains("AI resources that were not imported: 2"), "{text}");
-    assert_eq!(configs(&new), imported, "{text}");
+    assert_eq!(list_configs(&new), imported, "{text}");
 }
 
 #[test]
 fn private_mcp_server_is_never_public_during_an_import() {
     let (old, new) = (Server::start(), Server::start());
     create_resources(&old);
-    put(&old, &ai("mcp/scope"), &[("mcpName", "weather"), ("scope", "PRIVATE")]);
+    put(&old, &ai_path("mcp/scope"), &[("mcpName", "weather"), ("scope", "PRIVATE")]);
     assert_eq!(import(&old.address(), &new, &["--jobs", "1"]).1, 0);
-    let mut written = configs(&new);
+    let mut written = list_configs(&new);
     written.retain(|[group, id, _]| group.starts_with("mcp-") || id.starts_with("mcp."));
     let groups: Vec<_> = written.iter().map(|[group, ..]| group).collect();
     let expected =
@@ -170,40 +183,40 @@ fn private_mcp_server_is_never_public_during_an_import() {
     assert!(exit == 0 && text.contains("copied: 2 configs"), "{text}");
 
     // A deletion on the new server is undone for the whole resource or not at all.
-    delete(&new, &ai("mcp"), &[("mcpName", "weather")]);
-    let remaining = configs(&new);
+    delete(&new, &ai_path("mcp"), &[("mcpName", "weather")]);
+    let remaining = list_configs(&new);
     assert_eq!(import(&old.address(), &new, &["--conflict", "skip"]).1, 1);
-    assert_eq!(configs(&new), remaining);
+    assert_eq!(list_configs(&new), remaining);
     assert_eq!(import(&old.address(), &new, &["--conflict", "overwrite"]).1, 0);
-    assert!(written.iter().all(|config| configs(&new).contains(config)));
+    assert!(written.iter().all(|config| list_configs(&new).contains(config)));
 }
 
-fn bridge_once(old: &Server, new: &Server) -> (String, i32) {
+fn run_bridge_once(old: &Server, new: &Server) -> (String, i32) {
     let mut command = process::command(&old.address(), new, &["--once", "--state"]);
-    output(command.arg(new.home().join("bridge")))
+    run_command(command.arg(new.home().join("bridge")))
 }
 
 #[test]
 fn bridge_copies_entire_resources_and_never_merges_them() {
     let (old, new) = (Server::start(), Server::start());
     let stored = |server| {
-        let mut all = configs(server);
+        let mut all = list_configs(server);
         all.sort();
         all
     };
     let synchronize = || {
-        let (text, exit) = bridge_once(&old, &new);
+        let (text, exit) = run_bridge_once(&old, &new);
         assert_eq!(exit, 0, "{text}");
     };
     let (mcp, prompt) = (("mcpName", "weather"), ("promptKey", "greeting"));
     create_resources(&old);
-    put(&old, &ai("mcp/scope"), &[mcp, ("scope", "PRIVATE")]);
+    put(&old, &ai_path("mcp/scope"), &[mcp, ("scope", "PRIVATE")]);
     synchronize();
     assert_eq!(stored(&new), stored(&old));
 
     // These edits change only the prompt's record.
-    put(&new, &ai("prompt/scope"), &[prompt, ("scope", "PRIVATE")]);
-    delete(&new, &ai("prompt/draft"), &[prompt]);
+    put(&new, &ai_path("prompt/scope"), &[prompt, ("scope", "PRIVATE")]);
+    delete(&new, &ai_path("prompt/draft"), &[prompt]);
     let expected = stored(&new);
     synchronize();
     assert_eq!(stored(&old), expected);
@@ -211,7 +224,7 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
     publish_prompt(&old, "3.0.0");
     publish_prompt(&new, "4.0.0");
     let before = [stored(&old), stored(&new)];
-    let (text, exit) = bridge_once(&old, &new);
+    let (text, exit) = run_bridge_once(&old, &new);
     assert_eq!((exit, [stored(&old), stored(&new)]), (1, before.clone()), "{text}");
     let conflict = text.lines().find(|line| line.contains("prompt public greeting"));
     let id = conflict.and_then(|line| line.split(' ').nth(1)).expect("a conflict");
@@ -219,14 +232,14 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
     synchronize();
     assert_eq!(stored(&old), before[1]);
 
-    delete(&old, &ai("prompt"), &[prompt]);
+    delete(&old, &ai_path("prompt"), &[prompt]);
     synchronize();
     let is_prompt =
         |[group, id, _]: &[String; 3]| group.contains("prompt") || id.starts_with("prompt.");
     let remaining: Vec<_> =
-        configs(&new).into_iter().filter(is_prompt).map(|[group, ..]| group).collect();
+        list_configs(&new).into_iter().filter(is_prompt).map(|[group, ..]| group).collect();
     assert_eq!(remaining, ["nacre-ai-record"], "only the tombstone");
-    assert_eq!(data(&new, &ai("prompt/list"), &[])["totalCount"], 0);
+    assert_eq!(data(&new, &ai_path("prompt/list"), &[])["totalCount"], 0);
 }
 
 #[test]
@@ -235,12 +248,12 @@ fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     let state = new.home().join("bridge");
     create_resources(&old);
     assert_eq!(import(&old.address(), &new, &["--state", state.to_str().expect("a path")]).1, 0);
-    delete(&new, &ai("prompt"), &[("promptKey", "greeting")]);
+    delete(&new, &ai_path("prompt"), &[("promptKey", "greeting")]);
     // This deletion leaves no tombstone, so only the import's state records the card.
-    delete(&old, &ai("a2a"), &[("agentName", "Travel Agent")]);
-    let before = [configs(&old), configs(&new)];
+    delete(&old, &ai_path("a2a"), &[("agentName", "Travel Agent")]);
+    let before = [list_configs(&old), list_configs(&new)];
     let reports = |expected: &str| {
-        let (text, exit) = bridge_once(&old, &new);
+        let (text, exit) = run_bridge_once(&old, &new);
         assert!(exit == 1 && text.contains(expected), "{text}");
         text
     };
@@ -256,7 +269,7 @@ fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     };
     write_baselines("\"1\"");
     reports("greeting: nacre was restored or replaced");
-    assert_eq!([configs(&old), configs(&new)], before);
+    assert_eq!([list_configs(&old), list_configs(&new)], before);
     // If the cluster ID matches, there was no restore, so the prompt counts as re-created.
     write_baselines(&id(&old));
     reports("greeting: create on the new server");
@@ -268,9 +281,9 @@ fn ai_config_with_unknown_scope_is_not_copied() {
     let new = Server::start();
     let mirror = [("groupName", "nacos-ai-prompt"), ("dataId", "p.json"), ("content", "{}")];
     post(&old, "/v3/admin/cs/config", &mirror);
-    for (text, exit) in [import(&old.address(), &new, &[]), bridge_once(&old, &new)] {
+    for (text, exit) in [import(&old.address(), &new, &[]), run_bridge_once(&old, &new)] {
         assert!(exit == 1 && text.contains("p.json: its scope is unknown"), "{text}");
-        assert!(!text.contains("delete it") && configs(&new).is_empty(), "{text}");
+        assert!(!text.contains("delete it") && list_configs(&new).is_empty(), "{text}");
     }
 }
 
@@ -279,22 +292,22 @@ fn ai_config_with_unknown_scope_is_not_copied() {
 fn a_private_resource_of_release_0_1_keeps_its_record() {
     let origin = Server::start();
     publish_prompt(&origin, "1.0.0");
-    put(&origin, &ai("prompt/scope"), &[("promptKey", "greeting"), ("scope", "PRIVATE")]);
-    let stored = configs(&origin);
+    put(&origin, &ai_path("prompt/scope"), &[("promptKey", "greeting"), ("scope", "PRIVATE")]);
+    let stored = list_configs(&origin);
     let read = |[group, id, _]: &[String; 3]| {
-        data(&origin, &ai("storage"), &[("groupName", group), ("dataId", id)])
+        data(&origin, &ai_path("storage"), &[("groupName", group), ("dataId", id)])
     };
     let rows: Vec<_> = stored.iter().map(read).collect();
     let list = |group: &str| {
         let rows: Vec<_> = rows.iter().filter(|it| it["groupName"] == group).collect();
-        (format!("{CONFIG}/list?groupName={group}"), 200, page(rows.len(), json!(rows)))
+        (format!("{CONFIG}/list?groupName={group}"), 200, page_json(rows.len(), json!(rows)))
     };
     let mut responses = vec![
         ("/v3/admin/core/state".into(), 200, json!({"version": "0.1.0", "cluster_id": "1"})),
         ("/v3/admin/core/state/readiness".into(), 200, json!("ok")),
         ("/v3/admin/core/namespace/list".into(), 200, json!([{"namespace": "public"}])),
-        (ai("storage"), 501, Value::Null),
-        (ai("storage/list"), 501, Value::Null),
+        (ai_path("storage"), 501, Value::Null),
+        (ai_path("storage/list"), 501, Value::Null),
         ("/v3/admin/cs/policy/list".into(), 404, Value::Null),
         ("/v3/admin/core/sharing".into(), 404, Value::Null),
         ("/v3/auth/token/list".into(), 404, Value::Null),
@@ -308,8 +321,8 @@ fn a_private_resource_of_release_0_1_keeps_its_record() {
     }
     let responses: Vec<_> = responses.iter().map(|it| (&*it.0, it.1, it.2.clone())).collect();
     let new = Server::start();
-    let (text, _) = import_from(&nacos_3_3(&responses), &new);
-    let prompt = data(&new, &ai("prompt/governance"), &[("promptKey", "greeting")]);
+    let (text, _) = import_from_mock(&start_mock_nacos_3_3(&responses), &new);
+    let prompt = data(&new, &ai_path("prompt/governance"), &[("promptKey", "greeting")]);
     assert_eq!(prompt["scope"], "PRIVATE", "{text}");
 }
 
@@ -321,7 +334,7 @@ fn rejected_resource_leaves_no_partial_configs() {
     publish_prompt(&old, "1.0.0");
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 1 && text.contains("server: 1\n  prompt public greeting: "), "{text}");
-    assert!(configs(&new).is_empty(), "{text}");
+    assert!(list_configs(&new).is_empty(), "{text}");
 }
 
 #[test]
@@ -338,25 +351,25 @@ fn http_client_index_is_not_imported_as_a_namespace() {
 }
 
 /// A synthetic Nacos 3.3: the recorded responses of 3.0, plus AI lists in the format of 3.3.
-fn nacos_3_3(responses: &[(&str, u16, Value)]) -> MockNacos {
+fn start_mock_nacos_3_3(responses: &[(&str, u16, Value)]) -> MockNacos {
     let mut lines = include_str!("recorded/nacos-3.0.3.jsonl").replace("\"3.0.3\"", "\"3.3.0\"");
     let kinds = ["mcp", "agents", "prompt", "skills", "agentspecs"];
-    let empty = kinds.map(|kind| (format!("{kind}/list"), 200, page(0, json!([]))));
+    let empty = kinds.map(|kind| (format!("{kind}/list"), 200, page_json(0, json!([]))));
     let overrides =
         responses.iter().map(|(target, status, data)| ((*target).into(), *status, data.clone()));
     for (target, status, data) in empty.into_iter().chain(overrides) {
-        let target = if target.starts_with('/') { target } else { ai(&target) };
+        let target = if target.starts_with('/') { target } else { ai_path(&target) };
         let (target, answer) = (format!("GET {target}"), json!({"code": 0, "data": data}));
         lines += &format!("{}\n", json!({"ask": target, "status": status, "answer": answer}));
     }
     MockNacos::start(lines.leak())
 }
 
-fn page(total: usize, items: Value) -> Value {
+fn page_json(total: usize, items: Value) -> Value {
     json!({"totalCount": total, "pageItems": items})
 }
 
-fn import_from(old: &MockNacos, new: &Server) -> (String, i32) {
+fn import_from_mock(old: &MockNacos, new: &Server) -> (String, i32) {
     let file = new.home().join("password");
     std::fs::write(&file, "secret").expect("write the password");
     let login = ["--user", "nacos", "--password-file", file.to_str().expect("a path")];
@@ -373,17 +386,17 @@ fn version(version: &str, status: &str) -> Value {
 #[test]
 fn resources_stored_only_in_nacos_tables_are_reported() {
     let versions = json!([version("1.0.0", "online"), version("1.1.0", "draft")]);
-    let old = nacos_3_3(&[
-        ("mcp/list?namespaceId=dev", 200, page(1, json!([{"name": "weather"}]))),
-        ("mcp/versions", 200, page(2, versions.clone())),
-        ("agents/list?namespaceId=dev", 200, page(1, json!([{"agentName": "travel"}]))),
-        ("agents/versions", 200, page(2, versions.clone())),
-        ("skills/list?namespaceId=dev&pageNo=1", 200, page(2, json!([{"name": "first"}]))),
-        ("skills/list?namespaceId=dev&pageNo=2", 200, page(2, json!([{"name": "second"}]))),
+    let old = start_mock_nacos_3_3(&[
+        ("mcp/list?namespaceId=dev", 200, page_json(1, json!([{"name": "weather"}]))),
+        ("mcp/versions", 200, page_json(2, versions.clone())),
+        ("agents/list?namespaceId=dev", 200, page_json(1, json!([{"agentName": "travel"}]))),
+        ("agents/versions", 200, page_json(2, versions.clone())),
+        ("skills/list?namespaceId=dev&pageNo=1", 200, page_json(2, json!([{"name": "first"}]))),
+        ("skills/list?namespaceId=dev&pageNo=2", 200, page_json(2, json!([{"name": "second"}]))),
         ("skills", 200, json!({"versions": versions})),
         ("agentspecs/list?namespaceId=dev", 403, Value::Null),
     ]);
-    let (text, exit) = import_from(&old, &Server::start());
+    let (text, exit) = import_from_mock(&old, &Server::start());
     assert_eq!(exit, 1, "{text}");
     for expected in [
         "  MCP server dev weather: 1.1.0 (draft)\n",
@@ -404,9 +417,9 @@ fn imported_private_mcp_server_keeps_its_scope_and_owner() {
         "name": "weather", "latestPublishedVersion": "1", "versionDetails": [{"version": "1"}],
     });
     let server = json!({"name": "weather", "id": "1f", "scope": "PRIVATE", "owner": "alice"});
-    let old = nacos_3_3(&[
-        ("mcp/list?namespaceId=public", 200, page(1, json!([server]))),
-        ("mcp/versions", 200, page(1, json!([version("1", "online")]))),
+    let old = start_mock_nacos_3_3(&[
+        ("mcp/list?namespaceId=public", 200, page_json(1, json!([server]))),
+        ("mcp/versions", 200, page_json(1, json!([version("1", "online")]))),
         (
             "/v3/admin/cs/config?dataId=1f-mcp-versions.json",
             200,
@@ -414,16 +427,16 @@ fn imported_private_mcp_server_keeps_its_scope_and_owner() {
         ),
     ]);
     let new = Server::start();
-    let (text, _) = import_from(&old, &new);
+    let (text, _) = import_from_mock(&old, &new);
     let record = [("groupName", "nacre-ai-record"), ("dataId", "mcp.weather.json")];
-    let record = data(&new, &ai("storage"), &record)["content"].take();
+    let record = data(&new, &ai_path("storage"), &record)["content"].take();
     let record: Value = record.as_str().and_then(|it| it.parse().ok()).expect(&text);
     assert_eq!(
         [&record["scope"], &record["owner"], &record["extra"]["id"]],
         ["PRIVATE", "alice", "1f"]
     );
     assert_eq!(
-        data(&new, &ai("mcp/versions"), &[("mcpName", "weather")])["totalCount"],
+        data(&new, &ai_path("mcp/versions"), &[("mcpName", "weather")])["totalCount"],
         1,
         "{text}"
     );
@@ -431,15 +444,15 @@ fn imported_private_mcp_server_keeps_its_scope_and_owner() {
 
 #[test]
 fn the_import_is_complete_once_the_reported_versions_are_published() {
-    let old = nacos_3_3(&[
-        ("prompt/list?namespaceId=public", 200, page(1, json!([{"promptKey": "greeting"}]))),
-        ("prompt/versions", 200, page(1, json!([version("1.0.0", "online")]))),
+    let old = start_mock_nacos_3_3(&[
+        ("prompt/list?namespaceId=public", 200, page_json(1, json!([{"promptKey": "greeting"}]))),
+        ("prompt/versions", 200, page_json(1, json!([version("1.0.0", "online")]))),
     ]);
     let new = Server::start();
-    let (text, exit) = import_from(&old, &new);
+    let (text, exit) = import_from_mock(&old, &new);
     assert!(exit == 1 && text.contains("prompt public greeting: 1.0.0 (online)"), "{text}");
     publish_prompt(&new, "1.0.0");
-    let (text, exit) = import_from(&old, &new);
+    let (text, exit) = import_from_mock(&old, &new);
     assert!(exit == 0 && !text.contains("AI resources"), "{text}");
 }
 
@@ -448,10 +461,10 @@ fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
     let (old, new) = (Server::start(), Server::start());
     let nacos = process::Proxy::as_2_x(&old);
     let name = ("mcpName", "weather");
-    let set_scope = |scope| put(&new, &ai("mcp/scope"), &[name, ("scope", scope)]);
+    let set_scope = |scope| put(&new, &ai_path("mcp/scope"), &[name, ("scope", scope)]);
     let roll_back = || {
         let flags = ["--mode", "to-old", "--conflict", "overwrite", "--once", "--state"];
-        output(process::command(&nacos.address(), &new, &flags).arg(new.home().join("bridge")))
+        run_command(process::command(&nacos.address(), &new, &flags).arg(new.home().join("bridge")))
     };
     let count = |server, service| {
         let service = [("groupName", "mcp-endpoints"), ("serviceName", service)];
@@ -460,7 +473,11 @@ fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
     let server = |version| json!({"name": name.1, "protocol": "mcp-sse", "version": version});
     let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": 81}});
     let [first, second, address] = [server("1"), server("2"), address].map(|it| it.to_string());
-    post(&new, &ai("mcp"), &[("serverSpecification", &first), ("endpointSpecification", &address)]);
+    post(
+        &new,
+        &ai_path("mcp"),
+        &[("serverSpecification", &first), ("endpointSpecification", &address)],
+    );
     until("the address is listed", || count(&new, "weather::1") == 1);
     for (scope, expected_exit, copies) in [("PRIVATE", 1, 0), ("PUBLIC", 0, 1), ("PRIVATE", 1, 0)] {
         set_scope(scope);
@@ -486,10 +503,10 @@ fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
 
 /// Creates an MCP server with this scope, and registers an endpoint in each of two services: a
 /// persistent one in `NAME::fixed`, and an ephemeral one in `NAME::live`.
-fn create_with_endpoints(server: &Server, name: &str, scope: &str, port: &str) {
+fn create_mcp_with_endpoints(server: &Server, name: &str, scope: &str, port: &str) {
     let mcp = json!({"name": name, "protocol": "stdio", "version": "1"}).to_string();
-    post(server, &ai("mcp"), &[("serverSpecification", &mcp)]);
-    put(server, &ai("mcp/scope"), &[("mcpName", name), ("scope", scope)]);
+    post(server, &ai_path("mcp"), &[("serverSpecification", &mcp)]);
+    put(server, &ai_path("mcp/scope"), &[("mcpName", name), ("scope", scope)]);
     let ttl = r#"{"preserved.heart.beat.timeout":"300000","preserved.ip.delete.timeout":"300000"}"#;
     for (version, ephemeral, metadata) in [("fixed", "false", "{}"), ("live", "true", ttl)] {
         let service = format!("{name}::{version}");
@@ -511,15 +528,15 @@ fn endpoint_counts(server: &Server, name: &str) -> [usize; 2] {
 }
 
 #[test]
-fn endpoints_are_copied_only_with_their_scope() {
+fn private_mcp_endpoints_are_never_copied_as_public() {
     let (old, new) = (Server::start(), Server::start());
     let create_deleted = |name| {
-        create_with_endpoints(&old, name, "PRIVATE", "81");
-        delete(&old, &ai("mcp"), &[("mcpName", name)]);
+        create_mcp_with_endpoints(&old, name, "PRIVATE", "81");
+        delete(&old, &ai_path("mcp"), &[("mcpName", name)]);
     };
     let is_private = |name: &str| {
         let record = [("groupName", "nacre-ai-record"), ("dataId", &format!("mcp.{name}.json"))];
-        data(&new, &ai("storage"), &record)["content"].to_string().contains("PRIVATE")
+        data(&new, &ai_path("storage"), &record)["content"].to_string().contains("PRIVATE")
     };
     create_deleted("imported");
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -527,10 +544,10 @@ fn endpoints_are_copied_only_with_their_scope() {
     until("its address is imported", || endpoint_counts(&new, "imported") == [1, 0]);
 
     create_deleted("bridged");
-    create_with_endpoints(&old, "both", "PRIVATE", "81");
-    create_with_endpoints(&new, "both", "PUBLIC", "82");
+    create_mcp_with_endpoints(&old, "both", "PRIVATE", "81");
+    create_mcp_with_endpoints(&new, "both", "PUBLIC", "82");
     let bridge = process::Bridge::start(&old.address(), &new);
-    create_with_endpoints(&old, "later", "PRIVATE", "81");
+    create_mcp_with_endpoints(&old, "later", "PRIVATE", "81");
     until("the endpoints are copied", || {
         let counts = ["bridged", "later"].map(|name| {
             let counts = endpoint_counts(&new, name);
@@ -540,7 +557,7 @@ fn endpoints_are_copied_only_with_their_scope() {
         counts == [[1, 1]; 2]
     });
     until("both services in conflict are reported", || {
-        let log = bridge.file("bridge.log");
+        let log = bridge.read_file("bridge.log");
         let mut lines = ["both::fixed", "both::live"].into_iter();
         lines.all(|it| log.lines().any(|line| line.contains(it) && line.contains("scope or owner")))
     });

@@ -2,14 +2,14 @@
 
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{
-    config_count, content, create_administrator, data, get, import, output, post, post_with,
-    publish, remove, request, until,
+    config_count, create_administrator, data, get, get_content, import, post, post_with, publish,
+    remove, request, run_command, until,
 };
 use nacre_testkit::server::{Server, binary};
 use std::process::Command;
 
 fn has_content(server: &Server, data_id: &str, expected: &str) -> bool {
-    content(server, data_id).as_deref() == Some(expected)
+    get_content(server, data_id).as_deref() == Some(expected)
 }
 
 fn wait_for_sync(bridge: &Bridge, configs: u64) {
@@ -22,18 +22,18 @@ fn wait_for_sync(bridge: &Bridge, configs: u64) {
 }
 
 fn run_ok(command: &mut Command) {
-    let (text, exit) = output(command);
+    let (text, exit) = run_command(command);
     assert_eq!(exit, 0, "{text}");
 }
 
 #[test]
-fn changes_sync_both_ways() {
+fn config_changes_sync_both_ways() {
     let old = Server::start();
     check_configs_sync_both_ways(&old, &old.address());
 }
 
 #[test]
-fn changes_sync_both_ways_with_nacos_2_x() {
+fn config_changes_sync_both_ways_with_nacos_2_x() {
     let old = Server::start();
     check_configs_sync_both_ways(&old, &Proxy::as_2_x(&old).address());
 }
@@ -54,7 +54,7 @@ fn check_configs_sync_both_ways(old: &Server, address: &str) {
         until("it is copied", || has_content(to, "from-old", &content));
     }
     remove(&new, "from-new");
-    until("the removal is copied", || content(old, "from-new").is_none());
+    until("the removal is copied", || get_content(old, "from-new").is_none());
     let namespaces = data(&new, "/v3/admin/core/namespace/list", &[]);
     assert!(namespaces.to_string().contains("\"dev\""), "{namespaces}");
     wait_for_sync(&bridge, 1);
@@ -66,13 +66,13 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
     publish(&old, "a", "of the old server");
     publish(&new, "a", "of the new server");
     let bridge = Bridge::start(&old.address(), &new);
-    let conflict = bridge.conflicts(1).remove(0);
+    let conflict = bridge.wait_for_conflicts(1).remove(0);
     assert_eq!(conflict["item"], "config public G a");
     assert!(
         has_content(&old, "a", "of the old server") && has_content(&new, "a", "of the new server")
     );
     until("the conflict is counted", || {
-        bridge.file("metrics").contains("nacre_bridge_conflicts 1\n")
+        bridge.read_file("metrics").contains("nacre_bridge_conflicts 1\n")
     });
     assert_eq!(bridge.resolve(&[]).1, 1);
 
@@ -84,7 +84,8 @@ fn a_difference_without_a_baseline_is_a_conflict_until_a_user_resolves_it() {
     assert_eq!(bridge.resolve(&["--keep", "new", conflict["id"].as_str().unwrap()]).1, 1);
     let (text, exit) = bridge.resolve(&["--keep", "new", "--all"]);
     assert!(exit == 0 && has_content(&old, "a", "of the new server"), "{text}");
-    let log = std::fs::read_to_string(bridge.state().join("writes.jsonl")).expect("the write log");
+    let log =
+        std::fs::read_to_string(bridge.state_dir().join("writes.jsonl")).expect("the write log");
     assert!(log.contains("changed again"), "the replaced content is recoverable: {log}");
 }
 
@@ -96,7 +97,7 @@ fn baseline_survives_a_bridge_restart() {
     }
     let mut bridge = Bridge::start(&old.address(), &new);
     wait_for_sync(&bridge, 4);
-    let (text, exit) = output(&mut process::command(&old.address(), &new, &["--once"]));
+    let (text, exit) = run_command(&mut process::command(&old.address(), &new, &["--once"]));
     assert!(exit == 2 && text.contains("another bridge is running"), "{text}");
     bridge.kill();
     for (server, data_id, content) in
@@ -105,7 +106,7 @@ fn baseline_survives_a_bridge_restart() {
         publish(server, data_id, content);
     }
     remove(&new, "gone");
-    let once = |more: &[&str]| output(&mut process::command(&old.address(), &new, more));
+    let once = |more: &[&str]| run_command(&mut process::command(&old.address(), &new, more));
 
     let (text, exit) = once(&["--dry-run"]);
     assert!(exit == 1 && text.contains("config public G gone: delete on the old server"), "{text}");
@@ -118,7 +119,7 @@ fn baseline_survives_a_bridge_restart() {
     assert!(
         has_content(&new, "old", "2")
             && has_content(&old, "new", "2")
-            && content(&old, "gone").is_none()
+            && get_content(&old, "gone").is_none()
     );
     assert!(has_content(&old, "both", "2") && has_content(&new, "both", "3"));
     let (text, exit) = once(&["--once", "--conflict", "overwrite"]);
@@ -132,7 +133,7 @@ fn cleaning_up_a_trial_import_deletes_nothing_on_the_old_server() {
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
     (0..3).for_each(|number| remove(&new, &format!("c{number}")));
     let bridge = Bridge::start(&old.address(), &new);
-    bridge.conflicts(3);
+    bridge.wait_for_conflicts(3);
     assert_eq!(config_count(&old, "public"), 3);
 }
 
@@ -159,9 +160,9 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     std::fs::remove_dir_all(&data).expect("remove the data");
     run_ok(Command::new(binary()).arg("restore").arg(&backup).arg("--data").arg(&data));
     new.start_again();
-    bridge.conflicts(2);
+    bridge.wait_for_conflicts(2);
     until("the missing config is restored", || has_content(&new, "created", "1"));
-    assert!(has_content(&old, "changed", "2") && content(&old, "deleted").is_none());
+    assert!(has_content(&old, "changed", "2") && get_content(&old, "deleted").is_none());
 }
 
 #[test]
@@ -182,7 +183,7 @@ fn a_restore_of_an_old_server_without_a_cluster_id_is_a_conflict() {
         .and_then(|()| std::fs::rename(snapshot, data))
         .expect("roll back");
     old.start_again();
-    let conflicts = bridge.conflicts(2);
+    let conflicts = bridge.wait_for_conflicts(2);
     assert!(
         conflicts[0]["reason"].to_string().contains("old server was restored"),
         "{conflicts:?}"
@@ -215,7 +216,7 @@ fn restoring_new_server_from_disk_snapshot_leaves_old_one_unchanged() {
     new.kill();
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(snapshot, data)).expect("restore");
     new.start_again();
-    bridge.conflicts(2);
+    bridge.wait_for_conflicts(2);
     assert!(has_instance(&old));
 
     // An edit of the outdated content has a higher revision than the baseline.
@@ -232,7 +233,7 @@ fn an_outdated_baseline_does_not_undo_a_rollback() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("given");
     let once =
-        || output(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
+        || run_command(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
     publish(&old, "a", "1");
     assert_eq!(once().1, 0);
     let outdated = std::fs::read(state.join("baseline.v1.jsonl")).expect("the baseline");
@@ -255,7 +256,7 @@ fn configs_are_copied_back_to_a_wiped_old_server() {
     wait_for_sync(&bridge, 1);
     old.kill();
     let empty = Server::spawn_on(old.http_port(), &[]);
-    until("the config is copied back", || content(&empty, "kept").is_some());
+    until("the config is copied back", || get_content(&empty, "kept").is_some());
     assert!(has_content(&new, "kept", "1"));
 }
 
@@ -268,7 +269,7 @@ fn a_mass_deletion_waits_for_confirmation_also_after_a_restart() {
     bridge.kill();
     (0..3).for_each(|number| remove(&new, &format!("c{number}")));
     bridge.start_again();
-    let conflicts = bridge.conflicts(3);
+    let conflicts = bridge.wait_for_conflicts(3);
     assert_eq!(
         (config_count(&old, "public"), &bridge.status()["paused_deletions"]),
         (4, &3.into())
@@ -278,14 +279,14 @@ fn a_mass_deletion_waits_for_confirmation_also_after_a_restart() {
     assert!(has_content(&new, "c0", "1"), "one deletion is undone");
     bridge.kill();
     bridge.start_again();
-    bridge.conflicts(2);
+    bridge.wait_for_conflicts(2);
     assert_eq!(config_count(&old, "public"), 4);
     assert_eq!(bridge.resolve(&["--keep", "new", "--all"]).1, 0);
     assert_eq!(config_count(&old, "public"), 2);
 }
 
 #[test]
-fn modes_limit_where_configs_are_written() {
+fn bridge_mode_limits_the_direction_of_config_sync() {
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "from-old", "1");
     publish(&new, "from-new", "1");
@@ -299,7 +300,9 @@ fn modes_limit_where_configs_are_written() {
 fn a_rollback_reverts_the_old_servers_edits_or_fails() {
     let (old, new) = (Server::start(), Server::start());
     let once = |more: &[&str]| {
-        output(process::command(&old.address(), &new, &["--once", "--mode", "to-old"]).args(more))
+        run_command(
+            process::command(&old.address(), &new, &["--once", "--mode", "to-old"]).args(more),
+        )
     };
     publish(&new, "edited", "1");
     publish(&new, "deleted", "1");
@@ -320,7 +323,7 @@ fn a_rollback_reverts_the_old_servers_edits_or_fails() {
 }
 
 #[test]
-fn attributes_are_copied_and_never_erased() {
+fn config_attributes_are_copied_and_never_erased() {
     let (old, new) = (Server::start(), Server::start());
     let name = [("dataId", "a"), ("groupName", "G")];
     let tags = |server| data(server, "/v3/admin/cs/config", &name)["configTags"].clone();
@@ -342,7 +345,7 @@ fn attributes_are_copied_and_never_erased() {
     assert!(exit == 1 && text.contains("1 differ"), "{text}");
     publish(&new, "a", "2");
     bridge.start_again();
-    bridge.conflicts(1);
+    bridge.wait_for_conflicts(1);
     assert_eq!(tags(&old), "second");
 }
 
@@ -351,7 +354,7 @@ fn legacy_baseline_without_attributes_is_upgraded() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("given");
     let once =
-        || output(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
+        || run_command(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
     let publish_yaml = |content| {
         let pairs = [("dataId", "a"), ("groupName", "G"), ("type", "yaml"), ("content", content)];
         post(&old, "/v3/admin/cs/config", &pairs);
@@ -379,11 +382,11 @@ fn config_sync_is_disabled_for_a_shared_database() {
         Proxy::replacing(&new, &[(b"database\":\"false\"", b"database\":\"true\" ")]);
     let mut command = Command::new(binary());
     command.args(["bridge", &old.address(), "--to", &with_database.address(), "--dry-run"]);
-    let (text, exit) = output(&mut command);
+    let (text, exit) = run_command(&mut command);
     assert!(exit == 0 && text.contains("appear to use one database"), "{text}");
     remove(&new, "a");
     publish(&new, "a", "another row");
-    let (text, exit) = output(&mut command);
+    let (text, exit) = run_command(&mut command);
     assert!(exit == 1 && !text.contains("one database"), "{text}");
 }
 
@@ -393,7 +396,7 @@ fn rejected_config_does_not_block_other_copies() {
     let new = Server::start_with(&["-D", "maxContent=1024"]);
     publish(&old, "a-large", &"x".repeat(2_000));
     publish(&old, "b-small", "1");
-    let (text, exit) = output(&mut process::command(&old.address(), &new, &["--once"]));
+    let (text, exit) = run_command(&mut process::command(&old.address(), &new, &["--once"]));
     assert!(exit == 1 && text.contains("failed: config public G a-large"), "{text}");
     assert!(has_content(&new, "b-small", "1"));
 }
@@ -456,7 +459,7 @@ fn v1_baseline_file_is_readable() {
     std::fs::create_dir(&state).expect("a directory");
     let once = |records: &str| {
         std::fs::write(state.join("baseline.v1.jsonl"), records).expect("write the baseline");
-        output(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state))
+        run_command(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state))
     };
     let (text, exit) = once(&format!("damaged\n{records}"));
     assert!(exit == 2 && text.contains("record 1") && has_content(&new, "a", "1"), "{text}");

@@ -1,7 +1,7 @@
 //! `nacre bridge` between two servers that clients use.
 
 use crate::moving::process::{self, Bridge, Proxy};
-use crate::moving::support::{WAIT, data, get, output, until};
+use crate::moving::support::{WAIT, data, get, run_command, until};
 use nacre_client::{self as client, Client, Profile, ServiceName};
 use nacre_testkit::agent::send_signal;
 use nacre_testkit::server::{Server, free_port};
@@ -51,7 +51,7 @@ fn instances_are_mirrored_both_ways_with_nacos_2_x() {
 }
 
 #[test]
-fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster() {
+fn mirror_of_a_grpc_client_on_nacos_is_moved_aside_before_removal() {
     let (old, new) = (Server::start(), Server::start());
     let (proxy, _before) = (Proxy::as_2_x(&old), register_grpc_client(&new, "s", 1));
     let _bridge = Bridge::start(&proxy.address(), &new);
@@ -60,7 +60,7 @@ fn the_mirror_beside_a_grpc_client_on_nacos_is_removed_through_another_cluster()
         let query = [("serviceName", "s"), ("clusterName", "nacre-bridge-removed")];
         data(&old, "/v3/admin/ns/instance/list", &query)[0].clone()
     };
-    let held = proxy.hold("DELETE /nacos/v1/ns/instance?");
+    let held = proxy.hold_request("DELETE /nacos/v1/ns/instance?");
     let _after = register_grpc_client(&old, "s", 1);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
     // Nacos deletes a removed instance's override, so the mirror must move to another cluster
@@ -121,7 +121,7 @@ fn assert_ports_until_stopped(
 }
 
 #[test]
-fn restarts_remove_no_instances_on_the_other_side() {
+fn restarting_bridge_or_old_server_removes_no_instance_on_the_new() {
     let (mut old, new) = (Server::start(), Server::start());
     let mut bridge = Bridge::start(&old.address(), &new);
     let publishers = [register_grpc_client(&old, "held", 1), register_grpc_client(&new, "held", 2)];
@@ -158,7 +158,7 @@ fn restarts_remove_no_instances_on_the_other_side() {
 }
 
 #[test]
-fn a_server_that_hangs_does_not_stall_the_other() {
+fn hung_old_server_does_not_stall_the_bridge() {
     let (old, new) = (Server::start(), Server::start());
     let bridge = Bridge::start(&old.address(), &new);
     let [_kept, stopped] =
@@ -208,7 +208,7 @@ fn restarted_bridge_uses_saved_address_after_the_name_is_repointed() {
     let name = Proxy::new(&new).address();
     let state = new.home().join("pinned");
     let arguments = ["--state", state.to_str().expect("a path")];
-    let (text, exit) = output(&mut process::command(&name, &new, &arguments));
+    let (text, exit) = run_command(&mut process::command(&name, &new, &arguments));
     assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
 
     // Stores the state of an earlier run, when the name still resolved to the old server.

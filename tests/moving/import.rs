@@ -2,8 +2,8 @@
 
 use crate::moving::process::{self, Proxy};
 use crate::moving::support::{
-    config_count, content, create_administrator, data, delete, get, import, import_command, output,
-    post, post_with, publish, remove, request, until,
+    config_count, create_administrator, data, delete, get, get_content, import, import_command,
+    post, post_with, publish, remove, request, run_command, until,
 };
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ fn publish_configs(server: &Server, namespace: &str, configs: u64) {
     });
 }
 
-fn detail(server: &Server, data_id: &str) -> Value {
+fn get_config_detail(server: &Server, data_id: &str) -> Value {
     let pairs = [("dataId", data_id), ("groupName", "G")];
     data(server, "/v3/admin/cs/config", &pairs)
 }
@@ -82,7 +82,7 @@ fn metadata_beta_and_history_are_imported() {
     let (text, exit) = import(&old.address(), &new, &[]);
     assert_eq!(exit, 0, "{text}");
 
-    let (from, to) = (detail(&old, "limits"), detail(&new, "limits"));
+    let (from, to) = (get_config_detail(&old, "limits"), get_config_detail(&new, "limits"));
     for member in ["content", "md5", "type", "desc", "configTags", "appName"] {
         assert!(from[member].is_string(), "{from}");
         assert_eq!(from[member], to[member], "{member}");
@@ -102,11 +102,11 @@ fn existing_configs_are_kept_unless_overwrite_is_set() {
     publish(&old, "two", "old");
     publish(&new, "one", "new");
     publish(&new, "own", "new");
-    let contents = |data_id: &str| content(&new, data_id).unwrap_or_default();
+    let contents = |data_id: &str| get_content(&new, data_id).unwrap_or_default();
 
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(text.contains("public G one") && text.contains("nothing was written"), "{text}");
-    assert_eq!((exit, content(&new, "two")), (1, None));
+    assert_eq!((exit, get_content(&new, "two")), (1, None));
 
     let (text, exit) = import(&old.address(), &new, &["--conflict", "skip"]);
     assert_eq!((exit, contents("one"), contents("two")), (1, "new".into(), "old".into()), "{text}");
@@ -138,9 +138,9 @@ fn persistent_services_are_imported_with_their_health_checks() {
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(text.contains("settings: 1 new, 0 equal, 0 differ; 2 instances"), "{text}");
     assert!(exit == 0 && text.contains("settings: 1 equal, 0 differ, 0 missing"), "{text}");
-    let detail = data(&new, "/v3/admin/ns/service", &service);
-    assert_eq!(detail["metadata"], json!({"team": "data"}), "{detail}");
-    assert_eq!(detail["clusterMap"]["DEFAULT"]["healthChecker"]["type"], "NONE", "{detail}");
+    let settings = data(&new, "/v3/admin/ns/service", &service);
+    assert_eq!(settings["metadata"], json!({"team": "data"}), "{settings}");
+    assert_eq!(settings["clusterMap"]["DEFAULT"]["healthChecker"]["type"], "NONE", "{settings}");
     let hosts = data(&new, "/v3/admin/ns/instance/list", &service);
     let off = hosts.as_array().expect("instances").iter().filter(|one| one["enabled"] == false);
     assert_eq!((off.count(), hosts.as_array().map(Vec::len)), (1, Some(2)), "{hosts}");
@@ -157,7 +157,7 @@ fn exported_file_is_imported() {
     std::fs::write(&file, export.body).expect("write it");
     let file = file.to_str().expect("a path");
     let (text, exit) = import(file, &new, &[]);
-    assert_eq!((exit, content(&new, "two")), (0, Some("2".to_owned())), "{text}");
+    assert_eq!((exit, get_content(&new, "two")), (0, Some("2".to_owned())), "{text}");
 
     delete(&new, "/v3/admin/cs/config", &[("dataId", "two"), ("groupName", "G")]);
     let (text, exit) = import(file, &new, &[]);
@@ -200,12 +200,12 @@ fn interrupted_history_import_resumes_and_is_not_synced_back() {
     ];
     post(&new, "/v3/admin/cs/config", &replayed);
     let overwrite_old = ["--once", "--mode", "to-old", "--conflict", "overwrite"];
-    let (text, exit) = output(&mut process::command(&old.address(), &new, &overwrite_old));
+    let (text, exit) = run_command(&mut process::command(&old.address(), &new, &overwrite_old));
     assert!(exit == 1 && text.contains("was interrupted"), "{text}");
 
     let (text, exit) = import(&old.address(), &new, &[]);
     assert_eq!(
-        (exit, content(&old, "a"), content(&new, "a")),
+        (exit, get_content(&old, "a"), get_content(&new, "a")),
         (0, Some("3".into()), Some("3".into())),
         "{text}"
     );
@@ -220,7 +220,7 @@ fn interrupted_import_never_leaves_an_old_version_current() {
     for version in ["1", "2", "3", "4", "last"] {
         names.iter().for_each(|name| publish(&old, name, version));
     }
-    let is_former = |name: &String| content(&new, name).is_some_and(|it| it != "last");
+    let is_former = |name: &String| get_content(&new, name).is_some_and(|it| it != "last");
     for signal in ["-TERM", "-KILL"] {
         let before = config_count(&new, "public");
         let mut child = import_command(&old.address(), &new)
@@ -231,7 +231,7 @@ fn interrupted_import_never_leaves_an_old_version_current() {
         until("the import writes a config", || {
             config_count(&new, "public") > before || before == 60
         });
-        output(
+        run_command(
             std::process::Command::new("sh").args(["-c", &format!("kill {signal} {}", child.id())]),
         );
         child.wait().expect("an exit status");
@@ -279,7 +279,7 @@ fn second_import_detects_deletions_on_the_old_server() {
     post(&old, "/v3/auth/role", &[("username", "shop"), ("role", "reader")]);
     post(&old, "/v3/auth/permission", &permission);
     let (text, exit) = import(&old.address(), &new, &[]);
-    assert_eq!((exit, content(&new, "a")), (0, Some("withdrawn".into())), "{text}");
+    assert_eq!((exit, get_content(&new, "a")), (0, Some("withdrawn".into())), "{text}");
 
     delete(&old, "/v3/admin/cs/config/beta", &config[..2]);
     delete(&old, "/v1/ns/instance", &instance);
@@ -289,15 +289,15 @@ fn second_import_detects_deletions_on_the_old_server() {
     for more in [&[][..], &["--conflict", "skip"], &limited] {
         let (text, exit) = import(&old.address(), &new, more);
         assert!(exit == 1 && text.contains("permission r of reader for dev:*:*"), "{text}");
-        assert!(content(&new, "gone").is_some());
+        assert!(get_content(&new, "gone").is_some());
     }
     let (text, exit) = import(&old.address(), &new, &["--conflict", "overwrite"]);
     assert_eq!(
-        (exit, content(&new, "a"), content(&new, "gone")),
+        (exit, get_content(&new, "a"), get_content(&new, "gone")),
         (0, Some("good".into()), None),
         "{text}"
     );
-    assert!(content(&new, "own").is_some(), "a config that was not imported is kept");
+    assert!(get_content(&new, "own").is_some(), "a config that was not imported is kept");
     let page = [("pageNo", "1"), ("pageSize", "9")];
     assert_eq!(data(&new, "/v3/auth/permission/list", &page)["totalCount"], 0);
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -323,7 +323,7 @@ fn a_second_import_does_not_undo_deletions_on_the_new_server() {
     let present = || {
         let page = [("pageNo", "1"), ("pageSize", "9")];
         [
-            content(&new, "gone").is_some(),
+            get_content(&new, "gone").is_some(),
             get(&new, "/v1/ns/instance", &instance).is_some(),
             data(&new, "/v3/auth/permission/list", &page)["totalCount"] == 1,
         ]
@@ -333,13 +333,13 @@ fn a_second_import_does_not_undo_deletions_on_the_new_server() {
         assert!(exit == 1 && text.contains("deleted on the new server"), "{text}");
         assert_eq!(present(), [false; 3]);
     }
-    assert!(content(&new, "later").is_some());
+    assert!(get_content(&new, "later").is_some());
     let (text, exit) = import(&old.address(), &new, &["--conflict", "overwrite"]);
     assert_eq!((exit, present()), (0, [true; 3]), "{text}");
 }
 
 #[test]
-fn an_address_that_leads_to_the_new_server_is_rejected() {
+fn import_from_the_target_server_itself_is_rejected() {
     let new = Server::start();
     let (text, exit) = import(&Proxy::new(&new).address(), &new, &[]);
     assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
@@ -363,7 +363,7 @@ fn beta_only_configs_and_implicit_namespaces_are_imported() {
         "{text}"
     );
     let (text, exit) = import(&address, &new, &["--beta", "public/G/early"]);
-    assert_eq!((exit, content(&new, "early")), (0, Some("beta".into())), "{text}");
+    assert_eq!((exit, get_content(&new, "early")), (0, Some("beta".into())), "{text}");
     assert_eq!(data(&new, "/v3/admin/ns/instance/list", &service)[0]["port"], 1);
 }
 
@@ -394,7 +394,7 @@ fn the_plan_warns_if_tokens_of_the_old_server_are_invalid_on_the_new_one() {
 }
 
 #[test]
-fn the_plan_lists_policies_exports_links_and_tokens() {
+fn import_plan_lists_policies_exports_links_and_tokens() {
     let old = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let (file, new) = (create_administrator(&old), Server::start());
     let password = std::fs::read_to_string(&file).expect("the password");

@@ -1,7 +1,9 @@
 //! Bridged instances: overrides, restarts, long metadata, implicit namespaces, persistence.
 
 use crate::moving::process::{Bridge, Proxy};
-use crate::moving::support::{WAIT, data, delete, get, import, output, post, put, request, until};
+use crate::moving::support::{
+    WAIT, data, delete, get, import, post, put, request, run_command, until,
+};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::process::Command;
@@ -26,8 +28,8 @@ fn instance(server: &Server, port: u64) -> Value {
     all.as_array().into_iter().flatten().find(|it| it["port"] == port).cloned().unwrap_or_default()
 }
 
-fn is_mirror(instance: &Value) -> bool {
-    ["nacre.bridge", "nacos.bridge"].iter().any(|mark| instance["metadata"][mark].is_string())
+fn is_mirror(listed: &Value) -> bool {
+    ["nacre.bridge", "nacos.bridge"].iter().any(|mark| listed["metadata"][mark].is_string())
 }
 
 /// `[is a mirror, enabled, weight]` of the instance with this port.
@@ -81,13 +83,13 @@ fn only_operator_overrides_survive_a_client_move() {
     assert_eq!(json!([1, 2, 3].map(|port| state(&new, port))), expected);
 }
 
-fn is_held(server: &Server, port: u64) -> bool {
+fn has_hold(server: &Server, port: u64) -> bool {
     instance(server, port)["metadata"]["nacre.bridge.hold"].is_string()
 }
 
 /// Starts a bridge from a Nacos 2.x with two disabled instances: port 1 was disabled by an
 /// operator, and port 2 by its own client, which is draining.
-fn bridge_disabled_clients(old: &Server, new: &Server) -> Bridge {
+fn start_bridge_with_disabled_clients(old: &Server, new: &Server) -> Bridge {
     post(old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     put(old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
     post(old, INSTANCE_PATH, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
@@ -97,7 +99,7 @@ fn bridge_disabled_clients(old: &Server, new: &Server) -> Bridge {
 }
 
 /// Moves the two disabled clients to the new server, where they register as enabled.
-fn switch_disabled_clients(old: &Server, new: &Server) {
+fn move_disabled_clients(old: &Server, new: &Server) {
     for port in [1, 2] {
         delete(old, INSTANCE_PATH, &instance_params(&port.to_string(), &[]));
         post(new, INSTANCE_PATH, &instance_params(&port.to_string(), &[LONG_TTL]));
@@ -112,27 +114,27 @@ fn wait_for_resolved_holds(old: &Server, new: &Server) {
         let states = json!([state(new, 1), state(new, 2), state(old, 2)]);
         states == json!([[false, false, 5.0], [false, true, 1.0], [true, true, 1.0]])
     });
-    assert!(!is_held(new, 1) && !is_held(new, 2));
+    assert!(!has_hold(new, 1) && !has_hold(new, 2));
     post(new, INSTANCE_PATH, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
     until("it drains again", || state(old, 2) == json!([true, false, 1.0]));
 }
 
 #[test]
-fn client_disabled_on_nacos_is_never_served_but_a_drained_one_is() {
+fn moved_client_stays_disabled_only_if_an_operator_disabled_it() {
     let (old, new) = (Server::start(), Server::start());
-    let _bridge = bridge_disabled_clients(&old, &new);
-    switch_disabled_clients(&old, &new);
+    let _bridge = start_bridge_with_disabled_clients(&old, &new);
+    move_disabled_clients(&old, &new);
     wait_for_resolved_holds(&old, &new);
 }
 
 #[test]
 fn holds_survive_restarts_of_the_bridge_and_the_server() {
     let (old, mut new) = (Server::start(), Server::start());
-    let mut bridge = bridge_disabled_clients(&old, &new);
+    let mut bridge = start_bridge_with_disabled_clients(&old, &new);
     bridge.kill();
     new.kill();
     new.start_again();
-    switch_disabled_clients(&old, &new);
+    move_disabled_clients(&old, &new);
     bridge.start_again();
     wait_for_resolved_holds(&old, &new);
 }
@@ -140,11 +142,12 @@ fn holds_survive_restarts_of_the_bridge_and_the_server() {
 #[test]
 fn hold_is_reported_and_kept_if_the_override_may_have_expired() {
     let (old, new) = (Server::start(), Server::start());
-    let mut bridge = bridge_disabled_clients(&old, &new);
+    let mut bridge = start_bridge_with_disabled_clients(&old, &new);
     bridge.kill();
-    switch_disabled_clients(&old, &new);
+    move_disabled_clients(&old, &new);
     // This state file simulates a bridge that was stopped long ago.
-    std::fs::write(bridge.state().join("holds.json"), include_str!("recorded/holds.json")).unwrap();
+    std::fs::write(bridge.state_dir().join("holds.json"), include_str!("recorded/holds.json"))
+        .unwrap();
     bridge.start_again();
     until("the override is found", || state(&new, 1) == json!([false, false, 5.0]));
     until("the other is reported", || bridge.status()["unsynced_count"] == 1);
@@ -158,7 +161,7 @@ fn hold_is_reported_and_kept_if_the_override_may_have_expired() {
         &instance_params("2", &[("enabled", "true"), ("metadata", &metadata)]),
     );
     assert_eq!(state(&new, 2), json!([false, true, 1.0]));
-    until("the hold is gone", || !is_held(&new, 2) && state(&old, 2) == json!([true, true, 1.0]));
+    until("the hold is gone", || !has_hold(&new, 2) && state(&old, 2) == json!([true, true, 1.0]));
 }
 
 #[test]
@@ -166,7 +169,7 @@ fn hold_outlasts_its_mirror_only_while_the_client_is_on_nacos() {
     let expiry = "nacos.naming.clean.expired-metadata.expired-time=0";
     let interval = "nacos.naming.clean.expired-metadata.interval=100";
     let (old, new) = (Server::start(), Server::start_with(&["-D", expiry, "-D", interval]));
-    let mut bridge = bridge_disabled_clients(&old, &new);
+    let mut bridge = start_bridge_with_disabled_clients(&old, &new);
     delete(&old, INSTANCE_PATH, &instance_params("2", &[]));
     until("the second mirror is removed", || instance(&new, 2).is_null());
     bridge.kill();
@@ -185,7 +188,7 @@ fn hold_outlasts_its_mirror_only_while_the_client_is_on_nacos() {
 #[test]
 fn hold_is_released_when_the_client_is_enabled_on_nacos() {
     let (old, new) = (Server::start(), Server::start());
-    let bridge = bridge_disabled_clients(&old, &new);
+    let bridge = start_bridge_with_disabled_clients(&old, &new);
     put(&old, INSTANCE_PATH, &instance_params("1", &[("enabled", "true")]));
     post(&old, INSTANCE_PATH, &instance_params("2", &[LONG_TTL]));
     until("both are served", || (1..=2).all(|it| state(&new, it) == json!([true, true, 1.0])));
@@ -213,7 +216,7 @@ fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigg
     let proxy = proxy(&old);
     let _bridge = Bridge::start(&proxy.address(), &new);
     until("there is a mirror", || is_mirror(&instance(&old, 1)));
-    let held = proxy.hold(request);
+    let held = proxy.hold_request(request);
     trigger(&new);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
     assert_eq!(state(&old, 1), json!([true, true, 1.0]), "an earlier request changed the mirror");
@@ -245,7 +248,7 @@ fn creating_a_mirror_on_nacos_keeps_a_client_that_has_just_registered() {
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = Proxy::as_2_x(&old);
     // Nacos would replace the client's instance with a registration, but not with a heartbeat.
-    let held = proxy.hold("PUT /nacos/v1/ns/instance/beat");
+    let held = proxy.hold_request("PUT /nacos/v1/ns/instance/beat");
     let _bridge = Bridge::spawn(&proxy.address(), &new, &[]);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
     assert!(instance(&old, 1).is_null(), "the mirror was created by another request");
@@ -264,7 +267,7 @@ fn updating_a_mirror_on_nacos_keeps_a_client_that_is_not_listed_yet() {
 }
 
 #[test]
-fn a_mirror_that_an_http_client_may_share_is_never_deregistered() {
+fn mirror_that_a_client_may_have_adopted_is_left_to_expire() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
@@ -294,7 +297,7 @@ fn a_mirror_that_an_http_client_may_share_is_never_deregistered() {
 }
 
 #[test]
-fn an_offline_client_that_switches_with_a_heartbeat_stays_offline() {
+fn disabled_client_that_moves_by_heartbeat_stays_disabled() {
     let (old, new) = (Server::start(), Server::start());
     let offline = [LONG_TTL, ("enabled", "false"), ("weight", "5")];
     // An operator takes the first client offline. The others drain.
@@ -306,7 +309,7 @@ fn an_offline_client_that_switches_with_a_heartbeat_stays_offline() {
     let mut metadata = instance(&old, 2)["metadata"].take();
     metadata["nacre.bridge.hold"] = "disabled-on-nacos".into();
     let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
-    until("there are held mirrors", || (1..=3).all(|it| is_held(&new, it)));
+    until("there are held mirrors", || (1..=3).all(|it| has_hold(&new, it)));
     let beat = json!({"serviceName": "s", "ip": "127.0.0.1", "port": 3, "weight": 7}).to_string();
     for (port, more) in [(1, &[][..]), (2, &[]), (3, &[("beat", beat.as_str())])] {
         let text = port.to_string();
@@ -342,7 +345,7 @@ fn the_heartbeat_of_a_0_1_bridge_does_not_adopt_its_mirror() {
 }
 
 #[test]
-fn a_client_that_times_out_on_the_server_that_it_left_is_mirrored_there() {
+fn mirror_replaces_the_stale_instance_of_a_moved_client() {
     let (old, new) = (Server::start(), Server::start());
     for (port, left, current) in [("1", &old, &new), ("2", &new, &old)] {
         post(left, INSTANCE_PATH, &instance_params(port, &[LONG_TTL, ("healthy", "false")]));
@@ -430,21 +433,21 @@ fn persistent_instance_is_kept_after_its_client_migrates() {
         delete(&old, INSTANCE_PATH, &persistent_params(port, &[]));
     }
     until("the other is deleted", || instance(&new, 2).is_null());
-    let conflict = bridge.conflicts(1).remove(0);
+    let conflict = bridge.wait_for_conflicts(1).remove(0);
     assert_eq!(conflict["reason"], "also registered or overridden on the new server");
     assert_eq!(bridge.resolve(&["--keep", "new", "--all"]).1, 0);
     assert!(instance(&old, 1).is_object() && instance(&new, 1).is_object());
 }
 
 #[test]
-fn a_restored_server_does_not_revive_a_retired_instance() {
+fn restored_server_does_not_recreate_a_deleted_instance() {
     let (old, mut new) = (Server::start(), Server::start());
     create_service_without_health_check(&old);
     post(&old, INSTANCE_PATH, &persistent_params("1", &[]));
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
     new.terminate();
     let (data, snapshot) = (new.home().join("data"), new.home().join("snapshot"));
-    assert_eq!(output(Command::new("cp").arg("-a").arg(&data).arg(&snapshot)).1, 0);
+    assert_eq!(run_command(Command::new("cp").arg("-a").arg(&data).arg(&snapshot)).1, 0);
     new.start_again();
     let bridge = Bridge::start(&old.address(), &new);
     delete(&old, INSTANCE_PATH, &persistent_params("1", &[]));
@@ -454,7 +457,7 @@ fn a_restored_server_does_not_revive_a_retired_instance() {
     new.kill();
     std::fs::remove_dir_all(&data).and_then(|()| std::fs::rename(snapshot, data)).expect("restore");
     new.start_again();
-    bridge.conflicts(1);
+    bridge.wait_for_conflicts(1);
     assert!(instance(&old, 1).is_null());
 }
 
@@ -543,7 +546,7 @@ fn persistent_instances_sync_both_ways() {
     post(&new, INSTANCE_PATH, &persistent("2"));
     let mut bridge = Bridge::start(&address, &new);
     until("the instance is copied back", || instance(&old, 2)["ephemeral"] == false);
-    bridge.conflicts(1);
+    bridge.wait_for_conflicts(1);
     assert!(instance(&old, 9).is_null(), "a removed instance was recreated");
     assert_eq!(bridge.resolve(&["--keep", "old", "--all"]).1, 0);
 
@@ -558,7 +561,7 @@ fn persistent_instances_sync_both_ways() {
     bridge.kill();
     delete(&old, INSTANCE_PATH, &persistent("1"));
     bridge.start_again();
-    bridge.conflicts(1);
+    bridge.wait_for_conflicts(1);
     assert!(instance(&new, 1).is_object());
 }
 

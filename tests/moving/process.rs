@@ -1,6 +1,6 @@
 //! A bridge process, and a TCP proxy that provides a switchable address.
 
-use crate::moving::support::{output, until};
+use crate::moving::support::{run_command, until};
 use nacre_testkit::server::{Server, binary};
 use serde_json::Value;
 use std::io::{Read, Write};
@@ -51,25 +51,25 @@ impl Bridge {
         until("the bridge has compared both sides", || self.status()["without_baseline"] == 0);
     }
 
-    pub fn file(&self, name: &str) -> String {
+    pub fn read_file(&self, name: &str) -> String {
         std::fs::read_to_string(self.home.join(name)).unwrap_or_default()
     }
 
     pub fn status(&self) -> Value {
-        serde_json::from_str(&self.file("status")).unwrap_or_default()
+        serde_json::from_str(&self.read_file("status")).unwrap_or_default()
     }
 
     pub fn log(&self) -> String {
-        self.file("bridge.log")
+        self.read_file("bridge.log")
     }
 
     /// The state directory, as the bridge prints it.
-    pub fn state(&self) -> PathBuf {
+    pub fn state_dir(&self) -> PathBuf {
         let log = self.log();
         log.lines().find_map(|line| line.strip_prefix("state directory: ")).expect("a line").into()
     }
 
-    pub fn conflicts(&self, count: usize) -> Vec<Value> {
+    pub fn wait_for_conflicts(&self, count: usize) -> Vec<Value> {
         let mut status = Value::Null;
         until("the conflicts are listed", || {
             status = self.status();
@@ -80,8 +80,11 @@ impl Bridge {
     }
 
     pub fn resolve(&self, more: &[&str]) -> (String, i32) {
-        output(
-            Command::new(binary()).args(["bridge-resolve", "--state"]).arg(self.state()).args(more),
+        run_command(
+            Command::new(binary())
+                .args(["bridge-resolve", "--state"])
+                .arg(self.state_dir())
+                .args(more),
         )
     }
 
@@ -111,12 +114,12 @@ impl Drop for Bridge {
 pub struct Proxy {
     port: u16,
     pub target_port: Arc<AtomicU16>,
-    requests: Arc<Rules>,
+    requests: Arc<ForwardRules>,
 }
 
 /// How the proxy delays and rewrites the traffic in one direction.
 #[derive(Default)]
-struct Rules {
+struct ForwardRules {
     hold: Mutex<Option<HoldRule>>,
     replacements: Mutex<Replacements>,
 }
@@ -159,7 +162,7 @@ impl Proxy {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let target_port = Arc::new(AtomicU16::new(server.http_port()));
-        let requests = Arc::<Rules>::default();
+        let requests = Arc::<ForwardRules>::default();
         let (target, shared) = (target_port.clone(), requests.clone());
         std::thread::spawn(move || {
             for client in listener.incoming().flatten() {
@@ -167,7 +170,8 @@ impl Proxy {
                 let Ok(server) = TcpStream::connect(("127.0.0.1", port)) else { continue };
                 let back = (server.try_clone(), client.try_clone());
                 let requests = shared.clone();
-                let responses = Rules { replacements: replacements.into(), ..Rules::default() };
+                let responses =
+                    ForwardRules { replacements: replacements.into(), ..ForwardRules::default() };
                 std::thread::spawn(move || forward(client, server, &requests));
                 let (server, client) = (back.0.expect("clone"), back.1.expect("clone"));
                 std::thread::spawn(move || forward(server, client, &responses));
@@ -177,7 +181,7 @@ impl Proxy {
     }
 
     /// Holds the next request that begins with `start`, until the received handle is dropped.
-    pub fn hold(&self, start: &'static str) -> Receiver<SyncSender<()>> {
+    pub fn hold_request(&self, start: &'static str) -> Receiver<SyncSender<()>> {
         let (sender, receiver) = sync_channel(1);
         *self.requests.hold.lock().expect("not poisoned") = Some((start, sender));
         receiver
@@ -188,7 +192,7 @@ impl Proxy {
     }
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, rules: &Rules) {
+fn forward(mut from: TcpStream, mut to: TcpStream, rules: &ForwardRules) {
     let mut bytes = vec![0; 65_536];
     to.set_nodelay(true).expect("no delay");
     while let Ok(read @ 1..) = from.read(&mut bytes) {

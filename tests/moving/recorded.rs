@@ -92,19 +92,20 @@ fn find_response(recorded: &[RecordedResponse], request: &MockRequest) -> Option
 fn check_full_import(version: &str, recording: &'static str) {
     let old = MockNacos::start(recording);
     let new = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    let home = new.home().join("password");
+    let password_file = new.home().join("password");
     // Write the password with a BOM and CRLF, as Windows editors do.
-    std::fs::write(&home, "\u{FEFF}secret\r\n").expect("a password");
+    std::fs::write(&password_file, "\u{FEFF}secret\r\n").expect("a password");
     let (text, exit) = import(&old.address, &new, &[]);
     let expected = format!("{}/nacos: authentication is required", old.address);
     assert!(exit == 2 && text.contains(&expected), "{text}");
 
-    let (ours, theirs) = (home.to_str().expect("a path"), create_administrator(&new));
-    let logins = ["--user", "nacos", "--password-file", ours, "--to-user", "nacos"];
+    let (old_file, new_file) =
+        (password_file.to_str().expect("a path"), create_administrator(&new));
+    let logins = ["--user", "nacos", "--password-file", old_file, "--to-user", "nacos"];
     let (text, exit) = import(
         &old.address,
         &new,
-        &[&logins[..], &["--to-password-file", theirs.as_str()]].concat(),
+        &[&logins[..], &["--to-password-file", new_file.as_str()]].concat(),
     );
     assert_eq!(old.unmatched.try_iter().next(), None, "no recorded response: {text}");
     assert!(exit == 0 && text.contains(&format!("(Nacos {version})")), "{text}");

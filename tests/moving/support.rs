@@ -40,13 +40,13 @@ pub fn delete(server: &Server, path: &str, pairs: &[(&str, &str)]) {
 }
 
 /// Publishes a config in the default namespace.
-pub fn publish(server: &Server, data_id: &str, content: &str) {
-    let pairs = [("dataId", data_id), ("groupName", "G"), ("content", content)];
+pub fn publish(server: &Server, data_id: &str, text: &str) {
+    let pairs = [("dataId", data_id), ("groupName", "G"), ("content", text)];
     post(server, "/v3/admin/cs/config", &pairs);
 }
 
 /// The content of a config in the default namespace.
-pub fn content(server: &Server, data_id: &str) -> Option<String> {
+pub fn get_content(server: &Server, data_id: &str) -> Option<String> {
     get(server, "/v1/cs/configs", &[("dataId", data_id), ("group", "G")])
 }
 
@@ -69,11 +69,11 @@ pub fn import_command(source: &str, target: &Server) -> Command {
 
 /// Runs an import. Returns its stdout and stderr combined, and its exit code.
 pub fn import(source: &str, target: &Server, more: &[&str]) -> (String, i32) {
-    output(import_command(source, target).args(more))
+    run_command(import_command(source, target).args(more))
 }
 
 /// Runs a command. Returns its stdout and stderr combined, and its exit code.
-pub fn output(command: &mut Command) -> (String, i32) {
+pub fn run_command(command: &mut Command) -> (String, i32) {
     let Output { status, stdout, stderr } = command.output().expect("run a command");
     let text = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
     (text, status.code().expect("an exit code"))
@@ -81,13 +81,13 @@ pub fn output(command: &mut Command) -> (String, i32) {
 
 /// Creates a node's administrator. Returns the path of a file with the password.
 pub fn create_administrator(server: &Server) -> String {
-    let output = Command::new(binary())
+    let printed = Command::new(binary())
         .args(["user", "admin", "--generate", "--data"])
         .arg(server.home().join("data"))
         .output()
         .expect("make the administrator");
-    let output = String::from_utf8_lossy(&output.stdout).into_owned();
-    let password = output.lines().find_map(|line| line.strip_prefix("password: "));
+    let printed = String::from_utf8_lossy(&printed.stdout).into_owned();
+    let password = printed.lines().find_map(|line| line.strip_prefix("password: "));
     let file = server.home().join("theirs");
     std::fs::write(&file, password.expect("a password")).expect("write it");
     file.to_str().expect("a path").to_owned()

@@ -4,7 +4,7 @@
 //! `prints: TEXT` or `keeps running`. Any other fenced block is saved under the file name that ends
 //! the preceding paragraph, if there is one.
 
-use super::{build_package, can_run, repo_path, run, text};
+use super::{build_package, can_run_isolated, repo_path, run, to_text};
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, binary};
 use nacre_testkit::wait::until;
@@ -21,7 +21,7 @@ enum Step {
     Save { name: String, content: String },
 }
 
-fn read(path: &str) -> String {
+fn read_repo_file(path: &str) -> String {
     fs::read_to_string(repo_path(path)).expect(path)
 }
 
@@ -67,7 +67,7 @@ struct Sandbox {
 
 impl Sandbox {
     fn new() -> Option<Self> {
-        if !can_run(&["unshare", "nsenter", "ip", "curl"]) {
+        if !can_run_isolated(&["unshare", "nsenter", "ip", "curl"]) {
             return None;
         }
         let home = Directory::new("quick-start");
@@ -92,7 +92,7 @@ impl Sandbox {
     }
 
     /// Builds a shell command that runs in the network namespace. Package managers run outside it.
-    fn shell(&self, line: &str) -> Command {
+    fn shell_command(&self, line: &str) -> Command {
         let mut command = Command::new("env");
         if !line.contains("pip install") && !line.starts_with("mvn ") {
             let home = self.home.path().display();
@@ -110,7 +110,7 @@ impl Sandbox {
 
     fn spawn(&self, line: &str, log: &Path) -> Process {
         let log = File::create(log).unwrap();
-        let mut command = self.shell(&format!("exec {line}"));
+        let mut command = self.shell_command(&format!("exec {line}"));
         Process(command.stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
     }
 
@@ -132,7 +132,7 @@ impl Sandbox {
         assert!(!steps.is_empty(), "the page has no commands");
         for step in steps {
             match step {
-                Step::Run { command, comment } => self.execute(&command, &comment),
+                Step::Run { command, comment } => self.run_line(&command, &comment),
                 Step::Save { name, content } => {
                     fs::create_dir_all(self.path(&name).parent().unwrap()).unwrap();
                     fs::write(self.path(&name), content).unwrap();
@@ -141,7 +141,7 @@ impl Sandbox {
         }
     }
 
-    fn execute(&mut self, line: &str, comment: &str) {
+    fn run_line(&mut self, line: &str, comment: &str) {
         let mut words = line.split(' ');
         let program = words.next().unwrap_or_default();
         if line == "cargo run --release" {
@@ -163,23 +163,23 @@ impl Sandbox {
             // An application may still be starting, or a change may not have reached it.
             let mut previous = None;
             until(line, || {
-                let output = self.shell(line).output().unwrap();
-                let is_done = output.status.success() && text(&output.stdout).contains(expected);
+                let output = self.shell_command(line).output().unwrap();
+                let is_done = output.status.success() && to_text(&output.stdout).contains(expected);
                 if !is_done && previous.as_ref() != Some(&output.stdout) {
-                    eprintln!("{line}: {}{}", text(&output.stdout), text(&output.stderr));
+                    eprintln!("{line}: {}{}", to_text(&output.stdout), to_text(&output.stderr));
                 }
                 previous = Some(output.stdout);
                 is_done
             });
         } else {
-            run(&mut self.shell(line));
+            run(&mut self.shell_command(line));
         }
     }
 
     /// Asserts that each config passes the format check of its file extension.
     fn validate_configs(&mut self) {
         self.start_node("nacre");
-        run(&mut self.shell(
+        run(&mut self.shell_command(
             "nacre config pull pulled -g DEFAULT_GROUP && mkdir copy && mv pulled/* copy/COPY && \
              nacre config apply copy --dry-run",
         ));
@@ -197,7 +197,7 @@ impl Drop for Sandbox {
 }
 
 fn assert_run_by_ci(command: &str) {
-    let scripts = read(".ci/run") + &read("tests/run");
+    let scripts = read_repo_file(".ci/run") + &read_repo_file("tests/run");
     let mut lines = scripts.lines().filter(|line| !line.trim_start().starts_with('#'));
     assert!(lines.any(|line| line.contains(command)), "CI does not run `{command}`");
 }
@@ -205,13 +205,16 @@ fn assert_run_by_ci(command: &str) {
 #[test]
 fn readme_and_archive_commands_work() {
     let Some(mut sandbox) = Sandbox::new() else { return };
-    let readme = read("README.md");
+    let readme = read_repo_file("README.md");
     sandbox.run_page(&readme);
     sandbox.validate_configs();
 
     sandbox.node = None;
     fs::remove_dir_all(sandbox.path("data")).unwrap();
-    sandbox.run_page(&section(&read("docs/installing.md"), "Archive for other distributions"));
+    sandbox.run_page(&section(
+        &read_repo_file("docs/installing.md"),
+        "Archive for other distributions",
+    ));
     let quick_start = section(&readme, "Quick start")
         .replace("target/release/nacre", "./nacre-*/nacre")
         .replace("tests/sdk/demo.py", "nacre-*/examples/demo.py");
@@ -221,14 +224,14 @@ fn readme_and_archive_commands_work() {
 #[test]
 fn chinese_readme_commands_work() {
     let Some(mut sandbox) = Sandbox::new() else { return };
-    sandbox.run_page(&read("README.zh-CN.md"));
+    sandbox.run_page(&read_repo_file("README.zh-CN.md"));
     sandbox.validate_configs();
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn framework_quick_starts_work() {
-    if !can_run(&["mvn", "javac"]) {
+    if !can_run_isolated(&["mvn", "javac"]) {
         return;
     }
     for entry in fs::read_dir(repo_path("docs")).unwrap() {
@@ -236,7 +239,7 @@ fn framework_quick_starts_work() {
         if name.starts_with("quickstart-") {
             let Some(mut sandbox) = Sandbox::new() else { return };
             sandbox.start_node("nacre");
-            sandbox.run_page(&read(&format!("docs/{name}")));
+            sandbox.run_page(&read_repo_file(&format!("docs/{name}")));
         }
     }
 }
@@ -248,6 +251,7 @@ fn wildcard_bind_is_printed_and_blocks_binding_specific_addresses() {
     for part in ["http://127.0.0.1:8848/nacos/", "[::1]:8848, or any IPv6 address", "user admin"] {
         assert!(output.contains(part), "{part}: {output}");
     }
-    let second = sandbox.shell("timeout 90 nacre --data second --host 127.0.0.2").output().unwrap();
-    assert_eq!(second.status.code(), Some(6), "{}", text(&second.stderr));
+    let second =
+        sandbox.shell_command("timeout 90 nacre --data second --host 127.0.0.2").output().unwrap();
+    assert_eq!(second.status.code(), Some(6), "{}", to_text(&second.stderr));
 }

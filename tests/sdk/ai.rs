@@ -37,15 +37,15 @@ impl Cluster {
     fn new(nodes: &Nodes) -> Self {
         let addresses = nodes.nodes.iter().map(|node| node.address()).collect();
         let mut cluster = Self { addresses, token: String::new() };
-        cluster.write("POST", "auth/user/admin", &[("password", PASSWORD)]);
+        cluster.send("POST", "auth/user/admin", &[("password", PASSWORD)]);
         let login = [("username", "nacos"), ("password", PASSWORD)];
-        let response = cluster.write("POST", "auth/user/login", &login);
+        let response = cluster.send("POST", "auth/user/login", &login);
         cluster.token = response["accessToken"].as_str().expect("a token").to_owned();
         for (user, action) in [("writer", "rw"), ("reader", "r")] {
-            cluster.write("POST", "auth/user", &[("username", user), ("password", PASSWORD)]);
-            cluster.write("POST", "auth/role", &[("username", user), ("role", user)]);
+            cluster.send("POST", "auth/user", &[("username", user), ("password", PASSWORD)]);
+            cluster.send("POST", "auth/role", &[("username", user), ("role", user)]);
             let permission = [("role", user), ("resource", "public:*:*"), ("action", action)];
-            cluster.write("POST", "auth/permission", &permission);
+            cluster.send("POST", "auth/permission", &permission);
         }
         for node in [PROVIDER_NODE, CONSUMER_NODE] {
             let page = [("pageNo", "1"), ("pageSize", "10"), ("search", "accurate")];
@@ -74,7 +74,7 @@ impl Cluster {
         json.ok_or_else(|| response.text_lossy().into_owned())
     }
 
-    fn write(&self, method: &str, path: &str, fields: Fields<'_>) -> Value {
+    fn send(&self, method: &str, path: &str, fields: Fields<'_>) -> Value {
         let response = self.request(ADMIN_NODE, method, path, fields);
         response.unwrap_or_else(|error| panic!("{method} {path} {fields:?}: {error}"))
     }
@@ -84,7 +84,7 @@ impl Cluster {
         json!({"server": self.addresses[node], "username": user, "password": PASSWORD})
     }
 
-    fn client(&self, sdk: &str, node: usize, user: &str) -> SdkDriver {
+    fn connect_client(&self, sdk: &str, node: usize, user: &str) -> SdkDriver {
         let mut driver = SdkDriver::start_ai(sdk);
         driver.call_ok("connect_ai", self.connect_fields(node, user));
         driver
@@ -107,7 +107,7 @@ fn run_cases<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
 }
 
 #[test]
-fn clients_use_the_registry_of_a_cluster() {
+fn sdks_use_the_ai_registry_across_cluster_nodes() {
     if ![JAVA_3_1, JAVA_3_2, PYTHON].into_iter().all(has_sdk) {
         return;
     }

@@ -28,7 +28,7 @@ const NODES: [usize; 3] = [0, 1, 2];
 /// Minimum time between the starts of two consecutive restarts.
 const RESTART_INTERVAL: Duration = Duration::from_secs(8);
 
-struct Plan {
+struct TestPlan {
     /// Number of providers for each of [`SDKS`], then for [`HTTP_SDK`].
     providers: [u8; 4],
     restarts: usize,
@@ -40,7 +40,7 @@ struct Plan {
     busy_threads: usize,
 }
 
-impl Plan {
+impl TestPlan {
     fn from_environment() -> Self {
         let seconds = Duration::from_secs;
         match std::env::var("NACRE_AVAILABILITY").ok().as_deref() {
@@ -78,13 +78,13 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     if !SDKS.iter().chain([&HTTP_SDK]).all(|sdk| nacre_testkit::prepared::has_sdk(sdk)) {
         return;
     }
-    let plan = Plan::from_environment();
-    let (mut bed, _) = Testbed::running(&[]);
+    let plan = TestPlan::from_environment();
+    let (mut bed, _) = Testbed::start_cluster(&[]);
     let endpoints = NODES.map(|node| bed[node].endpoint().clone());
     let servers = endpoints.each_ref().map(|item| format!("{}:{HTTP_PORT}", item.ip())).join(",");
     let (_providers, services) = start_providers(&plan, &servers);
     wait_all_listed(&endpoints, &services);
-    let mut subscribers = SDKS.map(|sdk| subscribe(sdk, &servers, &services));
+    let mut subscribers = SDKS.map(|sdk| start_subscriber(sdk, &servers, &services));
 
     let (should_stop, started_at) = (AtomicBool::new(false), Instant::now());
     let (mut losses, acknowledged) = thread::scope(|scope| {
@@ -121,7 +121,7 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     println!("{} services stayed listed; {} writes were kept", services.len(), acknowledged.len());
 }
 
-fn restart_and_partition(bed: &mut Testbed, plan: &Plan, started_at: Instant) {
+fn restart_and_partition(bed: &mut Testbed, plan: &TestPlan, started_at: Instant) {
     let pause = |period| assert_throughout(period, || {});
     let report = |bed: &Testbed, what: &str| {
         let series = "nacre_connections{module=\"naming\"}";
@@ -148,7 +148,7 @@ fn restart_and_partition(bed: &mut Testbed, plan: &Plan, started_at: Instant) {
     report(bed, "done");
 }
 
-fn start(sdk: &str, servers: &str) -> SdkDriver {
+fn start_driver(sdk: &str, servers: &str) -> SdkDriver {
     let hosts = servers.replace(&format!(":{HTTP_PORT}"), "");
     SdkDriver::start_with(sdk, &[("no_proxy".to_owned(), hosts)])
 }
@@ -158,10 +158,10 @@ fn provider_instance() -> Instance {
 }
 
 /// Starts one process for each SDK, with one client for each service.
-fn start_providers(plan: &Plan, servers: &str) -> (Vec<SdkDriver>, Vec<String>) {
+fn start_providers(plan: &TestPlan, servers: &str) -> (Vec<SdkDriver>, Vec<String>) {
     let (mut drivers, mut services) = (Vec::new(), Vec::new());
     for (sdk, count) in SDKS.iter().chain([&HTTP_SDK]).zip(plan.providers) {
-        let mut driver = start(sdk, servers);
+        let mut driver = start_driver(sdk, servers);
         for number in 0..count {
             let service = format!("{sdk}-{number}");
             driver.call_ok("connect", json!({"server": servers}));
@@ -174,8 +174,8 @@ fn start_providers(plan: &Plan, servers: &str) -> (Vec<SdkDriver>, Vec<String>) 
     (drivers, services)
 }
 
-fn subscribe(sdk: &str, servers: &str, services: &[String]) -> SdkDriver {
-    let mut driver = start(sdk, servers);
+fn start_subscriber(sdk: &str, servers: &str, services: &[String]) -> SdkDriver {
+    let mut driver = start_driver(sdk, servers);
     driver.call_ok("connect", json!({"server": servers}));
     for service in services {
         driver.subscribe(service);

@@ -51,15 +51,15 @@ impl Instance {
         Self { ip: "127.0.0.1".to_owned(), port: port.into(), ..Self::new(0, "here") }
     }
 
-    pub fn insert(&mut self, key: &str, value: &str) {
+    pub fn set_metadata(&mut self, key: &str, value: &str) {
         self.metadata.insert(key.to_owned(), value.to_owned());
     }
 
-    pub fn remove(&mut self, key: &str) {
+    pub fn remove_metadata(&mut self, key: &str) {
         self.metadata.remove(key);
     }
 
-    fn json(&self) -> Value {
+    fn to_json(&self) -> Value {
         json!({"ip": self.ip, "port": self.port, "metadata": self.metadata})
     }
 
@@ -160,7 +160,7 @@ impl SdkDriver {
         let stdin = child.stdin.take().expect("a piped stdin");
         let stdout = BufReader::new(child.stdout.take().expect("a piped stdout"));
         let (sender, lines) = sync_channel(LINES_MAX);
-        std::thread::spawn(move || forward(stdout, &sender));
+        std::thread::spawn(move || forward_lines(stdout, &sender));
         let (sdk, _child) = (sdk.to_owned(), Process(child));
         Self { sdk, _child, stdin, lines, pushes: VecDeque::new(), next_id: 1, home }
     }
@@ -221,7 +221,7 @@ impl SdkDriver {
     }
 
     pub fn register_batch(&mut self, service: &str, instances: &Instances) {
-        let instances: Vec<Value> = instances.iter().map(Instance::json).collect();
+        let instances: Vec<Value> = instances.iter().map(Instance::to_json).collect();
         let mut request = service_request(service);
         request["instances"] = instances.into();
         self.call_ok("batch_register", request);
@@ -359,7 +359,7 @@ impl SdkDriver {
 }
 
 /// Forwards a driver's lines until it exits or the receiver is dropped.
-fn forward(stdout: impl BufRead, sender: &SyncSender<Value>) {
+fn forward_lines(stdout: impl BufRead, sender: &SyncSender<Value>) {
     for line in stdout.lines().map_while(Result::ok) {
         let value = serde_json::from_str(&line).unwrap_or_else(|_| json!({"noise": line}));
         if sender.send(value).is_err() {
@@ -377,7 +377,7 @@ fn service_request(service: &str) -> Value {
 }
 
 fn instance_request(service: &str, instance: &Instance) -> Value {
-    let mut request = instance.json();
+    let mut request = instance.to_json();
     request["service"] = service.into();
     request["group"] = "JUDGED".into();
     request

@@ -7,7 +7,7 @@ use nacre_testkit::prepared::has_sdk;
 use nacre_testkit::wait::until;
 use serde_json::json;
 
-const LONG_MS: u32 = 1_800_000;
+const LONG_LEASE_MS: u32 = 1_800_000;
 
 fn connect(driver: &mut SdkDriver, client: &str, server: &str) {
     let login =
@@ -18,7 +18,7 @@ fn connect(driver: &mut SdkDriver, client: &str, server: &str) {
 }
 
 fn call(driver: &mut SdkDriver, op: &str, client: &str, key: &str) -> Result<bool, String> {
-    let request = json!({"client": client, "key": key, "lease_ms": LONG_MS});
+    let request = json!({"client": client, "key": key, "lease_ms": LONG_LEASE_MS});
     driver.call(op, request).map(|result| result == true)
 }
 

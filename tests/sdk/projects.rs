@@ -43,7 +43,7 @@ impl Program {
         Self { child, home }
     }
 
-    fn output(&self, name: &str) -> String {
+    fn read_output(&self, name: &str) -> String {
         let bytes = fs::read(self.home.path().join(name)).expect("read a log");
         String::from_utf8_lossy(&bytes).into_owned()
     }
@@ -53,9 +53,9 @@ impl Program {
     }
 
     /// Waits for the exit. Returns whether the program succeeded, and its standard output.
-    fn finish(&mut self) -> (bool, String) {
+    fn wait_for_exit(&mut self) -> (bool, String) {
         until("the program exits", || self.has_exited());
-        (self.child.wait().expect("the program's status").success(), self.output("stdout"))
+        (self.child.wait().expect("the program's status").success(), self.read_output("stdout"))
     }
 }
 
@@ -64,7 +64,7 @@ impl Drop for Program {
         let _ = self.child.kill();
         let _ = self.child.wait();
         if std::thread::panicking() {
-            eprintln!("{}{}", self.output("stdout"), self.output("stderr"));
+            eprintln!("{}{}", self.read_output("stdout"), self.read_output("stderr"));
         }
     }
 }
@@ -129,10 +129,10 @@ fn seata_registers_is_discovered_and_reloads_its_config() {
 
     let mut client = start_seata_client(&server);
     until("the client listens", || {
-        client.output("stdout").contains("listening") || client.has_exited()
+        client.read_output("stdout").contains("listening") || client.has_exited()
     });
     publish_seata_config(&server, "client.tm.commitRetryCount=7");
-    assert_eq!(client.finish(), (true, "Committed\nRollbacked\nlistening\n7\n".to_owned()));
+    assert_eq!(client.wait_for_exit(), (true, "Committed\nRollbacked\nlistening\n7\n".to_owned()));
 
     let (stopped, output) = run("kill", &["-TERM", &seata.child.id().to_string()]);
     assert!(stopped, "{output}");
@@ -147,11 +147,11 @@ fn run_cli(server: &Server, arguments: &str) -> (bool, String) {
     let arguments = format!("{arguments} --port {}", server.http_port());
     let arguments: Vec<_> = arguments.split_whitespace().map(str::to_owned).collect();
     let mut program = Program::start(CLI, home, &arguments);
-    let (succeeded, stdout) = program.finish();
-    (succeeded, stdout + &program.output("stderr"))
+    let (succeeded, stdout) = program.wait_for_exit();
+    (succeeded, stdout + &program.read_output("stderr"))
 }
 
-fn cli_manages_configs(server: &Server, credentials: &str) {
+fn check_cli_manages_configs(server: &Server, credentials: &str) {
     for (command, expected) in [
         ("config-set app.yaml CLI --file content", "success"),
         ("config-get app.yaml CLI", "greeting: hello"),
@@ -165,7 +165,7 @@ fn cli_manages_configs(server: &Server, credentials: &str) {
 #[test]
 fn nacos_cli_manages_configs() {
     if has_sdk(CLI) {
-        cli_manages_configs(&Server::start(), "");
+        check_cli_manages_configs(&Server::start(), "");
     }
 }
 
@@ -178,7 +178,7 @@ fn nacos_cli_logs_in() {
     let url = format!("http://{}/nacos/v3/auth/user/admin", server.address());
     let (created, output) = run("curl", &["-fsS", &url, "-d", "password=cli-pass"]);
     assert!(created, "{output}");
-    cli_manages_configs(&server, "-u nacos -p cli-pass");
+    check_cli_manages_configs(&server, "-u nacos -p cli-pass");
     let (succeeded, output) = run_cli(&server, "config-get app.yaml CLI -u nacos -p wrong");
     assert!(!succeeded && !output.contains("greeting"), "{output}");
 }

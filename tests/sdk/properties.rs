@@ -137,17 +137,17 @@ pub fn is_removed_on_disconnect(sdk: &str) {
 
 /// After a server crash and restart, the SDK restores its registrations and subscriptions.
 pub fn reregisters_after_restart(sdk: &str) {
-    check_redo(sdk, |_| ());
+    check_state_restored_after_crash(sdk, |_| ());
 }
 
 /// Like [`reregisters_after_restart`], but the server stays down until the SDK detects the outage.
 /// Python 2.0.11 treats error 301 (unknown connection) in a HealthCheck response as success. It
 /// thus misses a restart between two checks, 5 s apart, until the application's next call.
 pub fn reregisters_after_a_detected_outage(sdk: &str) {
-    check_redo(sdk, SdkDriver::wait_for_outage);
+    check_state_restored_after_crash(sdk, SdkDriver::wait_for_outage);
 }
 
-fn check_redo(sdk: &str, while_down: fn(&mut SdkDriver)) {
+fn check_state_restored_after_crash(sdk: &str, while_down: fn(&mut SdkDriver)) {
     let mut server = Server::start();
     let mut survivor = SdkDriver::connect(sdk, &server);
     let single = Instance::new(1, "single");

@@ -89,8 +89,8 @@ struct AuthServer {
 
 impl AuthServer {
     /// Starts the server, and creates a user with a role that has no permission yet.
-    fn start(token_s: u32) -> Self {
-        let ttl = format!("nacos.core.auth.plugin.nacos.token.expire.seconds={token_s}");
+    fn start(token_ttl_s: u32) -> Self {
+        let ttl = format!("nacos.core.auth.plugin.nacos.token.expire.seconds={token_ttl_s}");
         let arguments = ["-D", "nacos.core.auth.enabled=true", "-D", &ttl];
         let auth = Self { server: Server::start_with(&arguments) };
         let first = "/nacos/v3/auth/user/admin?password=mayor";

@@ -25,18 +25,18 @@ fn notifies_create_and_remove(sdk: &str) -> bool {
 /// After the server is killed and restarted, published configs must persist, listeners must be
 /// notified again, and all operations must work on the same clients.
 pub fn works_before_and_after_a_crash(sdk: &str) {
-    run_on(sdk, Server::start());
+    check_config_client_across_crash(sdk, Server::start());
 }
 
-pub fn run_on(sdk: &str, mut server: Server) {
-    let mut clients = Clients {
+pub fn check_config_client_across_crash(sdk: &str, mut server: Server) {
+    let mut clients = WriterAndListener {
         writer: SdkDriver::connect_config(sdk, &server),
         listener: SdkDriver::connect_config(sdk, &server),
         notifies_create_and_remove: notifies_create_and_remove(sdk),
     };
     clients.run_lifecycle(&server, "first-life", 1);
     if sdk.starts_with("java") {
-        check_client_metrics(&server, &clients.writer.address());
+        check_client_metrics(&server, &clients.writer.client_ip());
     }
     clients.writer.publish("kept", "before the crash");
     clients.listener.wait_listen_idle();
@@ -52,7 +52,7 @@ pub fn run_on(sdk: &str, mut server: Server) {
     }
     server.start_again();
 
-    assert_eq!(other_client(&server).get("kept").as_deref(), Some("before the crash"));
+    assert_eq!(connect_other_client(&server).get("kept").as_deref(), Some("before the crash"));
     clients.writer.get_until("kept", "before the crash");
     wait_for_listeners(&server, 2);
     clients.listener.wait_listen_idle();
@@ -74,13 +74,13 @@ fn check_client_metrics(server: &Server, address: &str) {
     }
 }
 
-struct Clients {
+struct WriterAndListener {
     writer: SdkDriver,
     listener: SdkDriver,
     notifies_create_and_remove: bool,
 }
 
-impl Clients {
+impl WriterAndListener {
     /// Runs all operations on one config. `listeners` is the server's expected listener count,
     /// including the one added here.
     fn run_lifecycle(&mut self, server: &Server, data_id: &str, listeners: u64) {
@@ -107,7 +107,7 @@ impl Clients {
 
         let Self { writer, listener, .. } = self;
         wait_until_idle(server, listener);
-        writer.remove(data_id);
+        writer.remove_config(data_id);
         if self.notifies_create_and_remove {
             listener.wait_content(data_id, None);
         }
@@ -117,8 +117,8 @@ impl Clients {
     /// Only the listed address sees the beta content, and only until the beta ends.
     fn check_beta(&mut self, server: &Server, data_id: &str) {
         let Self { writer, listener, .. } = self;
-        let other = other_client(server);
-        let address = writer.address();
+        let other = connect_other_client(server);
+        let address = writer.client_ip();
         assert_ne!(address, OTHER_IP);
 
         wait_until_idle(server, listener);
@@ -146,18 +146,18 @@ pub fn fuzzy_watch_reports_changes(sdk: &str) {
     writer.publish("watched-before", "here");
     writer.publish("other", "not meant");
     watcher.fuzzy_watch("watched-*");
-    watcher.wait_change("watched-before", "ADD_CONFIG");
+    watcher.wait_fuzzy_change("watched-before", "ADD_CONFIG");
     writer.publish("watched-later", "here");
-    watcher.wait_change("watched-later", "ADD_CONFIG");
-    writer.remove("watched-before");
-    watcher.wait_change("watched-before", "DELETE_CONFIG");
+    watcher.wait_fuzzy_change("watched-later", "ADD_CONFIG");
+    writer.remove_config("watched-before");
+    watcher.wait_fuzzy_change("watched-before", "DELETE_CONFIG");
 
     server.kill();
     server.start_again();
     writer.publish_with_retry("watched-after", "here");
-    watcher.wait_change("watched-after", "ADD_CONFIG");
-    writer.remove("watched-later");
-    watcher.wait_change("watched-later", "DELETE_CONFIG");
+    watcher.wait_fuzzy_change("watched-after", "ADD_CONFIG");
+    writer.remove_config("watched-later");
+    watcher.wait_fuzzy_change("watched-later", "DELETE_CONFIG");
 }
 
 /// The default namespace is `public` in the 3.x SDK and empty in 2.x. Each SDK is notified of the
@@ -184,7 +184,7 @@ pub fn accepts_both_default_namespace_names(v3: &str) {
             assert_eq!(reader.get("shared").as_deref(), Some(content));
         }
     }
-    v2.remove("shared");
+    v2.remove_config("shared");
     v3.wait_content("shared", None);
     v2.wait_content("shared", None);
     v2.publish("shared", "again");
@@ -225,16 +225,16 @@ fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
 
 /// A raw gRPC client that reports another IP address. It sees the regular content during a beta,
 /// and publishes betas for SDKs that cannot.
-struct OtherClient(Client);
+struct RawConfigClient(Client);
 
-fn other_client(server: &Server) -> OtherClient {
+fn connect_other_client(server: &Server) -> RawConfigClient {
     let profile = Profile { client_ip: OTHER_IP.to_owned(), ..Profile::module("config") };
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
     client.set_call_timeout(LISTEN_TIMEOUT);
-    OtherClient(client)
+    RawConfigClient(client)
 }
 
-impl OtherClient {
+impl RawConfigClient {
     fn call(&self, kind: &str, body: &Value) -> Value {
         let response = self.0.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response");
         response.json().expect("a JSON response")

@@ -149,7 +149,7 @@ pub fn config_operations_work(sdk: &str) {
     listener.wait_content("lived", Some("three"));
 
     wait_for_long_poll(&server);
-    writer.remove("lived");
+    writer.remove_config("lived");
     listener.wait_content("lived", None);
     assert_eq!(writer.get("lived"), None);
     assert_eq!(call("ConfigQueryRequest", &body)["errorCode"], 300);

@@ -28,8 +28,8 @@ pub fn survives_server_kills(sdk: &str) {
         kills.parse().unwrap_or_else(|_| panic!("NACRE_SDK_KILLS={kills} is not a number"))
     });
     let mut server = Server::start();
-    let mut worker = connect(sdk, &server);
-    let mut listener = connect(sdk, &server);
+    let mut worker = connect_naming_and_config(sdk, &server);
+    let mut listener = connect_naming_and_config(sdk, &server);
     worker.publish("shared", "before the first kill");
     listener.subscribe("orders");
     listener.listen("shared");
@@ -64,7 +64,7 @@ pub fn survives_server_kills(sdk: &str) {
     }
 }
 
-fn connect(sdk: &str, server: &Server) -> SdkDriver {
+fn connect_naming_and_config(sdk: &str, server: &Server) -> SdkDriver {
     let mut driver = SdkDriver::connect(sdk, server);
     driver.call_ok("connect_config", json!({"server": server.address()}));
     driver
@@ -80,7 +80,7 @@ fn call_until_stable(
     let mut failed_for = Duration::ZERO;
     let mut last_failure = None;
     for number in 0.. {
-        for (op, request) in workload_calls(number) {
+        for (op, request) in workload_requests(number) {
             let outcome = worker.call(op, request);
             if outcome.as_ref().is_ok_and(|result| is_valid_result(op, result)) {
                 continue;
@@ -103,7 +103,7 @@ fn call_until_stable(
     unreachable!("the loop returns or panics")
 }
 
-fn workload_calls(number: u32) -> [(&'static str, Value); 4] {
+fn workload_requests(number: u32) -> [(&'static str, Value); 4] {
     let service = json!({"service": "orders", "group": GROUP});
     let config = json!({"data_id": "shared", "group": GROUP});
     let (mut instance, mut content) = (service.clone(), config.clone());

@@ -126,14 +126,14 @@ pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
         driver.wait_push(service, &instance_set(&[&expected]));
         let batch = |version: &str| format!("/{version}/ns/instance/metadata/batch?{named}");
         write("PUT", &format!("{}&metadata=%7B%22first%22:%221%22%7D", batch("v1")));
-        expected.insert("first", "1");
+        expected.set_metadata("first", "1");
         driver.wait_push(service, &instance_set(&[&expected]));
         write("PUT", &format!("{}&metadata=%7B%22later%22:%222%22%7D", batch("v2")));
-        expected.insert("later", "2");
+        expected.set_metadata("later", "2");
         driver.wait_push(service, &instance_set(&[&expected]));
         register(&mut driver, "client again");
         write("DELETE", &format!("{}&metadata=%7B%22first%22:%22%22%7D", batch("v1")));
-        expected.remove("first");
+        expected.remove_metadata("first");
         driver.wait_push(service, &instance_set(&[&expected]));
         write("PUT", &format!("/v1/ns/instance?{one}&enabled=false&metadata=word=operator"));
         driver.wait_push(service, &Instances::new());

@@ -1,7 +1,7 @@
 //! Config clients of a node that keeps configs in a database instead of its own store.
 
-use crate::sdk::properties_config::run_on;
-use nacre_testkit::database::{Engine, Kind};
+use crate::sdk::properties_config::check_config_client_across_crash;
+use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::server::Server;
 
 pub fn works_on_mariadb(sdk: &str) {
@@ -13,11 +13,11 @@ pub fn works_on_postgresql(sdk: &str) {
 }
 
 fn run_with_database(kind: Kind, sdk: &str) {
-    let Some(engine) = Engine::start(kind) else { return };
+    let Some(engine) = DatabaseServer::start(kind) else { return };
     engine.create_tables();
     let settings = engine.settings();
     let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    run_on(sdk, Server::start_with(&arguments));
+    check_config_client_across_crash(sdk, Server::start_with(&arguments));
     let kept = "SELECT content FROM config_info WHERE data_id = 'kept' AND tenant_id = 'public'";
     assert_eq!(engine.sql(kept), ["after the crash"]);
 }

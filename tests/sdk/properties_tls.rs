@@ -33,7 +33,7 @@ fn tls_environment(certificates: &Certificates) -> Vec<(String, String)> {
 /// A client provides a service over TLS and a subscriber is notified, also after a server crash.
 pub fn works_over_tls(sdk: &str) {
     let certificates = Certificates::generate();
-    let mut server = Server::start_with(&as_strs(&certificates.mutual_grpc()));
+    let mut server = Server::start_with(&as_strs(&certificates.mutual_grpc_arguments()));
     let connect = || {
         let mut driver = SdkDriver::start_with(sdk, &tls_environment(&certificates));
         driver.call_ok("connect", json!({"server": server.address()}));

@@ -18,7 +18,7 @@ struct Proxy {
     _child: Process,
     /// The HTTP port for SDKs; their gRPC port is 1000 higher.
     port: u16,
-    typed: u16,
+    typed_port: u16,
     _home: Directory,
 }
 
@@ -31,7 +31,7 @@ impl Proxy {
         server: &Server,
         command: impl FnOnce(&str, &str) -> Command,
     ) -> Self {
-        let (port, typed) = (free_port(), free_port());
+        let (port, typed_port) = (free_port(), free_port());
         let (node, listen) =
             (|port| format_address("10.0.0.5", port), |port| format_address("0.0.0.0", port));
         let root = env!("CARGO_MANIFEST_DIR");
@@ -42,7 +42,7 @@ impl Proxy {
             (node(9848), node(server.grpc_address().port())),
             (listen(8848), listen(port)),
             (listen(9848), listen(port + 1000)),
-            (listen(9080), listen(typed)),
+            (listen(9080), listen(typed_port)),
         ] {
             assert!(text.contains(&from), "{file} has {from}");
             text = text.replace(&from, &to);
@@ -53,25 +53,25 @@ impl Proxy {
         fs::write(&file, text).expect("write the configuration");
         let mut command = command(&file.to_string_lossy(), &home.path().to_string_lossy());
         let child = command.stdout(Stdio::null()).spawn().expect("run the proxy");
-        let proxy = Self { _child: Process(child), port, typed, _home: home };
+        let proxy = Self { _child: Process(child), port, typed_port, _home: home };
         let started_at = Instant::now();
         let is_open = |port: &u16| TcpStream::connect(("127.0.0.1", *port)).is_ok();
-        while ![port, port + 1000, typed].iter().all(is_open) {
+        while ![port, port + 1000, typed_port].iter().all(is_open) {
             assert!(started_at.elapsed() < START_TIMEOUT, "the proxy does not listen");
             std::thread::sleep(Duration::from_millis(5));
         }
         proxy
     }
 
-    fn client(&self) -> SdkDriver {
+    fn connect_sdk(&self) -> SdkDriver {
         let mut driver = SdkDriver::start(SDK);
         driver.call_ok("connect", json!({"server": format!("127.0.0.1:{}", self.port)}));
         driver
     }
 
-    fn call(&self, method: &str, request: &str) {
+    fn call_typed_api(&self, method: &str, request: &str) {
         let (address, method) = (
-            format!("127.0.0.1:{}", self.typed),
+            format!("127.0.0.1:{}", self.typed_port),
             format!("nacre.naming.v1.NamingService/{method}"),
         );
         let (is_ok, output) = run("grpcurl", &["-plaintext", "-d", request, &address, &method]);
@@ -81,7 +81,7 @@ impl Proxy {
 
 /// SDKs are notified of registrations and disconnects; a generated client keeps a lease.
 fn check_clients(proxy: &Proxy) {
-    let (mut provider, mut consumer) = (proxy.client(), proxy.client());
+    let (mut provider, mut consumer) = (proxy.connect_sdk(), proxy.connect_sdk());
     consumer.subscribe("orders");
     let first = Instance::new(1, "first");
     provider.register("orders", &first);
@@ -89,9 +89,9 @@ fn check_clients(proxy: &Proxy) {
     drop(provider);
     consumer.wait_push("orders", &instance_set(&[]));
     let second = r#"{"service": {"name": "orders"}, "instance": {"ip": "10.0.0.2", "port": 80}}"#;
-    proxy.call("RegisterInstance", second);
-    proxy.call("RenewLease", second);
-    proxy.call("DeregisterInstance", second);
+    proxy.call_typed_api("RegisterInstance", second);
+    proxy.call_typed_api("RenewLease", second);
+    proxy.call_typed_api("DeregisterInstance", second);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! or a heading (`architecture.md`, "Time in wheels"). In docs/wire, "section 4" refers to the page
 //! that contains it.
 
-use super::{assert_no_violations, root};
+use super::{assert_no_violations, repo_root};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Component, Path, PathBuf};
@@ -23,7 +23,7 @@ const TEXT_EXTENSIONS: [&str; 11] =
 
 #[derive(Default)]
 struct Page {
-    numbers: BTreeSet<String>,
+    section_numbers: BTreeSet<String>,
     headings: BTreeSet<String>,
     anchors: BTreeSet<String>,
 }
@@ -39,7 +39,8 @@ impl Page {
                 continue;
             }
             let heading = heading.trim().replace('`', "");
-            page.numbers.extend(split_number(&heading).map(|(number, _)| number.to_owned()));
+            page.section_numbers
+                .extend(split_leading_number(&heading).map(|(number, _)| number.to_owned()));
             page.anchors.insert(anchor(&heading));
             page.headings.insert(heading);
         }
@@ -58,7 +59,7 @@ fn anchor(heading: &str) -> String {
         .collect()
 }
 
-fn split_number(text: &str) -> Option<(&str, &str)> {
+fn split_leading_number(text: &str) -> Option<(&str, &str)> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let end = text.find(|c| !is_number(c)).unwrap_or(text.len());
     let number = text[..end].trim_end_matches('.');
@@ -70,12 +71,12 @@ fn split_number(text: &str) -> Option<(&str, &str)> {
 /// The leading section numbers of a text, such as ` 4, 6.2 and 8 to 10`.
 fn section_numbers(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
-    let mut next = text.strip_prefix(' ').and_then(split_number);
+    let mut next = text.strip_prefix(' ').and_then(split_leading_number);
     while let Some((current, rest)) = next {
         found.push(current);
         let more =
             [", ", " and ", " to "].iter().find_map(|separator| rest.strip_prefix(separator));
-        next = more.and_then(split_number);
+        next = more.and_then(split_leading_number);
     }
     found
 }
@@ -110,7 +111,7 @@ fn citations(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-fn normalize(path: &Path) -> PathBuf {
+fn normalize_path(path: &Path) -> PathBuf {
     let mut out = PathBuf::new();
     for part in path.components() {
         match part {
@@ -128,7 +129,7 @@ struct TextFiles(BTreeMap<PathBuf, String>);
 impl TextFiles {
     fn read() -> Self {
         let mut texts = BTreeMap::new();
-        let mut dirs = vec![root()];
+        let mut dirs = vec![repo_root()];
         while let Some(dir) = dirs.pop() {
             for entry in fs::read_dir(&dir).expect("a readable folder").flatten() {
                 let (path, name) = (entry.path(), entry.file_name());
@@ -143,7 +144,7 @@ impl TextFiles {
                 if TEXT_EXTENSIONS.contains(&&*extension)
                     && let Ok(text) = fs::read_to_string(&path)
                 {
-                    let path = path.strip_prefix(root()).expect("below the root").to_owned();
+                    let path = path.strip_prefix(repo_root()).expect("below the root").to_owned();
                     texts.insert(path, text);
                 }
             }
@@ -165,7 +166,7 @@ fn find_page<'p>(
     name: &str,
     rest: &str,
 ) -> Option<&'p Page> {
-    let sibling = normalize(&citing.parent().unwrap_or(Path::new("")).join(name));
+    let sibling = normalize_path(&citing.parent().unwrap_or(Path::new("")).join(name));
     let at = |path: &Path| pages.get(path);
     let is_document = |path: &&&Path| path.starts_with(DOCS_DIR) && path.ends_with(name);
     let in_docs = || pages.keys().find(is_document).and_then(|path| pages.get(path));
@@ -177,7 +178,7 @@ fn find_page<'p>(
 /// Returns the sections and the heading cited in `rest` that do not exist in the page.
 fn missing_sections(page: &Page, rest: &str) -> Vec<String> {
     let sections =
-        section_numbers(rest).into_iter().filter(|number| !page.numbers.contains(*number));
+        section_numbers(rest).into_iter().filter(|number| !page.section_numbers.contains(*number));
     let heading = rest.strip_prefix(", \"").and_then(|rest| rest.split_once('"'));
     let heading = heading.filter(|(heading, _)| !page.headings.contains(*heading));
     let heading = heading.map(|(heading, _)| format!("\"{heading}\""));
@@ -225,11 +226,11 @@ fn link_targets_exist() {
             let (file, anchor) = target.split_once('#').unwrap_or((target, ""));
             let file = match file {
                 "" => path.to_path_buf(),
-                file => normalize(&path.parent().expect("a file has a folder").join(file)),
+                file => normalize_path(&path.parent().expect("a file has a folder").join(file)),
             };
             let has_anchor = |page: &Page| anchor.is_empty() || page.anchors.contains(anchor);
             let exists = pages.get(file.as_path()).is_none_or(has_anchor);
-            if !exists || !root().join(&file).exists() {
+            if !exists || !repo_root().join(&file).exists() {
                 violations.push(format!("{}: {target}", path.display()));
             }
         }

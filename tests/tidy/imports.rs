@@ -1,7 +1,7 @@
 //! The import order inside a crate, which the compiler does not check: the modules of the large
 //! crates depend on each other in one direction, and import cycles between files stay small.
 
-use super::{Source, assert_no_violations, sources};
+use super::{Source, assert_no_violations, read_sources};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The top-level modules of each crate. Each may import only those before it.
@@ -66,18 +66,18 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
 ];
 
-fn crates(sources: &[Source]) -> Vec<&str> {
+fn crate_roots(sources: &[Source]) -> Vec<&str> {
     let roots = sources.iter().filter_map(|source| source.path.strip_suffix("/lib.rs"));
     roots.filter(|root| root.starts_with("src") || root.starts_with("shards")).collect()
 }
 
 const CYCLE_FILES_MAX: usize = 6;
 
-type Path = Vec<String>;
+type ModulePath = Vec<String>;
 
 /// Parses the `use` path or tree at the start of `text`. Returns the number of bytes consumed.
-fn parse_use_tree(text: &str, before: &Path, found: &mut Vec<Path>) -> usize {
-    let mut path = before.clone();
+fn parse_use_tree(text: &str, prefix: &ModulePath, found: &mut Vec<ModulePath>) -> usize {
+    let mut path = prefix.clone();
     let mut at = 0;
     loop {
         let rest = &text[at..];
@@ -117,7 +117,7 @@ fn is_identifier_char(char: char) -> bool {
 }
 
 /// All paths in a file that begin with `crate` or `super`, as paths from the crate's root.
-fn crate_paths(module: &Path, text: &str) -> Vec<Path> {
+fn crate_paths(module: &ModulePath, text: &str) -> Vec<ModulePath> {
     let is_code = |line: &&str| !line.trim_start().starts_with("//");
     let code = text.lines().filter(is_code).collect::<Vec<_>>().join("\n");
     let mut found = Vec::new();
@@ -128,7 +128,7 @@ fn crate_paths(module: &Path, text: &str) -> Vec<Path> {
                 continue;
             }
             let mut paths = Vec::new();
-            parse_use_tree(&code[at..], &Path::new(), &mut paths);
+            parse_use_tree(&code[at..], &ModulePath::new(), &mut paths);
             for path in paths {
                 let ups = path.iter().take_while(|name| *name == "super").count();
                 let kept = module.len().saturating_sub(ups);
@@ -142,13 +142,13 @@ fn crate_paths(module: &Path, text: &str) -> Vec<Path> {
 }
 
 /// The non-test files of a crate, by module path.
-fn modules(root: &str, sources: &[Source]) -> BTreeMap<Path, String> {
+fn crate_modules(root: &str, sources: &[Source]) -> BTreeMap<ModulePath, String> {
     let inner: Vec<_> =
-        crates(sources).into_iter().filter(|it| it.starts_with(&format!("{root}/"))).collect();
+        crate_roots(sources).into_iter().filter(|it| it.starts_with(&format!("{root}/"))).collect();
     let is_own = |source: &Source| !source.is_under(&inner) && !source.path.ends_with("/build.rs");
     let to_module = |source: &Source| {
         let path = source.path.strip_prefix(root)?.strip_prefix('/')?.strip_suffix(".rs")?;
-        let path: Path = path.split('/').map(str::to_owned).collect();
+        let path: ModulePath = path.split('/').map(str::to_owned).collect();
         let first = path[0].as_str();
         let is_test =
             path.iter().any(|name| name == "tests" || name == "fixture" || name == "model");
@@ -158,8 +158,10 @@ fn modules(root: &str, sources: &[Source]) -> BTreeMap<Path, String> {
     sources.iter().filter_map(to_module).collect()
 }
 
-fn imports(modules: &BTreeMap<Path, String>) -> BTreeMap<&Path, BTreeSet<&Path>> {
-    let resolve = |path: &Path| {
+fn import_graph(
+    modules: &BTreeMap<ModulePath, String>,
+) -> BTreeMap<&ModulePath, BTreeSet<&ModulePath>> {
+    let resolve = |path: &ModulePath| {
         let longest = (1..=path.len()).rev().find_map(|n| modules.get_key_value(&path[..n]));
         longest.map(|(resolve, _)| resolve)
     };
@@ -173,11 +175,11 @@ fn imports(modules: &BTreeMap<Path, String>) -> BTreeMap<&Path, BTreeSet<&Path>>
 
 #[test]
 fn modules_follow_the_layer_order() {
-    let sources = sources();
+    let sources = read_sources();
     let mut violations = Vec::new();
     for (root, layers) in LAYERS {
         let rank = |name: &str| layers.iter().position(|layer| *layer == name);
-        for (module, imported) in imports(&modules(root, &sources)) {
+        for (module, imported) in import_graph(&crate_modules(root, &sources)) {
             let Some(own_rank) = rank(&module[0]) else {
                 violations.push(format!("{root}/{} is missing from LAYERS", module[0]));
                 continue;
@@ -196,19 +198,19 @@ fn modules_follow_the_layer_order() {
 
 #[test]
 fn import_cycles_stay_small() {
-    let sources = sources();
+    let sources = read_sources();
     let mut violations = Vec::new();
-    for root in crates(&sources) {
-        let modules = modules(root, &sources);
-        let imports = imports(&modules);
-        let reachable = |from: &Path| {
+    for root in crate_roots(&sources) {
+        let modules = crate_modules(root, &sources);
+        let imports = import_graph(&modules);
+        let reachable = |from: &ModulePath| {
             let (mut seen, mut pending) = (BTreeSet::new(), vec![from]);
             while let Some(module) = pending.pop() {
                 pending.extend(imports[module].iter().filter(|other| seen.insert(**other)));
             }
-            seen.into_iter().cloned().collect::<BTreeSet<Path>>()
+            seen.into_iter().cloned().collect::<BTreeSet<ModulePath>>()
         };
-        let all: BTreeMap<&Path, BTreeSet<Path>> =
+        let all: BTreeMap<&ModulePath, BTreeSet<ModulePath>> =
             modules.keys().map(|module| (module, reachable(module))).collect();
         for (module, seen) in &all {
             let cycle: Vec<_> = seen.iter().filter(|other| all[other].contains(*module)).collect();

@@ -42,7 +42,7 @@ const TRANSPORT_PATHS: &[&str] = &[
 const FORBIDDEN_IN_SHARDS: &[&str] =
     &["Instant", "SystemTime", "std::thread", "async fn", "TcpStream", "std::fs", "println!"];
 
-fn root() -> PathBuf {
+fn repo_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
@@ -86,7 +86,7 @@ fn collect_sources(dir: &Path, into: &mut Vec<Source>) {
                 collect_sources(&path, into);
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {
-            let relative = path.strip_prefix(root()).expect("below the root");
+            let relative = path.strip_prefix(repo_root()).expect("below the root");
             into.push(Source {
                 path: relative.to_string_lossy().into_owned(),
                 text: fs::read_to_string(&path).expect("UTF-8 source"),
@@ -95,10 +95,10 @@ fn collect_sources(dir: &Path, into: &mut Vec<Source>) {
     }
 }
 
-fn sources() -> Vec<Source> {
+fn read_sources() -> Vec<Source> {
     let mut all = Vec::new();
     for dir in ["proto", "shards", "src", "bench", "loadgen", "tests"] {
-        collect_sources(&root().join(dir), &mut all);
+        collect_sources(&repo_root().join(dir), &mut all);
     }
     assert!(all.len() > 10, "the walk found no sources");
     all
@@ -115,7 +115,7 @@ fn code_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 #[test]
 fn unsafe_is_used_only_where_allowed() {
     let mut violations = Vec::new();
-    for source in sources() {
+    for source in read_sources() {
         for (line, text) in code_lines(&source.text) {
             let is_block = text.contains("unsafe {")
                 || text.contains("unsafe fn")
@@ -132,7 +132,7 @@ fn unsafe_is_used_only_where_allowed() {
 fn transport_does_not_refer_to_nacos() {
     let words = ["nacos", "InstanceRequest", "ServiceKey", "nacre_proto"];
     let mut violations = Vec::new();
-    for source in sources().iter().filter(|source| source.is_under(TRANSPORT_PATHS)) {
+    for source in read_sources().iter().filter(|source| source.is_under(TRANSPORT_PATHS)) {
         for (line, text) in code_lines(source.non_test_code()) {
             if words.iter().any(|word| text.contains(word) || text.to_lowercase().contains("nacos"))
             {
@@ -147,9 +147,9 @@ fn transport_does_not_refer_to_nacos() {
 }
 
 #[test]
-fn shards_does_no_io() {
+fn shards_crate_does_no_io() {
     let mut violations = Vec::new();
-    for source in sources().iter().filter(|source| source.path.starts_with("shards/src")) {
+    for source in read_sources().iter().filter(|source| source.path.starts_with("shards/src")) {
         for (line, text) in code_lines(source.non_test_code()) {
             if let Some(word) = FORBIDDEN_IN_SHARDS.iter().find(|word| text.contains(**word)) {
                 violations.push(format!("{}:{} {word}", source.path, line + 1));
@@ -163,7 +163,7 @@ fn shards_does_no_io() {
 #[test]
 fn log_statements_name_their_target() {
     let mut violations = Vec::new();
-    for source in sources().iter().filter(|it| it.path.starts_with("src/") && !it.is_test()) {
+    for source in read_sources().iter().filter(|it| it.path.starts_with("src/") && !it.is_test()) {
         let text = source.non_test_code();
         for level in ["error!(", "warn!(", "info!(", "debug!(", "trace!("] {
             for (at, _) in text.match_indices(level) {
@@ -181,7 +181,7 @@ fn log_statements_name_their_target() {
 #[test]
 fn lines_and_files_are_within_length_limits() {
     let mut violations = Vec::new();
-    for source in sources() {
+    for source in read_sources() {
         let lines = source.text.lines().count();
         if lines > FILE_LINES_MAX {
             violations.push(format!("{} has {lines} lines, at most {FILE_LINES_MAX}", source.path));
@@ -237,7 +237,7 @@ fn find_functions(text: &str) -> Vec<(String, usize, usize)> {
 #[test]
 fn functions_are_within_the_length_limit() {
     let mut violations = Vec::new();
-    for source in sources() {
+    for source in read_sources() {
         for (name, line, length) in find_functions(&source.text) {
             let allowed = FUNCTION_EXCEPTIONS
                 .iter()
@@ -259,11 +259,11 @@ fn every_directory_has_a_readme() {
     let mut violations = Vec::new();
     let dirs = ["proto", "shards", "src", "bench", "loadgen", "tuning", "tests"];
     for dir in dirs {
-        if !root().join(dir).join("README.md").exists() {
+        if !repo_root().join(dir).join("README.md").exists() {
             violations.push(format!("{dir} has no README.md"));
         }
     }
-    for entry in fs::read_dir(root().join("src")).expect("src").flatten() {
+    for entry in fs::read_dir(repo_root().join("src")).expect("src").flatten() {
         if entry.path().is_dir() && !entry.path().join("README.md").exists() {
             violations.push(format!("{} has no README.md", entry.path().display()));
         }
@@ -276,7 +276,7 @@ fn sources_contain_no_machine_paths_or_registry_hosts() {
     let mut violations = Vec::new();
     // Concatenated so that this file does not match itself.
     let banned = [["/root", "/"].concat(), ["/work", "/"].concat(), ["artifact", "ory"].concat()];
-    for source in sources() {
+    for source in read_sources() {
         for (line, text) in source.text.lines().enumerate() {
             if banned.iter().any(|word| text.contains(word.as_str())) {
                 violations.push(format!("{}:{}", source.path, line + 1));

@@ -1,6 +1,6 @@
 //! Checks the build profiles in `Cargo.toml`.
 
-use super::{assert_no_violations, root};
+use super::{assert_no_violations, repo_root};
 use std::fs;
 
 fn opt_levels<'a>(manifest: &'a str, profile: &str) -> Vec<(&'a str, &'a str)> {
@@ -13,7 +13,7 @@ fn opt_levels<'a>(manifest: &'a str, profile: &str) -> Vec<(&'a str, &'a str)> {
 /// `dist` inherits the lowered optimization levels of `release`, so it must reset each of them.
 #[test]
 fn dist_fully_optimizes_every_package() {
-    let manifest = fs::read_to_string(root().join("Cargo.toml")).expect("Cargo.toml");
+    let manifest = fs::read_to_string(repo_root().join("Cargo.toml")).expect("Cargo.toml");
     let (release, dist) = (opt_levels(&manifest, "release"), opt_levels(&manifest, "dist"));
     assert!(!release.is_empty(), "`release` has no overrides");
     let missing =

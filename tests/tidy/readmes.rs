@@ -1,6 +1,6 @@
 //! Checks that the file tables in READMEs name existing files, and that versions are current.
 
-use super::{assert_no_violations, root};
+use super::{assert_no_violations, repo_root};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -59,7 +59,7 @@ fn readme_tables_name_existing_files() {
     let mut violations = Vec::new();
     let mut found = Vec::new();
     for top in ["proto", "shards", "src", "loadgen"] {
-        collect_readmes(&root().join(top), &mut found);
+        collect_readmes(&repo_root().join(top), &mut found);
     }
     for page in &found {
         let dir = page.parent().expect("a file has a folder");
@@ -73,9 +73,9 @@ fn readme_tables_name_existing_files() {
 
 /// The changelog, the Helm chart and the image tags in examples repeat the crate's version.
 #[test]
-fn files_state_the_crate_version() {
+fn packaging_files_have_the_current_crate_version() {
     let version = env!("CARGO_PKG_VERSION");
-    let read = |path: &str| fs::read_to_string(root().join(path)).expect(path);
+    let read = |path: &str| fs::read_to_string(repo_root().join(path)).expect(path);
     let mut violations = Vec::new();
     for (path, prefix) in [
         ("CHANGELOG.md", "## "),

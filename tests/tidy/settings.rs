@@ -1,6 +1,6 @@
 //! Generates `docs/settings.md` from the key table and checks that the committed page is current.
 
-use super::root;
+use super::repo_root;
 use nacre::settings::keys::{Key, NACOS_3_3_NAMES, USED};
 use std::fs;
 
@@ -51,7 +51,7 @@ const SECTIONS: &[(&str, &[&str])] = &[
     ("Kubernetes", &["nacre.kubernetes.", "nacos.k8s."]),
 ];
 
-fn section(key: &Key) -> &'static str {
+fn section_title(key: &Key) -> &'static str {
     SECTIONS
         .iter()
         .flat_map(|(title, prefixes)| prefixes.iter().map(move |prefix| (*title, *prefix)))
@@ -61,7 +61,7 @@ fn section(key: &Key) -> &'static str {
         .0
 }
 
-fn escape(text: &str) -> String {
+fn escape_markdown(text: &str) -> String {
     text.replace('|', "\\|").replace('*', "\\*").replace('<', "\\<")
 }
 
@@ -69,7 +69,7 @@ fn render_row(key: &Key) -> String {
     let newer =
         NACOS_3_3_NAMES.iter().filter(|(_, newer)| newer.name == key.name).map(|(name, _)| name);
     let aliases: Vec<_> = key.aliases.iter().chain(newer).map(|name| format!("`{name}`")).collect();
-    let mut description = escape(key.help);
+    let mut description = escape_markdown(key.help);
     if !aliases.is_empty() {
         description += &format!(" Also: {}.", aliases.join(", "));
     }
@@ -78,7 +78,7 @@ fn render_row(key: &Key) -> String {
     format!(
         "| `{}` | {default} | {description} | {} |\n",
         key.name,
-        escape(&key.value_type.allowed())
+        escape_markdown(&key.value_type.allowed())
     )
 }
 
@@ -92,14 +92,14 @@ fn render_page() -> String {
     for (title, _) in SECTIONS {
         page += &format!("\n## {title}\n\n");
         page += "| Key | Default | Description | Values |\n|---|---|---|---|\n";
-        page.extend(USED.iter().filter(|key| section(key) == *title).map(render_row));
+        page.extend(USED.iter().filter(|key| section_title(key) == *title).map(render_row));
     }
     page
 }
 
 #[test]
 fn the_settings_reference_is_current() {
-    let (path, page) = (root().join("docs/settings.md"), render_page());
+    let (path, page) = (repo_root().join("docs/settings.md"), render_page());
     if std::env::var_os("NACRE_BLESS").is_some() {
         fs::write(&path, &page).expect("write docs/settings.md");
     }

@@ -10,7 +10,7 @@ fn post(server: &Server, path: &str, form: &[(&str, &str)]) {
     http::request(server, "POST", &format!("/nacos/v3/admin/ai/{path}")).form(form).send_ok();
 }
 
-fn get(server: &Server, path: &str) -> Value {
+fn get_ai_data(server: &Server, path: &str) -> Value {
     http::request(server, "GET", &format!("/nacos/v3/admin/ai/{path}")).send().data()
 }
 
@@ -43,7 +43,7 @@ fn create_mcp_servers(server: &Server) {
     let [remote, address] = [remote, address].map(|it| it.to_string());
     post(server, "mcp", &[("serverSpecification", &remote), ("endpointSpecification", &address)]);
     until("the address is listed", || {
-        get(server, "mcp?mcpName=com.example/maps")["backendEndpoints"][0]["port"] == 81
+        get_ai_data(server, "mcp?mcpName=com.example/maps")["backendEndpoints"][0]["port"] == 81
     });
 }
 
@@ -65,7 +65,7 @@ fn nacos_mcp_router_lists_servers_and_publishes_their_tools() {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_registry_api_conforms_to_the_official_schema() {
+fn mcp_registry_api_conforms_to_the_official_schema() {
     if !has_tool("mcpregistry") {
         return;
     }
@@ -102,7 +102,8 @@ fn a2a_sdk_0_3_and_1_0_read_old_and_new_agent_cards() {
         [(old, json!({"X-Key": "secret"})), (new, json!({"Authorization": "Bearer secret"}))]
     {
         post(&server, "a2a", &[("agentCard", &card.to_string())]);
-        let served = get(&server, &format!("a2a?agentName={}", card["name"].as_str().unwrap()));
+        let served =
+            get_ai_data(&server, &format!("a2a?agentName={}", card["name"].as_str().unwrap()));
         for sdk in ["a2a03", "a2a1"] {
             let expected = json!({"url": url, "headers": headers});
             assert_eq!(run_json_tool(sdk, &[&served.to_string()]), expected, "{sdk}: {served}");

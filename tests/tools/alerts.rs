@@ -12,7 +12,7 @@ fn leading_identifier(text: &str) -> &str {
     text.split(|next: char| !next.is_ascii_alphanumeric() && next != '_').next().unwrap_or_default()
 }
 
-fn alerts_in(text: &str) -> BTreeSet<&str> {
+fn alert_names_in(text: &str) -> BTreeSet<&str> {
     text.match_indices("Nacre").map(|(start, _)| leading_identifier(&text[start..])).collect()
 }
 
@@ -27,7 +27,7 @@ pub fn series_selectors() -> BTreeSet<String> {
         }
     };
     let selectors: BTreeSet<_> = RULES.match_indices("nacre_").map(selector).collect();
-    assert!(selectors.len() >= alerts_in(RULES).len(), "{selectors:?}");
+    assert!(selectors.len() >= alert_names_in(RULES).len(), "{selectors:?}");
     selectors
 }
 
@@ -45,8 +45,8 @@ fn promtool_accepts_the_rules_and_their_tests_pass() {
 
 #[test]
 fn every_alert_is_tested_and_documented() {
-    let alerts = alerts_in(RULES);
+    let alerts = alert_names_in(RULES);
     assert_eq!(alerts.len(), RULES.matches("- alert:").count());
-    assert_eq!(alerts_in(include_str!("../../tuning/prometheus/alerts_test.yml")), alerts);
-    assert_eq!(alerts_in(include_str!("../../docs/monitoring.md")), alerts);
+    assert_eq!(alert_names_in(include_str!("../../tuning/prometheus/alerts_test.yml")), alerts);
+    assert_eq!(alert_names_in(include_str!("../../docs/monitoring.md")), alerts);
 }

@@ -13,7 +13,7 @@ use std::process::Command;
 
 const TOKEN: &str = "nacos:first-secret";
 
-fn start() -> Server {
+fn start_server() -> Server {
     let settings = ["-D", "nacre.consul.enabled=true", "-D", "nacos.core.auth.enabled=true"];
     let server = Server::start_with(&settings);
     http::send_ok(&server, "POST", "/nacos/v3/auth/user/admin?password=first-secret");
@@ -39,7 +39,7 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
         return;
     }
     for mode in ["refreshinterval=200ms", "watch=true"] {
-        let (server, port) = (start(), free_port());
+        let (server, port) = (start_server(), free_port());
         let rule = "Host(`shop.test`)";
         let metadata = json!({"traefik.enable": "true", "traefik.http.routers.shop.rule": rule});
         let metadata = [("metadata", &*metadata.to_string())];
@@ -90,7 +90,7 @@ fn prometheus_discovers_and_scrapes_tagged_instances() {
     if !has_tool("prometheusfull") {
         return;
     }
-    let (server, exporter) = (start(), start_backend("orders_total 7\n"));
+    let (server, exporter) = (start_server(), start_backend("orders_total 7\n"));
     change_instance(&server, "POST", "orders", exporter, &[("metadata", "tags=metrics,zone=east")]);
     change_instance(&server, "POST", "untagged", exporter, &[]);
     let discovery = json!({
@@ -113,7 +113,7 @@ fn prometheus_discovers_and_scrapes_tagged_instances() {
     change_instance(&server, "DELETE", "orders", exporter, &[]);
     has_sample(r#"service="billing""#);
     until("only billing is a target", || {
-        let targets = prometheus.api("/api/v1/targets")["activeTargets"].take();
+        let targets = prometheus.get_api_data("/api/v1/targets")["activeTargets"].take();
         let service = |target: &Value| target["labels"]["service"].clone();
         targets.as_array().expect("a list").iter().map(service).eq([json!("billing")])
     });

@@ -12,22 +12,22 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::{ChildStdout, Command, Stdio};
 
-struct Component {
+struct DaprComponent {
     process: Process,
     output: BufReader<ChildStdout>,
 }
 
-impl Component {
+impl DaprComponent {
     fn start(kind: &str, argument: &str) -> Result<Self, String> {
         let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/dapr"));
         command.args([kind, argument]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = Process(command.spawn().expect("run the component"));
         let output = BufReader::new(process.0.stdout.take().expect("a pipe"));
         let mut component = Self { process, output };
-        component.response().map(|_| component)
+        component.read_response().map(|_| component)
     }
 
-    fn response(&mut self) -> Result<Value, String> {
+    fn read_response(&mut self) -> Result<Value, String> {
         let mut line = String::new();
         self.output.read_line(&mut line).expect("a line");
         let mut response: Value = serde_json::from_str(&line).expect("a response");
@@ -39,12 +39,12 @@ impl Component {
 
     fn call(&mut self, command: &str) -> Result<Value, String> {
         writeln!(self.process.0.stdin.as_mut().expect("a pipe"), "{command}").expect("write");
-        self.response()
+        self.read_response()
     }
 
     fn close(mut self) {
         self.process.0.stdin = None;
-        assert_eq!(self.response(), Ok(json!("closed")));
+        assert_eq!(self.read_response(), Ok(json!("closed")));
     }
 }
 
@@ -76,13 +76,13 @@ fn the_consul_resolver_registers_resolves_and_deregisters() {
             "DaprHTTPPort": healthz.port(), "DaprInternalPort": dapr_port,
         });
         let metadata = json!({"Instance": instance, "Configuration": configuration});
-        Component::start("resolver", &metadata.to_string())
+        DaprComponent::start("resolver", &metadata.to_string())
     };
     let error = start("nacos:wrong", 1, json!({})).err().expect("a wrong password");
     assert!(error.contains("403"), "{error}");
     let start = |port, configuration| start("nacos:first-secret", port, configuration).unwrap();
     let mut callers = [start(1, json!({})), start(1, json!({"useCache": true}))];
-    let all_resolve = |callers: &mut [Component; 2], expected: Result<&str, &str>| {
+    let all_resolve = |callers: &mut [DaprComponent; 2], expected: Result<&str, &str>| {
         for caller in callers {
             until(&format!("{expected:?}"), || match (caller.call("resolve orders"), expected) {
                 (Ok(address), Ok(expected)) => address == expected,
@@ -134,7 +134,7 @@ fn the_redis_configuration_store_reads_and_subscribes_through_the_agent() {
     let _agent = Process(agent.current_dir(server.home()).spawn().expect("run the agent"));
     until("the agent listens", || TcpStream::connect(&redis).is_ok());
 
-    let mut store = Component::start("configuration", &redis).unwrap();
+    let mut store = DaprComponent::start("configuration", &redis).unwrap();
     until("all configs", || store.call("get") == Ok(json!({"color": "blue", "size": "large"})));
     assert_eq!(store.call("get color missing"), Ok(json!({"color": "blue"})));
 

@@ -18,12 +18,12 @@ const MANY_INSTANCES: usize = 150;
 const LONG_TTL: &str = "metadata=%7B%22preserved.heart.beat.timeout%22%3A%22600000%22%2C\
                     %22preserved.ip.delete.timeout%22%3A%22600000%22%7D";
 
-struct Node {
+struct DnsNode {
     server: Server,
     port: String,
 }
 
-impl Node {
+impl DnsNode {
     fn start(port: u16) -> Self {
         let server = Server::start_with(&["-D", &format!("nacre.dns.port={port}")]);
         Self { server, port: port.to_string() }
@@ -47,7 +47,7 @@ impl Node {
 }
 
 /// Repeats a query until its output satisfies `holds`: a registration takes a moment to propagate.
-fn until(mut query: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
+fn query_until(mut query: impl FnMut() -> String, holds: impl Fn(&str) -> bool) -> String {
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let output = query();
@@ -70,11 +70,11 @@ fn dig_resolves_services_without_warnings() {
     if !has_tool("dig") {
         return;
     }
-    let node = Node::start(free_port());
+    let node = DnsNode::start(free_port());
     node.register("Order.Service", "10.0.0.1");
     node.register("Order.Service", "10.0.0.2");
     let short = || node.dig(&["+short", "order-service.nacos"]);
-    until(short, |output| sorted_lines(output) == ["10.0.0.1", "10.0.0.2"]);
+    query_until(short, |output| sorted_lines(output) == ["10.0.0.1", "10.0.0.2"]);
     let srv = node.dig(&["+short", "SRV", "_http._tcp.order-service.DEFAULT_GROUP.public.nacos"]);
     let expected = ["0 100 8080 10.0.0.1.nacos.", "0 100 8080 10.0.0.2.nacos."];
     assert_eq!(sorted_lines(&srv), expected);
@@ -85,7 +85,7 @@ fn dig_resolves_services_without_warnings() {
     // curl sends one request per number in the range.
     node.register("crowd", &format!("10.0.1.[1-{MANY_INSTANCES}]"));
     let all = format!("ANSWER: {MANY_INSTANCES},");
-    let crowd = until(|| node.dig(&["crowd.nacos"]), |output| output.contains(&all));
+    let crowd = query_until(|| node.dig(&["crowd.nacos"]), |output| output.contains(&all));
     assert!(crowd.contains("retrying in TCP mode"), "{crowd}");
     for kind in ["A", "AAAA", "SRV", "SOA", "NS", "ANY", "TXT"] {
         for name in ["order-service.nacos", "nacos", "10.0.0.1.nacos"] {
@@ -109,9 +109,9 @@ fn java_resolves_services_through_jndi() {
     if !has_tool("java") || !has_tool("dig") {
         return;
     }
-    let node = Node::start(free_port());
+    let node = DnsNode::start(free_port());
     node.register("orders", "10.0.0.1");
-    until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
+    query_until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
     let (program, server) =
         (format!("{TOOLS_DIR}/Lookup.java"), format!("127.0.0.1:{}", node.port));
     for (kind, expected) in [("A", "10.0.0.1\n"), ("SRV", "0 100 8080 10.0.0.1.nacos.\n")] {
@@ -134,9 +134,9 @@ fn libc_resolvers_resolve_services() {
     if !is_free("127.0.0.1:53") {
         return skipped("port 53 is in use");
     }
-    let node = Node::start(53);
+    let node = DnsNode::start(53);
     node.register("orders", "10.0.0.1");
-    until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
+    query_until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
     let directory = Directory::new("resolver");
     let file = |name: &str| directory.path().join(name).to_string_lossy().into_owned();
     let [resolver, order, lookup] = ["resolv.conf", "nsswitch.conf", "lookup"].map(file);

@@ -154,13 +154,13 @@ fn bootstrap(nacre: u16, api: &str) -> Value {
 }
 
 /// Sends sequential requests through a proxy until it is stopped, and counts them.
-struct Traffic {
+struct TrafficGenerator {
     stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,
     thread: JoinHandle<Vec<String>>,
 }
 
-impl Traffic {
+impl TrafficGenerator {
     fn start(port: u16) -> Self {
         let (stop, sent) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
         let (stop_flag, counter) = (Arc::clone(&stop), Arc::clone(&sent));
@@ -185,7 +185,7 @@ impl Traffic {
         });
     }
 
-    fn finish(self) {
+    fn stop_and_check(self) {
         self.stop.store(true, Ordering::Relaxed);
         let failed = self.thread.join().expect("join the thread");
         let sent = self.sent.load(Ordering::Relaxed);
@@ -213,7 +213,7 @@ fn check_serves_during_changes(api: &str) {
     let envoy = Envoy::start(&server, api);
     envoy.wait_for_endpoints(&[(first, 1, "")]);
     until("a route", || get_text(envoy.port, "/").filter(|body| body == "fine"));
-    let traffic = Traffic::start(envoy.port);
+    let traffic = TrafficGenerator::start(envoy.port);
     let mut slowest = Duration::ZERO;
     for _ in 0..10 {
         change_instance(&server, "POST", second, "&weight=3");
@@ -243,7 +243,7 @@ fn check_serves_during_changes(api: &str) {
     envoy.wait_for_endpoints(&[(first, 1, ""), (second, 1, "")]);
     assert_eq!(modified(), before, "a restart changes no cluster");
     traffic.wait_for_requests(100);
-    traffic.finish();
+    traffic.stop_and_check();
     assert_eq!(envoy.stat("cluster_manager.cds.update_rejected"), 0);
 }
 

@@ -29,7 +29,7 @@ impl HealthServer {
     }
 }
 
-fn hosts(server: &Server) -> Vec<Value> {
+fn list_instances(server: &Server) -> Vec<Value> {
     let list = "/nacos/v1/ns/instance/list?serviceName=asking";
     let list = send_ok(server, "GET", list).json();
     list["hosts"].as_array().expect("instances").clone()
@@ -62,7 +62,7 @@ fn instances_that_opt_in_are_checked_over_grpc() {
     let probes_started = r#"nacre_health_probes_begun_total{how="grpc"} 4"#;
     let deadline = Instant::now() + Duration::from_secs(60);
     let matches = || {
-        let all = hosts(&server);
+        let all = list_instances(&server);
         let matches = |(port, _, healthy): &(i32, &str, bool)| {
             all.iter().any(|host| host["port"] == *port && host["healthy"] == *healthy)
         };
@@ -70,7 +70,7 @@ fn instances_that_opt_in_are_checked_over_grpc() {
         metrics.contains(probes_started) && expected.iter().all(matches)
     };
     while !matches() {
-        assert!(Instant::now() < deadline, "{:?}", hosts(&server));
+        assert!(Instant::now() < deadline, "{:?}", list_instances(&server));
         std::thread::sleep(Duration::from_millis(100));
     }
 }

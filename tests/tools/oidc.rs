@@ -46,7 +46,7 @@ impl Provider {
         line.trim().to_owned()
     }
 
-    fn request(&mut self, command: &str) -> String {
+    fn send_command(&mut self, command: &str) -> String {
         writeln!(self.stdin, "{command}").expect("the provider reads");
         self.read_line()
     }
@@ -101,21 +101,21 @@ fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
         run("curl", &["-s", "-X", "POST", "-H", &token, &address]).1
     };
 
-    let reader = provider.request("token reader");
+    let reader = provider.send_command("token reader");
     assert_eq!(query(&client, &reader, "dev"), FORBIDDEN, "the role has no permissions yet");
     assert!(permit(&reader).contains("authorization failed"), "not an administrator");
-    let admin = provider.request("token chief");
+    let admin = provider.send_command("token chief");
     assert!(permit(&admin).contains("add permission ok!"));
     assert_eq!(query(&client, &reader, "dev"), NOT_FOUND, "the read is allowed");
     assert_eq!(query(&client, &reader, "prod"), FORBIDDEN);
-    let es256 = provider.request("token curve");
+    let es256 = provider.send_command("token curve");
     assert_eq!(query(&client, &es256, "dev"), NOT_FOUND, "ES256");
 
-    let wrong_audience = provider.request("token stranger");
+    let wrong_audience = provider.send_command("token stranger");
     assert_eq!(query(&client, &wrong_audience, "dev"), INVALID, "wrong audience");
 
     // A token expires even while it is in the cache of verified tokens.
-    let short_lived = provider.request("token hasty");
+    let short_lived = provider.send_command("token hasty");
     let mut seen = String::new();
     let has_expired = (0..POLLS_MAX).any(|_| {
         std::thread::sleep(std::time::Duration::from_millis(50));
@@ -125,8 +125,8 @@ fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     assert!(has_expired, "{seen}");
 
     // After a key rotation, only tokens signed with the new keys are accepted, within seconds.
-    assert_eq!(provider.request("rotate"), "done");
-    let newer = provider.request("token reader");
+    assert_eq!(provider.send_command("rotate"), "done");
+    let newer = provider.send_command("token reader");
     let is_accepted = (0..POLLS_MAX).any(|_| {
         let seen = query(&client, &newer, "dev") == NOT_FOUND;
         if !seen {

@@ -138,7 +138,7 @@ impl Prometheus {
         http::request(self.port, "GET", target).try_send().ok()
     }
 
-    pub fn api(&self, target: &str) -> Value {
+    pub fn get_api_data(&self, target: &str) -> Value {
         let json = self.get(target).unwrap_or_else(|| panic!("no response\n{}", self.log())).json();
         assert_eq!(json["status"], "success", "{target}: {json}");
         json["data"].clone()
@@ -146,7 +146,7 @@ impl Prometheus {
 
     pub fn query(&self, query: &str) -> Vec<Value> {
         let escaped: String = query.bytes().map(|byte| format!("%{byte:02X}")).collect();
-        let data = self.api(&format!("/api/v1/query?query={escaped}"));
+        let data = self.get_api_data(&format!("/api/v1/query?query={escaped}"));
         data["result"].as_array().expect("a list").clone()
     }
 }
@@ -196,7 +196,7 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
         assert!(Instant::now() < deadline, "not discovered\n{}", prometheus.log());
         std::thread::sleep(POLL_INTERVAL);
     }
-    let targets = prometheus.api("/api/v1/targets?state=active");
+    let targets = prometheus.get_api_data("/api/v1/targets?state=active");
     let mut targets = targets["activeTargets"].as_array().expect("a list").iter();
     let is_itself = |target: &&Value| {
         target["discoveredLabels"]["__address__"] == server.address()

@@ -21,13 +21,13 @@ const WEIGHT_SAMPLES: u32 = 400;
 /// The number of buffered lines. The client blocks when the buffer is full.
 const LINES_MAX: usize = 1_024;
 
-struct Client {
+struct ProxylessClient {
     child: Process,
     lines: Receiver<String>,
     latest: VecDeque<u16>,
 }
 
-impl Client {
+impl ProxylessClient {
     fn start(server: &Server, tool: &str, script: &[&str]) -> Self {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
         let bootstrap = json!({
@@ -64,7 +64,7 @@ impl Client {
         panic!("the client has stopped, after responses from {:?}: {errors}", self.latest);
     }
 
-    fn begin(&mut self) {
+    fn start_calls(&mut self) {
         let mut input = self.child.stdin.take().expect("a pipe");
         input.write_all(b"\n").expect("the client reads");
     }
@@ -104,12 +104,12 @@ fn check_discovery(tool: &str, script: &[&str]) {
         return;
     }
     let mut server = Server::start();
-    let mut client = Client::start(&server, tool, script);
+    let mut client = ProxylessClient::start(&server, tool, script);
     let ports = client.read_line();
     let ports: Vec<u16> = ports.split(' ').map(|port| port.parse().expect("a port")).collect();
     let [first, second, third] = ports[..] else { panic!("{ports:?}") };
     change_instance(&server, "POST", first, "");
-    client.begin();
+    client.start_calls();
     client.wait_for_servers(&[first]);
     change_instance(&server, "POST", second, "&weight=3");
     client.wait_for_servers(&[first, second]);

@@ -15,10 +15,10 @@ const EVENTS: &str = "nacre.events.v1.EventService";
 
 /// Calls a method with grpcurl. Returns the response, or grpcurl's error output.
 fn call(server: &Server, service: &str, method: &str, request: &Value) -> Result<Value, String> {
-    call_as(server, (service, method), request, &[])
+    call_with_args(server, (service, method), request, &[])
 }
 
-fn call_as(
+fn call_with_args(
     server: &Server,
     (service, method): (&str, &str),
     request: &Value,
@@ -34,14 +34,14 @@ fn call_as(
     }
 }
 
-struct Stream {
+struct GrpcurlStream {
     child: Process,
     responses: serde_json::StreamDeserializer<'static, Responses, Value>,
 }
 
 type Responses = serde_json::de::IoRead<BufReader<ChildStdout>>;
 
-impl Stream {
+impl GrpcurlStream {
     fn open(server: &Server, service: &str, method: &str, request: &Value) -> Self {
         let program = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("target/tools/grpcurl");
         let mut child = Command::new(program)
@@ -70,7 +70,7 @@ impl Stream {
         }
     }
 
-    fn until(&mut self, predicate: impl Fn(&Value) -> bool) -> Value {
+    fn next_matching(&mut self, predicate: impl Fn(&Value) -> bool) -> Value {
         loop {
             let response = self.next();
             if predicate(&response) {
@@ -82,12 +82,12 @@ impl Stream {
 
 fn ports(response: &Value) -> Vec<u64> {
     let instances = response["instances"].as_array().into_iter().flatten();
-    let mut ports: Vec<u64> = instances.filter_map(|instance| instance["port"].as_u64()).collect();
+    let mut ports: Vec<u64> = instances.filter_map(|host| host["port"].as_u64()).collect();
     ports.sort_unstable();
     ports
 }
 
-fn instance(port: u16) -> Value {
+fn instance_request(port: u16) -> Value {
     json!({"service": {"name": "orders"}, "instance": {"ip": "192.0.2.1", "port": port}})
 }
 
@@ -98,31 +98,31 @@ fn typed_clients_register_query_and_are_notified() {
     }
     let server = Server::start();
     let orders = json!({"service": {"name": "orders"}});
-    let mut watcher = Stream::open(&server, NAMING, "Subscribe", &orders);
+    let mut watcher = GrpcurlStream::open(&server, NAMING, "Subscribe", &orders);
     assert_eq!(ports(&watcher.next()), [0; 0]);
-    let registered = call(&server, NAMING, "RegisterInstance", &instance(80));
+    let registered = call(&server, NAMING, "RegisterInstance", &instance_request(80));
     assert_eq!(registered, Ok(json!({"leaseMs": 30_000})));
-    let first = watcher.until(|response| ports(response) == [80]);
+    let first = watcher.next_matching(|response| ports(response) == [80]);
     let list = "/nacos/v1/ns/instance/list?serviceName=orders";
     let seen = get_text(server.http_port(), list).expect("the list over HTTP");
     assert!(seen.contains(r#""ip":"192.0.2.1","port":80"#), "{seen}");
 
-    let held = Stream::open(&server, NAMING, "HoldInstance", &instance(81));
-    watcher.until(|response| ports(response) == [80, 81]);
+    let held = GrpcurlStream::open(&server, NAMING, "HoldInstance", &instance_request(81));
+    watcher.next_matching(|response| ports(response) == [80, 81]);
     drop(held);
-    watcher.until(|response| ports(response) == [80]);
+    watcher.next_matching(|response| ports(response) == [80]);
 
     let after = json!({"service": {"name": "orders"}, "afterRevision": first["revision"]});
-    let mut resumed = Stream::open(&server, NAMING, "Subscribe", &after);
+    let mut resumed = GrpcurlStream::open(&server, NAMING, "Subscribe", &after);
     assert_eq!(ports(&resumed.next()), [80], "a state newer than afterRevision");
     let found = call(&server, NAMING, "QueryInstances", &orders).expect("the instances");
     assert_eq!(found["instances"][0]["healthy"], true);
-    assert_eq!(call(&server, NAMING, "RenewLease", &instance(80)), Ok(json!({})));
+    assert_eq!(call(&server, NAMING, "RenewLease", &instance_request(80)), Ok(json!({})));
     let names = call(&server, NAMING, "ListServices", &json!({}));
     assert_eq!(names, Ok(json!({"names": ["orders"], "total": 1})));
-    assert_eq!(call(&server, NAMING, "DeregisterInstance", &instance(80)), Ok(json!({})));
-    watcher.until(|response| ports(response).is_empty());
-    let error = call(&server, NAMING, "RenewLease", &instance(80)).expect_err("it is gone");
+    assert_eq!(call(&server, NAMING, "DeregisterInstance", &instance_request(80)), Ok(json!({})));
+    watcher.next_matching(|response| ports(response).is_empty());
+    let error = call(&server, NAMING, "RenewLease", &instance_request(80)).expect_err("it is gone");
     assert!(error.contains("NotFound"), "{error}");
 }
 
@@ -229,7 +229,7 @@ fn typed_clients_publish_conditionally_and_watch() {
     }
     let server = Server::start();
     let key = json!({"dataId": "app.yaml"});
-    let mut watcher = Stream::open(&server, CONFIG, "WatchConfig", &json!({"key": key}));
+    let mut watcher = GrpcurlStream::open(&server, CONFIG, "WatchConfig", &json!({"key": key}));
     assert_eq!(watcher.next()["absent"], true);
     let publish = |content: &str, if_md5: &Value| {
         let request = json!({"key": key, "content": content, "type": "yaml", "ifMd5": if_md5});
@@ -261,10 +261,10 @@ fn typed_clients_watch_events_and_resume() {
     let server = Server::start();
     let has_events = |response: &Value| response["events"] != json!([]);
     let kinds = json!(["INSTANCE_REGISTERED", "INSTANCE_REMOVED"]);
-    let mut watcher = Stream::open(&server, EVENTS, "WatchEvents", &json!({"kinds": kinds}));
+    let mut watcher = GrpcurlStream::open(&server, EVENTS, "WatchEvents", &json!({"kinds": kinds}));
     assert!(!has_events(&watcher.next()), "no past events are sent");
-    let held = Stream::open(&server, NAMING, "HoldInstance", &instance(80));
-    let told = watcher.until(has_events);
+    let held = GrpcurlStream::open(&server, NAMING, "HoldInstance", &instance_request(80));
+    let told = watcher.next_matching(has_events);
     let event = &told["events"][0];
     assert_eq!((&event["kind"], &told["lost"]), (&json!("INSTANCE_REGISTERED"), &json!(false)));
     assert_eq!(event["instance"]["service"]["name"], "orders", "{event}");
@@ -273,8 +273,8 @@ fn typed_clients_watch_events_and_resume() {
     drop(watcher);
     drop(held);
     let after = json!({"kinds": kinds, "resume": told["resume"]});
-    let mut resumed = Stream::open(&server, EVENTS, "WatchEvents", &after);
-    let told = resumed.until(has_events);
+    let mut resumed = GrpcurlStream::open(&server, EVENTS, "WatchEvents", &after);
+    let told = resumed.next_matching(has_events);
     assert_eq!(told["events"][0]["kind"], "INSTANCE_REMOVED", "{told}");
     assert_eq!(told["lost"], false, "{told}");
     let error = call(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("invalid");
@@ -288,7 +288,7 @@ fn typed_errors_name_the_field() {
     }
     let server = Server::start();
     let with = |field: &str, value: Value| {
-        let mut request = instance(80);
+        let mut request = instance_request(80);
         request["instance"][field] = value;
         request
     };
@@ -311,7 +311,8 @@ fn typed_calls_require_authentication() {
         return;
     }
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    let error = call(&server, NAMING, "RegisterInstance", &instance(80)).expect_err("nobody");
+    let error =
+        call(&server, NAMING, "RegisterInstance", &instance_request(80)).expect_err("nobody");
     assert!(error.contains("Unauthenticated"), "{error}");
     let error = call(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
     assert!(error.contains("Unauthenticated"), "{error}");
@@ -326,9 +327,10 @@ fn typed_calls_require_authentication() {
     let header = format!("password: {password}");
     let login = ["-H", "username: nacos", "-H", &header];
     let register = (NAMING, "RegisterInstance");
-    let registered = call_as(&server, register, &instance(80), &login);
+    let registered = call_with_args(&server, register, &instance_request(80), &login);
     assert!(registered.is_ok(), "{registered:?}");
     let wrong = ["-H", "username: nacos", "-H", "password: wrong"];
-    let error = call_as(&server, register, &instance(80), &wrong).expect_err("a wrong password");
+    let error = call_with_args(&server, register, &instance_request(80), &wrong)
+        .expect_err("a wrong password");
     assert!(error.contains("Unauthenticated"), "{error}");
 }

@@ -61,7 +61,7 @@ fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Ve
     let started_at = Instant::now();
     let mut sent = peer.send(opening);
     let mut number = 0;
-    while sent.is_ok() && number < FRAMES_MAX && !has_ended(&mut peer) {
+    while sent.is_ok() && number < FRAMES_MAX && !is_closed(&mut peer) {
         // Avoid `flat_map`: in a debug build, bytewise copying would use most of the time limit.
         let chunk = (number..number + CHUNK_FRAMES).map(flood).collect::<Vec<_>>().concat();
         number += CHUNK_FRAMES;
@@ -74,7 +74,7 @@ fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Ve
 }
 
 /// Whether GOAWAY or the end of the connection has arrived; does not wait.
-fn has_ended(peer: &mut RawPeer) -> bool {
+fn is_closed(peer: &mut RawPeer) -> bool {
     loop {
         match peer.next_frame(Duration::from_micros(1)) {
             Ok(frame) if frame.is(kind::GOAWAY, 0) => return true,
@@ -276,7 +276,7 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
     // output: no progress for 30 s.
     let deadline = Instant::now() + WAIT;
     let mut stream = 5;
-    while !has_ended(&mut peer) {
+    while !is_closed(&mut peer) {
         assert!(Instant::now() < deadline, "the peer was not disconnected");
         let _ = peer.send_unary(stream, "HealthCheckRequest", b"{}");
         stream += 2;

@@ -19,7 +19,7 @@ fn reply(status: u16, text: &str) -> (u16, String) {
 }
 
 #[test]
-fn list_is_created_read_and_deleted() {
+fn server_list_is_created_read_and_deleted() {
     let mut server = Server::start();
     let list = "/shop/east";
     assert_eq!(request(&server, "GET", list), reply(404, "product=shop not found."));
@@ -123,7 +123,7 @@ fn lists_are_public_but_writes_require_an_administrator() {
         assert_eq!(http.request_with("POST", &put, &lines, b"").status, 403);
         assert_eq!(http.request_with("DELETE", &put, &lines, b"").status, 403);
     }
-    let lines = format!("accessToken: {}\r\n", auth.admin);
+    let lines = format!("accessToken: {}\r\n", auth.admin_token);
     assert_eq!(http.request_with("POST", &put, &lines, b"").status, 200);
     assert_eq!(http.request("GET", "/shop/serverlist").text(), "10.0.0.1:8848\n");
 }

@@ -38,7 +38,7 @@ impl MockKms {
 
     fn listen(&mut self) {
         let key = self.key.clone();
-        self.server = Some(GrpcServer::on_socket(&self.socket, move |path, message| {
+        self.server = Some(GrpcServer::listen_on_socket(&self.socket, move |path, message| {
             let key = key.load(Ordering::SeqCst);
             let shift = |bytes: &[u8], by: u8| -> Vec<u8> {
                 bytes.iter().map(|byte| byte.wrapping_add(by)).collect()
@@ -99,7 +99,7 @@ fn leaking_files(dir: &Path, secrets: &[&[u8]]) -> Vec<PathBuf> {
 
 const CONFIG_PATH: &str = "/nacos/v1/cs/configs?dataId=db&group=G";
 
-fn publish(server: &Server) {
+fn publish_secret(server: &Server) {
     send_ok(server, "POST", &format!("{CONFIG_PATH}&content={SECRET}"));
 }
 
@@ -113,10 +113,10 @@ fn directory_and_backup_contain_no_plaintext() {
     let mut service = MockKms::start(scratch.path());
     let setting = service.kms_setting();
     let mut server = Server::start_with(&["-D", &setting]);
-    publish(&server);
+    publish_secret(&server);
     let dir = data_dir(&server);
     let backup = scratch.path().join("backup");
-    tool(&dir, &["backup", backup.to_str().unwrap()]).expect_ok();
+    run_tool(&dir, &["backup", backup.to_str().unwrap()]).expect_ok();
     // The KMS rotates its key; no restart is needed.
     let envelope = || fs::read_to_string(dir.join("raft/data.key")).expect("the envelope");
     assert!(envelope().contains("key-1"));
@@ -128,16 +128,16 @@ fn directory_and_backup_contain_no_plaintext() {
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?dataId=x&group=G&content={SECRET}2"));
     assert!(serves_secret(&server));
     let second = scratch.path().join("second");
-    tool(&dir, &["backup", second.to_str().unwrap()]).assert_exit(2, "key service");
+    run_tool(&dir, &["backup", second.to_str().unwrap()]).assert_exit(2, "key service");
     assert!(!second.exists());
     server.terminate();
     assert_eq!(leaking_files(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     assert_eq!(leaking_files(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
-    tool(&dir, &["verify"]).assert_exit(2, "key service");
+    run_tool(&dir, &["verify"]).assert_exit(2, "key service");
     // Once the KMS is back, everything works, even without the setting: `data.key` names the KMS.
     service.listen();
-    tool(&dir, &["verify"]).assert_exit(0, "fine");
-    tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
+    run_tool(&dir, &["verify"]).assert_exit(0, "fine");
+    run_tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
     server.start_again();
     assert!(serves_secret(&server));
     server.terminate();
@@ -152,8 +152,8 @@ fn directory_and_backup_contain_no_plaintext() {
         fs::write(target.join("conf/application.properties"), settings).expect("the settings");
         let arguments: Vec<_> =
             ["restore", backup.to_str().unwrap()].into_iter().chain(flag).collect();
-        tool(&target, &arguments).expect_ok();
-        tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
+        run_tool(&target, &arguments).expect_ok();
+        run_tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
         assert_eq!(
             !leaking_files(&target, &[SECRET.as_bytes()]).is_empty(),
             is_plaintext,
@@ -167,31 +167,31 @@ fn encryption_enabled_by_flag_survives_restore_and_reset() {
     let scratch = scratch_dir("at-rest-replace");
     let mut service = MockKms::start(scratch.path());
     let mut server = Server::start();
-    publish(&server);
+    publish_secret(&server);
     let (dir, backup) = (data_dir(&server), scratch.path().join("backup"));
     let backup = backup.to_str().unwrap();
-    tool(&dir, &["backup", backup]).expect_ok();
+    run_tool(&dir, &["backup", backup]).expect_ok();
     server.terminate();
     server.add_arguments(&["-D", &service.kms_setting()]);
     server.start_again();
     server.terminate();
 
     service.server = None;
-    tool(&dir, &["restore", "--replace", backup]).assert_exit(2, "key service");
+    run_tool(&dir, &["restore", "--replace", backup]).assert_exit(2, "key service");
     service.listen();
-    tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
-    tool(&dir, &["cluster", "reset"]).assert_exit(0, "previous data");
+    run_tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
+    run_tool(&dir, &["cluster", "reset"]).assert_exit(0, "previous data");
     // Simulate a reset that was interrupted between its two renames.
     std::fs::rename(dir.join("raft"), dir.join("raft.reset")).expect("rename");
-    tool(&dir, &["cluster", "reset"]).expect_ok();
+    run_tool(&dir, &["cluster", "reset"]).expect_ok();
     assert!(dir.join("raft/data.key").exists());
-    tool(&dir, &["restore", "--replace", backup]).assert_exit(0, "encryption at rest: on");
+    run_tool(&dir, &["restore", "--replace", backup]).assert_exit(0, "encryption at rest: on");
     assert_eq!(leaking_files(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();
     assert!(serves_secret(&server));
 
     let empty = scratch.path().join("empty");
-    tool(&empty, &["restore", backup, "-D", &service.kms_setting()]).expect_ok();
+    run_tool(&empty, &["restore", backup, "-D", &service.kms_setting()]).expect_ok();
     assert_eq!(leaking_files(&empty, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
 
@@ -200,29 +200,29 @@ fn damaged_key_file_allows_restore_and_reset_and_keeps_encryption() {
     let scratch = scratch_dir("at-rest-damaged");
     let service = MockKms::start(scratch.path());
     let mut server = Server::start();
-    publish(&server);
+    publish_secret(&server);
     let dir = data_dir(&server);
     let backups = ["plain", "encrypted"].map(|name| scratch.path().join(name));
     let [plain, encrypted] = backups.each_ref().map(|path| path.to_str().unwrap());
-    tool(&dir, &["backup", plain]).expect_ok();
+    run_tool(&dir, &["backup", plain]).expect_ok();
     server.terminate();
-    tool(&dir, &["restore", "--replace", plain, "-D", &service.kms_setting()]).expect_ok();
-    tool(&dir, &["backup", encrypted]).expect_ok();
+    run_tool(&dir, &["restore", "--replace", plain, "-D", &service.kms_setting()]).expect_ok();
+    run_tool(&dir, &["backup", encrypted]).expect_ok();
     let damage = || fs::write(dir.join("raft/data.key"), "junk").expect("damage the key");
 
     damage();
-    tool(&dir, &["restore", "--replace", encrypted]).assert_exit(0, "encryption at rest: on");
+    run_tool(&dir, &["restore", "--replace", encrypted]).assert_exit(0, "encryption at rest: on");
     damage();
-    tool(&dir, &["restore", "--replace", plain]).assert_exit(2, "--plaintext");
+    run_tool(&dir, &["restore", "--replace", plain]).assert_exit(2, "--plaintext");
     for _ in 0..2 {
-        tool(&dir, &["cluster", "reset"]).assert_exit(0, "only with nacre.data.kms");
+        run_tool(&dir, &["cluster", "reset"]).assert_exit(0, "only with nacre.data.kms");
     }
     server.respawn();
     let exit = server.wait_exit(nacre_testkit::wait::WAIT);
     assert_eq!(exit.and_then(|status| status.code()), Some(5), "{}", server.log_tail());
     server.add_arguments(&["-D", &service.kms_setting()]);
     server.start_again();
-    publish(&server);
+    publish_secret(&server);
     server.terminate();
     assert_eq!(leaking_files(&dir.join("raft"), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
@@ -233,19 +233,19 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     let mut service = MockKms::start(scratch.path());
     let backups = scratch.path().join("backups");
     let mut server = scheduled::start_with_backups(&backups, 1, &["-D", &service.kms_setting()]);
-    publish(&server);
+    publish_secret(&server);
     scheduled::wait_for_backups(&server, 2);
     // If the KMS is unavailable, the backup fails instead of being written in plaintext.
     service.server = None;
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data_dir(&server), &["status"]).assert_exit(1, "key service");
+    run_tool(&data_dir(&server), &["status"]).assert_exit(1, "key service");
     server.terminate();
     assert_eq!(leaking_files(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     service.listen();
     let (newest, target) =
         (scheduled::list_backups(&backups).pop().unwrap(), scratch.path().join("new"));
-    tool(&target, &["restore", newest.to_str().unwrap()]).expect_ok();
-    tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
+    run_tool(&target, &["restore", newest.to_str().unwrap()]).expect_ok();
+    run_tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
 }
 
 #[test]
@@ -280,11 +280,11 @@ fn a_panic_in_the_key_service_client_fails_only_that_call() {
     let service = MockKms::start(scratch.path());
     let server = crate::wire::jobs::server_with_failpoint("kms", &["-D", &service.kms_setting()]);
     assert!(server.log().contains("internal error in kms"), "{}", server.log());
-    publish(&server);
+    publish_secret(&server);
 }
 
 #[test]
-fn appended_instances_are_encrypted_and_loaded() {
+fn instances_file_appends_are_encrypted_and_reloaded() {
     let scratch = scratch_dir("at-rest-instances");
     let kms = MockKms::start(scratch.path());
     let mut server = Server::start();

@@ -3,7 +3,7 @@
 use crate::wire::auth::{AuthServer, FORBIDDEN, grpc};
 use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, run_tool_with, tool};
+use crate::wire::tool::{data_dir, run_tool, run_tool_with};
 use nacre_api::http_api::consul;
 use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
 use nacre_client::Profile;
@@ -32,7 +32,7 @@ impl<'a> AuditReader<'a> {
     }
 
     /// Returns the request records written since the last call.
-    fn take(&mut self) -> Vec<Value> {
+    fn take_records(&mut self) -> Vec<Value> {
         let log = self.server.log();
         let end = log.rfind('\n').map_or(0, |last| last + 1).max(self.offset);
         let new = &log[std::mem::replace(&mut self.offset, end)..end];
@@ -46,7 +46,7 @@ impl<'a> AuditReader<'a> {
     /// Asserts that there is exactly one new record, with these fields.
     #[track_caller]
     fn expect(&mut self, fields: &Value) {
-        let records = self.take();
+        let records = self.take_records();
         let [record] = &records[..] else { panic!("expected {fields}, got {records:#?}") };
         for (name, value) in fields.as_object().expect("an object") {
             assert_eq!(&record[name], value, "{name} of {record}");
@@ -93,7 +93,7 @@ const QUERY: &str = "namespaceId=dev&tenant=dev&group=G&groupName=G&dataId=d&con
     &newPassword=hidden-2";
 
 #[test]
-fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
+fn every_write_route_is_audited_whether_allowed_or_denied() {
     let proxy = ["-D", "nacre.http.trusted-proxies=127.0.0.1"];
     let auth = AuthServer::start_with(&[&JSON_LOG[..], &proxy].concat());
     let reader = auth.create_user("reader", "dev:*:*", "r");
@@ -104,10 +104,10 @@ fn every_route_that_writes_leaves_a_record_when_allowed_and_when_denied() {
         let from = format!("192.0.2.{}", index % 200);
         for method in methods(row.verb) {
             let target = format!("{}?{QUERY}&username=other", row.full_path("/nacos"));
-            for (user, token) in [("reader", &reader), ("nacos", &auth.admin)] {
+            for (user, token) in [("reader", &reader), ("nacos", &auth.admin_token)] {
                 let headers = format!("accessToken: {token}\r\nX-Forwarded-For: {from}\r\n");
                 let status = http.request_with(method, &target, &headers, b"").status;
-                let entries = records.take();
+                let entries = records.take_records();
                 let context = format!("{method} {} by {user}: {status} {entries:?}", row.path);
                 let is_heartbeat = row.path.ends_with("/beat") && user == "nacos";
                 let is_first_admin = row.path.ends_with("/admin");
@@ -171,7 +171,7 @@ fn each_command_is_recorded_with_its_operation_and_object() {
     }
     let stale = "casMd5: 0\r\nX-Forwarded-For: 192.0.2.9\r\n";
     publish_ok(&server, "", "audited", "hidden", "");
-    records.take();
+    records.take_records();
     send_with(&server, "POST", &format!("{CONFIGS}&content=hidden"), stale, b"");
     records.expect(&json!({"result": "rejected", "from": "127.0.0.1", "client_ip": "192.0.2.9"}));
 }
@@ -194,7 +194,8 @@ fn an_import_has_a_record_for_each_config() {
     let mut records = AuditReader::from_now(&server);
     let path = format!("{ADMIN}/import?namespaceId=to");
     import(&server, &path, &file.body);
-    let objects: Vec<_> = records.take().iter_mut().map(|record| record["object"].take()).collect();
+    let objects: Vec<_> =
+        records.take_records().iter_mut().map(|record| record["object"].take()).collect();
     assert_eq!(objects, ["to:G:config/a", "to:G:config/b"]);
     assert_eq!(import(&server, &path, b"not a zip file").status, 200);
     records.expect(&json!({"outcome": "200", "result": "rejected"}));
@@ -227,7 +228,7 @@ fn sdk_writes_are_recorded_and_have_an_author() {
     grpc(&client(&auth.server), "InstanceRequest", &instance, &[("accessToken", &reader)]);
     records.expect(&json!({"what": "InstanceRequest", "result": "denied"}));
     let path = "/nacos/v3/admin/cs/history/list?namespaceId=dev&groupName=G&dataId=d";
-    let history = auth.send("GET", path, "", &auth.admin).json();
+    let history = auth.send("GET", path, "", &auth.admin_token).json();
     let rows = history["data"]["pageItems"].as_array().expect("rows");
     assert_eq!(rows.iter().map(|row| &row["srcUser"]).collect::<Vec<_>>(), ["writer", "writer"]);
 }
@@ -267,7 +268,7 @@ fn typed_writes_are_recorded() {
             "dev:G:naming/s",
         ),
     ] {
-        call_typed(&auth.server, path, &message, &auth.admin);
+        call_typed(&auth.server, path, &message, &auth.admin_token);
         records.expect(&json!({"api": "typed", "user": "nacos", "object": object, "result": "ok"}));
         call_typed(&auth.server, path, &message, &reader);
         records.expect(&json!({"user": "reader", "object": object, "result": "denied"}));
@@ -283,7 +284,7 @@ fn admin_socket_commands_are_recorded() {
     let user = format!("uid:{}", rustix::process::geteuid().as_raw());
     run_tool_with(&data_dir(&server), &["user", "add", "u"], "hidden-1\n").expect_ok();
     records.expect(&json!({"api": "admin", "user": user, "operation": "user.create"}));
-    tool(&data_dir(&server), &["cluster", "remove", "127.0.0.1:1"]);
+    run_tool(&data_dir(&server), &["cluster", "remove", "127.0.0.1:1"]);
     let object = "member/127.0.0.1:1";
     records.expect(&json!({"operation": "member.remove", "object": object, "result": "rejected"}));
 }
@@ -307,9 +308,9 @@ fn denied_write_flood_is_rate_limited_but_allowed_writes_are_recorded() {
         sent += 100;
         metric(&auth.server, suppressed) > 0.0
     });
-    assert_eq!(records.take().len() + metric(&auth.server, suppressed) as usize, sent);
+    assert_eq!(records.take_records().len() + metric(&auth.server, suppressed) as usize, sent);
     assert_eq!(
-        send(&auth.server, "DELETE", &format!("{CONFIGS}&accessToken={}", auth.admin)).status,
+        send(&auth.server, "DELETE", &format!("{CONFIGS}&accessToken={}", auth.admin_token)).status,
         200
     );
     records.expect(&json!({"operation": "config.delete", "user": "nacos"}));
@@ -323,7 +324,7 @@ fn logins_and_credential_baselines_are_not_recorded() {
         assert_eq!(auth.send("POST", path, "username=hidden&password=x", "").status, 403);
         assert_eq!(auth.send("POST", path, "username=hidden", "a.b.c").status, 403);
     }
-    assert!(records.take().is_empty());
+    assert!(records.take_records().is_empty());
     // The server proposed the administrator's credential baselines earlier. This write ensures that
     // the proposal has been applied.
     auth.create_user("reader", "dev:*:*", "r");

@@ -14,7 +14,7 @@ pub const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 
 pub struct AuthServer {
     pub server: Server,
-    pub admin: String,
+    pub admin_token: String,
 }
 
 impl AuthServer {
@@ -29,7 +29,7 @@ impl AuthServer {
         assert_eq!(response.status, 200, "{}", response.text());
         assert_eq!(response.json()["data"]["username"], "nacos");
         let admin = log_in(&server, "nacos", "first-secret");
-        Self { server, admin }
+        Self { server, admin_token: admin }
     }
 
     pub fn send(&self, method: &str, target: &str, form: &str, token: &str) -> Response {
@@ -37,7 +37,7 @@ impl AuthServer {
     }
 
     pub fn admin_ok(&self, method: &str, target: &str, form: &str) {
-        let response = self.send(method, target, form, &self.admin);
+        let response = self.send(method, target, form, &self.admin_token);
         assert_eq!(response.status, 200, "{method} {target}: {}", response.text());
         assert_eq!(response.json()["code"], 0);
     }
@@ -88,7 +88,7 @@ pub fn grpc(client: &Client, kind: &str, body: &Value, headers: &[(&str, &str)])
 #[test]
 fn grpc_and_http_enforce_permissions() {
     let auth = AuthServer::start();
-    let (server, admin) = (&auth.server, &auth.admin);
+    let (server, admin) = (&auth.server, &auth.admin_token);
     let dev = auth.create_user("dev", "dev:*:*", "r");
     let client = client_as(server, Profile::module("config"));
     let publish = json!({"dataId": "d", "group": "G", "tenant": "dev", "content": "x"});
@@ -154,7 +154,7 @@ fn per_request_password_authenticates() {
 #[test]
 fn user_changes_apply_immediately_and_survive_a_restart() {
     let mut auth = AuthServer::start();
-    let admin = auth.admin.clone();
+    let admin = auth.admin_token.clone();
     let again = post(&auth.server, "/nacos/v3/auth/user/admin", "password=second", "");
     assert_eq!((again.status, &again.json()["code"]), (200, &409.into()));
     let bob = auth.create_user("bob", "dev:*:*", "rw");
@@ -279,7 +279,7 @@ fn any_login_succeeds_if_authentication_is_disabled() {
 fn long_polls_and_row_ids_are_authorized_per_config() {
     let auth = AuthServer::start();
     let dev = auth.create_user("dev", "dev:*:*", "rw");
-    let AuthServer { server, admin } = &auth;
+    let AuthServer { server, admin_token: admin } = &auth;
     let configs = "/nacos/v1/cs/configs";
     for namespace in ["dev", "prod"] {
         let path = format!("{configs}?dataId=d&group=G&tenant={namespace}&content=x");
@@ -309,7 +309,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
     for token in ["", &*dev] {
         assert_eq!(poll(&record("prod"), token).status, 403);
     }
-    assert_lasted(started_at.elapsed(), std::time::Duration::from_secs(2));
+    assert_elapsed(started_at.elapsed(), std::time::Duration::from_secs(2));
     // A row id has no namespace, so the row's namespace is authorized, not the `tenant` sent.
     let list = "/nacos/v3/admin/cs/config/list?namespaceId=prod";
     let page = send(server, "GET", list, "", admin).json();
@@ -321,7 +321,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
 }
 
 #[test]
-fn names_of_external_users_have_no_local_password() {
+fn ldap_and_oidc_user_names_cannot_log_in_with_a_local_password() {
     let auth = AuthServer::start();
     for name in ["LDAP_carol", "OIDC_carol"] {
         let form = format!("username={name}&password=nacos");
@@ -334,7 +334,7 @@ fn names_of_external_users_have_no_local_password() {
 fn control_character_in_user_name_is_named_in_the_error() {
     let auth = AuthServer::start();
     let response =
-        auth.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &auth.admin);
+        auth.send("POST", "/nacos/v3/auth/user", "username=a%0Ab&password=x", &auth.admin_token);
     assert!(response.text().contains("contains a control character"), "{}", response.text());
 }
 

@@ -37,7 +37,7 @@ const LIST_PATH: &str = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=de
 #[test]
 fn forged_tokens_are_rejected() {
     let auth = AuthServer::start();
-    let parts: Vec<&str> = auth.admin.split('.').collect();
+    let parts: Vec<&str> = auth.admin_token.split('.').collect();
     let none = URL_SAFE_NO_PAD.encode(r#"{"alg":"none"}"#);
     let payload = URL_SAFE_NO_PAD.encode(ADMIN_CLAIMS);
     let tokens = [
@@ -51,7 +51,7 @@ fn forged_tokens_are_rejected() {
         // Signatures: from another payload, truncated, too long, and missing.
         format!("{}.{payload}.{}", parts[0], parts[2]),
         format!("{}.{}.{}", parts[0], parts[1], &parts[2][..20]),
-        format!("{}A", auth.admin),
+        format!("{}A", auth.admin_token),
         format!("{}.{}.", parts[0], parts[1]),
         format!("{}.{}", parts[0], parts[1]),
         "AUTH_DISABLED".to_owned(),
@@ -70,7 +70,7 @@ fn forged_tokens_are_rejected() {
             assert_eq!(response["errorCode"], 403, "{token}: {response}");
         }
     }
-    assert_eq!(auth.send("GET", LIST_PATH, "", &auth.admin).status, 200);
+    assert_eq!(auth.send("GET", LIST_PATH, "", &auth.admin_token).status, 200);
 }
 
 #[test]
@@ -132,8 +132,8 @@ fn credentials_are_accepted_in_query_body_and_headers() {
     };
     let (user, password) = ("username=nacos", "password=first-secret");
     for path in ["/nacos/v1/auth/login", LOGIN, "/nacos/v3/auth/user/login"] {
-        let token = format!("accessToken: {}\r\n", auth.admin);
-        let bearer = format!("authorization: Bearer {}\r\n", auth.admin);
+        let token = format!("accessToken: {}\r\n", auth.admin_token);
+        let bearer = format!("authorization: Bearer {}\r\n", auth.admin_token);
         let headers = "username: nacos\r\npassword: first-secret\r\n";
         for (query, lines, body) in [
             (format!("?{user}&{password}"), "", String::new()),
@@ -142,7 +142,7 @@ fn credentials_are_accepted_in_query_body_and_headers() {
             (String::new(), headers, String::new()),
             (String::new(), &token, String::new()),
             (String::new(), &bearer, String::new()),
-            (format!("?accessToken={}", auth.admin), "", String::new()),
+            (format!("?accessToken={}", auth.admin_token), "", String::new()),
         ] {
             let response = login("POST", &format!("{path}{query}"), lines, &body);
             assert_eq!(response.status, 200, "{path}{query} {lines}: {}", response.text());
@@ -181,14 +181,14 @@ fn access_key_signatures_are_ignored() {
         (&without_token["errorCode"], &without_token["message"]),
         (&403.into(), &UNKNOWN_USER.into())
     );
-    let with_token = [&spas[..], &[("accessToken", &auth.admin)]].concat();
+    let with_token = [&spas[..], &[("accessToken", &auth.admin_token)]].concat();
     assert_eq!(grpc(&client, "ServiceQueryRequest", &body, &with_token)["resultCode"], 200);
     let lines: String = spas.map(|(name, value)| format!("{name}: {value}\r\n")).concat();
     let get = |lines: &str| {
         RawConnection::connect(&auth.server).request_with("GET", LIST_PATH, lines, b"")
     };
     assert!(is_denied(&get(&lines)));
-    assert_eq!(get(&format!("{lines}accessToken: {}\r\n", auth.admin)).status, 200);
+    assert_eq!(get(&format!("{lines}accessToken: {}\r\n", auth.admin_token)).status, 200);
 }
 
 /// Each switch protects its own part of the API. User management is never open to remote clients.
@@ -345,7 +345,7 @@ impl IsolationFixture {
             "type": "registerInstance",
             "instance": {"ip": "192.0.2.1", "port": 1, "ephemeral": true},
         });
-        let admin = [("accessToken", &*fixture.auth.admin)];
+        let admin = [("accessToken", &*fixture.auth.admin_token)];
         let response = grpc(&fixture.naming, "InstanceRequest", &register, &admin);
         assert_eq!(response["resultCode"], 200, "{response}");
         fixture
@@ -353,12 +353,12 @@ impl IsolationFixture {
 
     fn publish(&self, tenant: &str, content: &str) {
         let body = json!({"tenant": tenant, "group": "G", "dataId": "d", "content": content});
-        let admin = [("accessToken", &*self.auth.admin)];
+        let admin = [("accessToken", &*self.auth.admin_token)];
         let response = grpc(&self.config, "ConfigPublishRequest", &body, &admin);
         assert_eq!(response["resultCode"], 200, "{response}");
     }
 
-    fn try_grpc(&mut self, namespace: &str) {
+    fn assert_grpc_denied(&mut self, namespace: &str) {
         let body = json!({
             "tenant": namespace, "namespace": namespace, "namespaceId": namespace, "group": "G",
             "groupName": "G", "dataId": "d", "serviceName": SECRET, "pageNo": 1, "pageSize": 9,
@@ -386,7 +386,7 @@ impl IsolationFixture {
         }
     }
 
-    fn try_http(&mut self, query: &str) {
+    fn assert_http_denied(&mut self, query: &str) {
         for path in ["/v1/ns/service/list", "/v1/ns/instance/list", "/v3/client/ns/instance/list"] {
             let params = format!("{query}&serviceName={SECRET}&groupName=G&pageNo=1&pageSize=9");
             let target = format!("/nacos{path}?{params}");
@@ -419,7 +419,7 @@ fn namespaces_are_isolated() {
     let mut fixture = IsolationFixture::start();
     for namespace in ["prod", " prod", "prod ", "PROD", "dev:prod", "dev/../prod", "*", "pro*", ""]
     {
-        fixture.try_grpc(namespace);
+        fixture.assert_grpc_denied(namespace);
     }
     for query in [
         "namespaceId=prod",
@@ -428,7 +428,7 @@ fn namespaces_are_isolated() {
         "namespaceId=%70rod",
         "namespaceId=prod%00",
     ] {
-        fixture.try_http(query);
+        fixture.assert_http_denied(query);
     }
     // Changes in `prod` are not pushed either: the next push must be for the user's own namespace.
     fixture.publish("prod", "again");

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 const CONSOLE: &str = "/v3/console";
 
 impl AuthServer {
-    fn console(&self, method: &str, path: &str, token: &str) -> Response {
+    fn console_request(&self, method: &str, path: &str, token: &str) -> Response {
         self.send(method, &format!("{CONSOLE}/{path}"), "", token)
     }
 
     fn console_data(&self, path: &str, token: &str) -> Value {
-        let response = self.console("GET", path, token);
+        let response = self.console_request("GET", path, token);
         assert_eq!(response.status, 200, "{path}: {}", response.text());
         response.json()["data"].take()
     }
@@ -20,7 +20,7 @@ impl AuthServer {
     fn create_namespaces(&self, ids: &[&str]) {
         for id in ids {
             let path = format!("core/namespace?customNamespaceId={id}&namespaceName={id}");
-            assert_eq!(self.console("POST", &path, &self.admin).json()["data"], true);
+            assert_eq!(self.console_request("POST", &path, &self.admin_token).json()["data"], true);
         }
     }
 
@@ -32,7 +32,7 @@ impl AuthServer {
 }
 
 #[test]
-fn namespace_permissions_are_enforced() {
+fn console_enforces_namespace_permissions() {
     let auth = AuthServer::start();
     auth.create_namespaces(&["dev", "prod"]);
     let writer = auth.create_user("writer", "dev:*:*", "rw");
@@ -40,8 +40,8 @@ fn namespace_permissions_are_enforced() {
     let config = "cs/config?dataId=d&groupName=G&namespaceId=dev";
     let service = "ns/service?serviceName=s&groupName=G&namespaceId=dev";
     for path in [&format!("{config}&content=x"), service] {
-        assert_eq!(auth.console("POST", path, &writer).status, 200, "{path}");
-        let rejected = auth.console("POST", path, &reader);
+        assert_eq!(auth.console_request("POST", path, &writer).status, 200, "{path}");
+        let rejected = auth.console_request("POST", path, &reader);
         assert_eq!((rejected.status, &rejected.json()["message"]), (403, &FORBIDDEN.into()));
     }
     for token in [&writer, &reader] {
@@ -51,9 +51,9 @@ fn namespace_permissions_are_enforced() {
             ["cs/config/list", "cs/config/searchDetail", "cs/history/configs", "cs/history/recent"]
         {
             let path = format!("{list}?namespaceId=dev&pageNo=1&pageSize=9&search=blur");
-            assert_eq!(auth.console("GET", &path, token).status, 200, "{list}");
+            assert_eq!(auth.console_request("GET", &path, token).status, 200, "{list}");
             let path = path.replace("dev", "prod");
-            assert_eq!(auth.console("GET", &path, token).status, 403, "{list}");
+            assert_eq!(auth.console_request("GET", &path, token).status, 403, "{list}");
         }
         let changes = auth.console_data("cs/history/recent?namespaceId=dev", token);
         assert_eq!(
@@ -64,23 +64,23 @@ fn namespace_permissions_are_enforced() {
         assert_eq!(auth.console_data(path, token)["totalCount"], 1);
         for dev_path in [config, service, path] {
             let path = dev_path.replace("dev", "prod");
-            assert_eq!(auth.console("GET", &path, token).status, 403, "{path}");
+            assert_eq!(auth.console_request("GET", &path, token).status, 403, "{path}");
         }
         for admin_path in ["core/namespace?namespaceId=dev", "core/cluster/nodes"] {
-            assert_eq!(auth.console("GET", admin_path, token).status, 403);
+            assert_eq!(auth.console_request("GET", admin_path, token).status, 403);
         }
     }
 }
 
 #[test]
-fn group_and_name_permissions_are_enforced() {
+fn console_enforces_group_and_name_permissions() {
     let auth = AuthServer::start();
     let apps = auth.create_user("apps", "dev:G:config/app*", "rw");
     for (data_id, group, status) in [("app-1", "G", 200), ("other", "G", 403), ("app-1", "H", 403)]
     {
         let path =
             format!("cs/config?dataId={data_id}&groupName={group}&namespaceId=dev&content=x");
-        assert_eq!(auth.console("POST", &path, &apps).status, status, "{path}");
+        assert_eq!(auth.console_request("POST", &path, &apps).status, status, "{path}");
     }
 }
 
@@ -88,7 +88,7 @@ fn group_and_name_permissions_are_enforced() {
 fn users_see_only_readable_namespaces() {
     let auth = AuthServer::start();
     auth.create_namespaces(&["dev", "prod"]);
-    assert_eq!(auth.console("GET", "core/namespace/list", "").status, 403);
+    assert_eq!(auth.console_request("GET", "core/namespace/list", "").status, 403);
     for (name, resource, action, expected) in [
         ("all", "*:*:*", "r", &["public", "dev", "prod"][..]),
         ("dev", "dev:*:*", "r", &["dev"]),
@@ -104,7 +104,7 @@ fn users_see_only_readable_namespaces() {
             json!(["label", "none"])
         );
     }
-    assert_eq!(auth.namespace_ids(&auth.admin), ["public", "dev", "prod"]);
+    assert_eq!(auth.namespace_ids(&auth.admin_token), ["public", "dev", "prod"]);
 }
 
 #[test]
@@ -112,8 +112,9 @@ fn cloning_requires_permissions_on_both_namespaces() {
     let auth = AuthServer::start();
     auth.create_namespaces(&["from", "to"]);
     let path = "cs/config?dataId=d&groupName=G&namespaceId=from&content=x";
-    assert_eq!(auth.console("POST", path, &auth.admin).status, 200);
-    let id = auth.console_data("cs/config?dataId=d&groupName=G&namespaceId=from", &auth.admin);
+    assert_eq!(auth.console_request("POST", path, &auth.admin_token).status, 200);
+    let id =
+        auth.console_data("cs/config?dataId=d&groupName=G&namespaceId=from", &auth.admin_token);
     let body = json!([{"cfgId": id["id"], "dataId": "d", "group": "G"}]).to_string();
     let clone = |api: &str, token: &str| {
         let lines = format!("content-type: application/json\r\naccessToken: {token}\r\n");

@@ -1,7 +1,7 @@
 //! Tests of LDAP authentication (`auth.md` 9) against a real, local `slapd`.
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, log_in, post};
-use crate::wire::auth_outages::{hung_service, server_with_failpoint, setting_args};
+use crate::wire::auth_outages::{setting_args, start_hung_service, start_with_failpoint};
 use crate::wire::support::*;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, free_port};
@@ -80,7 +80,7 @@ impl Slapd {
     }
 
     /// A server with only the root entry and a referral to each of these URLs.
-    pub fn start_referring(urls: &[String]) -> Option<Self> {
+    pub fn start_with_referrals(urls: &[String]) -> Option<Self> {
         let root = USERS_LDIF.split("\n\n").next().expect("an entry");
         let referral = |(at, url)| {
             format!(
@@ -119,7 +119,7 @@ impl Slapd {
         let added = added.expect("run slapadd");
         assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
         let port = free_port();
-        let mut slapd = Self { child: spawn(&conf, scheme, port), port, scheme, home };
+        let mut slapd = Self { child: spawn_slapd(&conf, scheme, port), port, scheme, home };
         slapd.wait_until_listening();
         Some(slapd)
     }
@@ -137,12 +137,12 @@ impl Slapd {
     }
 
     fn start_again(&mut self) {
-        self.child = spawn(&self.home.path().join("slapd.conf"), self.scheme, self.port);
+        self.child = spawn_slapd(&self.home.path().join("slapd.conf"), self.scheme, self.port);
         self.wait_until_listening();
     }
 }
 
-fn spawn(conf: &std::path::Path, scheme: &str, port: u16) -> Process {
+fn spawn_slapd(conf: &std::path::Path, scheme: &str, port: u16) -> Process {
     // `-d` keeps slapd in the foreground.
     let url = format!("{scheme}://127.0.0.1:{port}");
     let mut command = Command::new("slapd");
@@ -150,7 +150,7 @@ fn spawn(conf: &std::path::Path, scheme: &str, port: u16) -> Process {
     Process(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("start slapd"))
 }
 
-pub fn settings(url: &str) -> Vec<String> {
+pub fn ldap_settings(url: &str) -> Vec<String> {
     vec![
         "nacos.core.auth.system.type=ldap".to_owned(),
         format!("nacos.core.auth.ldap.url={url}"),
@@ -162,7 +162,7 @@ pub fn settings(url: &str) -> Vec<String> {
 }
 
 fn start_server(slapd: &Slapd) -> AuthServer {
-    let settings = settings(&format!("ldap://127.0.0.1:{}", slapd.port));
+    let settings = ldap_settings(&format!("ldap://127.0.0.1:{}", slapd.port));
     let arguments: Vec<&str> = settings.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
     AuthServer::start_with(&arguments)
 }
@@ -216,7 +216,7 @@ fn ldap_users_log_in_alongside_local_users() {
     for (method, form) in
         [("POST", "username=LDAP_eve&password=x"), ("PUT", "username=LDAP_bob&newPassword=x")]
     {
-        let rejected = auth.send(method, "/nacos/v3/auth/user", form, &auth.admin);
+        let rejected = auth.send(method, "/nacos/v3/auth/user", form, &auth.admin_token);
         assert_eq!(rejected.status, 400, "{form}: {}", rejected.text());
         assert!(rejected.text().contains("managed by the directory"), "{}", rejected.text());
     }
@@ -265,15 +265,19 @@ fn ldap_token_is_renewed_only_with_the_password() {
     let first = log_in(&auth.server, "bob", "bobs-own");
     until("a later expiry", || login("username=bob&password=bobs-own", &first) != first);
     assert_eq!(login("", &first), first);
-    assert_ne!(login("", &auth.admin), auth.admin, "the console renews local users' tokens");
+    assert_ne!(
+        login("", &auth.admin_token),
+        auth.admin_token,
+        "the console renews local users' tokens"
+    );
 }
 
 #[test]
 fn logins_fail_over_to_the_next_server() {
     let Some(slapd) = Slapd::start() else { return };
-    let (_hung, hung_port) = hung_service();
+    let (_hung, hung_port) = start_hung_service();
     let urls = [free_port(), hung_port, slapd.port].map(|port| format!("ldap://127.0.0.1:{port}"));
-    let auth = AuthServer::start_with(&setting_args(&settings(&urls.join(" "))));
+    let auth = AuthServer::start_with(&setting_args(&ldap_settings(&urls.join(" "))));
     assert_eq!(login_status(&auth.server, "bob", "bobs-own"), 200);
     assert_eq!(login_status(&auth.server, "bob", "wrong"), 403);
     assert_eq!(auth.server.log_tail().matches("LDAP server is unavailable").count(), 2);
@@ -282,7 +286,7 @@ fn logins_fail_over_to_the_next_server() {
 #[test]
 fn nacos_2_0_user_dn_template_is_used_instead_of_a_search() {
     let Some(slapd) = Slapd::start() else { return };
-    let mut settings = settings(&format!("ldap://127.0.0.1:{}", slapd.port));
+    let mut settings = ldap_settings(&format!("ldap://127.0.0.1:{}", slapd.port));
     settings.insert(2, format!("nacos.core.auth.ldap.userdn=uid={{0}},{BASE_DN}"));
     let auth = AuthServer::start_with(&setting_args(&settings[..3]));
     assert_eq!(login_status(&auth.server, "twin", "twins"), 200);
@@ -297,7 +301,7 @@ fn nacos_2_0_user_dn_template_is_used_instead_of_a_search() {
 fn a_panic_in_the_ldap_client_fails_one_login() {
     let Some(slapd) = Slapd::start() else { return };
     let server =
-        server_with_failpoint("ldap", &settings(&format!("ldap://127.0.0.1:{}", slapd.port)));
+        start_with_failpoint("ldap", &ldap_settings(&format!("ldap://127.0.0.1:{}", slapd.port)));
     assert_eq!(login_status(&server, "bob", "bobs-own"), 503);
     assert_eq!(login_status(&server, "bob", "bobs-own"), 200);
 }

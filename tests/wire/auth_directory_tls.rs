@@ -1,8 +1,8 @@
 //! Tests of LDAP authentication over TLS, against a real `slapd` with a test CA.
 
 use crate::wire::auth::post;
-use crate::wire::auth_directory::{LOGIN, Slapd, settings};
-use crate::wire::auth_outages::hung_service;
+use crate::wire::auth_directory::{LOGIN, Slapd, ldap_settings};
+use crate::wire::auth_outages::start_hung_service;
 use crate::wire::support::*;
 use nacre_testkit::http::Response;
 use nacre_testkit::server::{Directory, Server};
@@ -17,7 +17,7 @@ impl TestCa {
     fn for_names(names: &str) -> Self {
         let home = Directory::new("authority");
         let ca = Self(home);
-        ca.openssl(&[
+        ca.run_openssl(&[
             "req",
             "-x509",
             "-newkey",
@@ -32,7 +32,7 @@ impl TestCa {
             "-out",
             "ca.pem",
         ]);
-        ca.openssl(&[
+        ca.run_openssl(&[
             "req",
             "-newkey",
             "rsa:2048",
@@ -46,7 +46,7 @@ impl TestCa {
         ]);
         let extensions = format!("subjectAltName={names}\n");
         std::fs::write(ca.path("names"), extensions).expect("write the names");
-        ca.openssl(&[
+        ca.run_openssl(&[
             "x509",
             "-req",
             "-in",
@@ -70,7 +70,7 @@ impl TestCa {
         self.0.path().join(name)
     }
 
-    fn openssl(&self, arguments: &[&str]) {
+    fn run_openssl(&self, arguments: &[&str]) {
         let output = Command::new("openssl").args(arguments).current_dir(self.0.path()).output();
         let output = output.expect("run openssl");
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
@@ -93,7 +93,7 @@ fn start_server(url: &str, ca: Option<&TestCa>) -> Server {
 }
 
 fn start_server_with(url: &str, ca: Option<&TestCa>, more: &[String]) -> Server {
-    let mut settings = [&settings(url), more].concat();
+    let mut settings = [&ldap_settings(url), more].concat();
     settings.push("nacos.core.auth.enabled=true".to_owned());
     if let Some(ca) = ca {
         let path = ca.path("ca.pem");
@@ -167,11 +167,11 @@ fn referrals_are_followed_only_to_listed_servers_over_tls() {
         return;
     };
     let Some(plain) = Slapd::start() else { return };
-    let (unlisted, unlisted_port) = hung_service();
+    let (unlisted, unlisted_port) = start_hung_service();
     let url = |port: u16| format!("ldap://127.0.0.1:{port}");
     let targets = [secure.port, plain.port, unlisted_port]
         .map(|port| format!("{}/ou=people,dc=example,dc=org", url(port)));
-    let Some(referring) = Slapd::start_referring(&targets) else { return };
+    let Some(referring) = Slapd::start_with_referrals(&targets) else { return };
     for (listed, status) in [(url(secure.port), 200), (url(plain.port), 503), (String::new(), 403)]
     {
         let setting = [format!("nacre.auth.ldap.referral-urls={listed}")];

@@ -16,7 +16,7 @@ const KEY_SETTING: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
 const LIST: &str = "/nacos/v1/ns/instance/list?serviceName=s";
 
 /// Writes the properties file of a data directory, replacing it atomically as editors do.
-fn write_key(home: &Directory, key: &str) {
+fn write_key_setting(home: &Directory, key: &str) {
     let conf = home.path().join("data/conf");
     fs::create_dir_all(&conf).expect("make the folder");
     let text = format!("nacos.core.auth.enabled=true\n{KEY_SETTING}={key}\n");
@@ -40,7 +40,7 @@ fn signing_key_is_rotated_at_run_time() {
     let keys = [b"the first key, of some 32 bytes!!", b"a second key, of the same length!"];
     let tokens = keys.map(|key| forge_token(HS256_HEADER, ADMIN_CLAIMS, key));
     let home = Directory::new("token-keys");
-    write_key(&home, &STANDARD.encode(keys[0]));
+    write_key_setting(&home, &STANDARD.encode(keys[0]));
     let server = Server::start_in(home.clone(), &[], &[]);
     let response = post(&server, "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(response.status, 200, "{}", response.text());
@@ -49,7 +49,7 @@ fn signing_key_is_rotated_at_run_time() {
     assert!(is_bad_token(&list(&server, &tokens[1])));
     let issued = log_in(&server, "nacos", "first-secret");
 
-    write_key(&home, &STANDARD.encode(keys[1]));
+    write_key_setting(&home, &STANDARD.encode(keys[1]));
     until("the new key applies", || list(&server, &tokens[1]).status == 200);
     // Repeat to reach every core. Tokens verified before the rotation must be rejected too.
     for _ in 0..8 {
@@ -59,7 +59,7 @@ fn signing_key_is_rotated_at_run_time() {
     until_metric(&server, r#"nacre_token_keys_total{outcome="taken"}"#, 1.0);
 
     for (index, bad) in ["c2hvcnQ=", "no Base64 at all!", ""].into_iter().enumerate() {
-        write_key(&home, bad);
+        write_key_setting(&home, bad);
         let series = r#"nacre_token_keys_total{outcome="refused"}"#;
         until_metric(&server, series, index as f64 + 1.0);
         assert_eq!(list(&server, &tokens[1]).status, 200, "the previous key stays valid");
@@ -85,8 +85,8 @@ fn generated_key_is_stored_with_owner_only_access() {
     assert!(status.success(), "{status}");
     remove_raft_log(&data.join("raft"));
     auth.server.start_again();
-    until("the key is loaded", || !is_bad_token(&list(&auth.server, &auth.admin)));
-    let response = list(&auth.server, &auth.admin);
+    until("the key is loaded", || !is_bad_token(&list(&auth.server, &auth.admin_token)));
+    let response = list(&auth.server, &auth.admin_token);
     assert_eq!((response.status, &response.json()["message"]), (403, &FORBIDDEN.into()));
 }
 

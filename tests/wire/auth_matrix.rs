@@ -38,7 +38,7 @@ fn caller_tokens(auth: &AuthServer) -> [(Caller, String); 5] {
             Caller::OtherNamespace => auth.create_user("elsewhere", "prod:*:*", "rw"),
             Caller::ReadOnly => auth.create_user("reader", "dev:*:*", "r"),
             Caller::ReadWrite => auth.create_user("writer", "dev:*:*", "rw"),
-            Caller::Administrator => auth.admin.clone(),
+            Caller::Administrator => auth.admin_token.clone(),
         };
         (caller, token)
     })
@@ -155,7 +155,7 @@ fn is_public(path: &str) -> bool {
 }
 
 /// Whether a route has a dedicated resource (`auth.md` 3.1), which no namespace permission covers.
-fn has_own_resource(path: &str) -> bool {
+fn is_outside_namespaces(path: &str) -> bool {
     const PARTS: [&str; 15] = [
         "/auth/",
         "/v1/console/",
@@ -220,7 +220,7 @@ fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
     match row.access {
         // Nacos requires no login here; nacre requires one, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
-        _ if has_own_resource(row.path) => false,
+        _ if is_outside_namespaces(row.path) => false,
         Some((Action::Read, _)) => is_allowed(caller, false),
         _ => is_allowed(caller, true),
     }
@@ -274,6 +274,7 @@ fn every_http_route_checks_its_permission() {
     }
     assert!(checked > 5 * 150, "{checked}");
     // No denied request was executed: only the users that this test created exist.
-    let users = auth.send("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", "", &auth.admin);
+    let users =
+        auth.send("GET", "/nacos/v3/auth/user/list?pageNo=1&pageSize=9", "", &auth.admin_token);
     assert_eq!(users.json()["data"]["totalCount"], 4, "{}", users.text());
 }

@@ -1,21 +1,21 @@
 //! A hung or panicking LDAP, OIDC or policy service call affects only the requests that need it.
 
 use crate::wire::auth::{AuthServer, log_in, post, send};
-use crate::wire::auth_directory::{LOGIN, settings};
+use crate::wire::auth_directory::{LOGIN, ldap_settings};
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::{Directory, Server, free_port};
 use std::net::{TcpListener, TcpStream};
 
 /// A port that accepts connections and never responds.
-pub fn hung_service() -> (TcpListener, u16) {
+pub fn start_hung_service() -> (TcpListener, u16) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.set_nonblocking(true).expect("a socket option");
     let port = listener.local_addr().expect("its address").port();
     (listener, port)
 }
 
-fn accept(listener: &TcpListener) -> TcpStream {
+fn wait_for_connection(listener: &TcpListener) -> TcpStream {
     let mut accepted = None;
     until("the node connects", || {
         accepted = listener.accept().ok();
@@ -41,7 +41,7 @@ fn oidc_settings(port: u16) -> Vec<String> {
 const PROVIDER_TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.e30.AAAA";
 const CONFIG_PATH: &str = "/nacos/v1/cs/configs?tenant=shop&group=g&dataId=d";
 
-pub fn server_with_failpoint(component: &str, settings: &[String]) -> Server {
+pub fn start_with_failpoint(component: &str, settings: &[String]) -> Server {
     let arguments = [setting_args(settings), vec!["-D", "nacos.core.auth.enabled=true"]].concat();
     let environment = [("NACRE_FAILPOINT_PANIC", component)];
     let server = Server::start_in(Directory::new("server"), &arguments, &environment);
@@ -51,14 +51,14 @@ pub fn server_with_failpoint(component: &str, settings: &[String]) -> Server {
 
 #[test]
 fn hung_ldap_server_does_not_block_local_logins() {
-    let (listener, port) = hung_service();
-    let mut settings = settings(&format!("ldap://127.0.0.1:{port}"));
+    let (listener, port) = start_hung_service();
+    let mut settings = ldap_settings(&format!("ldap://127.0.0.1:{port}"));
     settings.push("nacos.core.auth.ldap.timeout=60000".to_owned());
     let auth = AuthServer::start_with(&setting_args(&settings));
     let begin = |number| {
         let mut http = RawConnection::connect(&auth.server);
-        http.begin("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");
-        (http, accept(&listener))
+        http.send_request("POST", &format!("{LOGIN}?username=u{number}&password=x"), "", b"");
+        (http, wait_for_connection(&listener))
     };
     // All four logins wait for the LDAP server concurrently.
     let pending: Vec<_> = (0..4).map(begin).collect();
@@ -70,8 +70,8 @@ fn hung_ldap_server_does_not_block_local_logins() {
 }
 
 #[test]
-fn local_passwords_are_throttled_while_the_directory_is_down() {
-    let auth = AuthServer::start_with(&setting_args(&settings(&format!(
+fn local_password_guessing_is_throttled_while_ldap_is_down() {
+    let auth = AuthServer::start_with(&setting_args(&ldap_settings(&format!(
         "ldap://127.0.0.1:{}",
         free_port()
     ))));
@@ -88,28 +88,28 @@ fn local_passwords_are_throttled_while_the_directory_is_down() {
 }
 
 #[test]
-fn a_hung_provider_times_out_and_local_logins_work() {
-    let (listener, port) = hung_service();
+fn hung_oidc_provider_times_out_and_local_logins_work() {
+    let (listener, port) = start_hung_service();
     let auth = AuthServer::start_with(&setting_args(&oidc_settings(port)));
-    let _request = accept(&listener);
+    let _request = wait_for_connection(&listener);
     auth.create_user("local", "dev:*:*", "r");
     assert_eq!(auth.send("GET", CONFIG_PATH, "", PROVIDER_TOKEN).status, 503);
 }
 
 #[test]
-fn a_panic_in_the_provider_client_fails_one_request() {
-    let (listener, port) = hung_service();
-    let server = server_with_failpoint("oidc", &oidc_settings(port));
+fn panic_in_the_oidc_client_fails_one_request() {
+    let (listener, port) = start_hung_service();
+    let server = start_with_failpoint("oidc", &oidc_settings(port));
     until("the panic is logged", || server.log_tail().contains("internal error in oidc"));
     log_in(&server, "nacos", "first-secret");
-    accept(&listener);
+    wait_for_connection(&listener);
 }
 
 #[test]
-fn a_panic_in_the_policy_client_denies_the_request() {
-    let (listener, port) = hung_service();
+fn panic_in_the_ext_authz_client_denies_the_request() {
+    let (listener, port) = start_hung_service();
     let address = format!("nacre.auth.ext-authz.address=http://127.0.0.1:{port}");
-    let server = server_with_failpoint(
+    let server = start_with_failpoint(
         "policy",
         &[address, "nacre.auth.ext-authz.namespaces=shop".to_owned()],
     );

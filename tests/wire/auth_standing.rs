@@ -74,13 +74,13 @@ fn connect_clients(auth: &AuthServer, module: &str) -> Vec<Client> {
 }
 
 /// A server with a writer, and a reader whose permission is granted and revoked.
-struct Fixture {
+struct PermissionFixture {
     auth: AuthServer,
     reader: String,
     writer: String,
 }
 
-impl Fixture {
+impl PermissionFixture {
     fn start() -> Self {
         let auth = AuthServer::start();
         let reader = auth.create_user("reader", "dev:*:*", "r");
@@ -91,14 +91,14 @@ impl Fixture {
     fn set_read_permission(&self, is_granted: bool) {
         let method = if is_granted { "POST" } else { "DELETE" };
         let target = "/nacos/v3/auth/permission?role=of-reader&resource=dev:*:*&action=r";
-        let response = self.auth.send(method, target, "", &self.auth.admin);
+        let response = self.auth.send(method, target, "", &self.auth.admin_token);
         assert_eq!(response.status, 200, "{}", response.text());
     }
 }
 
 #[test]
 fn subscribers_are_notified_only_while_permitted() {
-    let fixture = Fixture::start();
+    let fixture = PermissionFixture::start();
     let writer = client(&fixture.auth.server);
     let permitted = client(&fixture.auth.server);
     let readers = connect_clients(&fixture.auth, "naming");
@@ -131,8 +131,12 @@ fn subscribers_are_notified_only_while_permitted() {
     readers.iter().for_each(|reader| wait_for_port(reader, 3));
 
     // A deleted user has no permission either.
-    let deleted =
-        fixture.auth.send("DELETE", "/nacos/v3/auth/user?username=reader", "", &fixture.auth.admin);
+    let deleted = fixture.auth.send(
+        "DELETE",
+        "/nacos/v3/auth/user?username=reader",
+        "",
+        &fixture.auth.admin_token,
+    );
     assert_eq!(deleted.status, 200, "{}", deleted.text());
     register(&writer, &fixture.writer, "s", 4);
     wait_for_port(&permitted, 4);
@@ -142,7 +146,7 @@ fn subscribers_are_notified_only_while_permitted() {
 
 #[test]
 fn listeners_are_notified_only_while_permitted() {
-    let fixture = Fixture::start();
+    let fixture = PermissionFixture::start();
     let writer = client_as(&fixture.auth.server, Profile::module("config"));
     let permitted = client_as(&fixture.auth.server, Profile::module("config"));
     let readers = connect_clients(&fixture.auth, "config");
@@ -174,7 +178,7 @@ fn listeners_are_notified_only_while_permitted() {
 /// After a revocation, a pending long poll returns no changes, and the next poll is denied.
 #[test]
 fn long_polls_are_notified_only_while_permitted() {
-    let fixture = Fixture::start();
+    let fixture = PermissionFixture::start();
     let writer = client_as(&fixture.auth.server, Profile::module("config"));
     publish(&writer, &fixture.writer, "d", "one");
     let md5 = "f97c5d29941bfb1b2fdab0874906ab82";
@@ -206,7 +210,7 @@ fn long_polls_are_notified_only_while_permitted() {
 
 #[test]
 fn fuzzy_watches_end_when_permission_is_revoked() {
-    let fixture = Fixture::start();
+    let fixture = PermissionFixture::start();
     let watch = json!({
         "groupKeyPattern": "dev>>G>>*", "watchType": "WATCH", "initializing": true,
         "namespace": "dev",
@@ -251,7 +255,7 @@ fn fuzzy_watches_end_when_permission_is_revoked() {
 
 #[test]
 fn udp_pollers_are_notified_only_while_permitted() {
-    let fixture = Fixture::start();
+    let fixture = PermissionFixture::start();
     let writer = client(&fixture.auth.server);
     register(&writer, &fixture.writer, "s", 1);
     let sockets = [&fixture.reader, &fixture.writer].map(|token| {

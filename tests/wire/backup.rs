@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 /// Each writer publishes numbered configs in order, and stores its last number in a marker config.
 const WRITERS: usize = 3;
 
-fn content(client: &Client, data_id: &str) -> Option<String> {
+fn query_content(client: &Client, data_id: &str) -> Option<String> {
     let body = json!({"dataId": data_id, "group": "G", "tenant": ""});
     let response = call(client, "ConfigQueryRequest", &body).json().expect("JSON");
     response["content"].as_str().map(str::to_owned)
@@ -50,7 +50,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
         }
         until("20 writes per writer", || done.iter().all(|done| done.load(Ordering::SeqCst) >= 20));
         let before = done.each_ref().map(|done| done.load(Ordering::SeqCst));
-        let output = tool(&data_dir(&server), &["backup", backup.to_str().expect("text")]);
+        let output = run_tool(&data_dir(&server), &["backup", backup.to_str().expect("text")]);
         // The writers continue after the backup.
         let after = done.each_ref().map(|done| done.load(Ordering::SeqCst));
         until("writes after the backup", || {
@@ -66,7 +66,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
     let client = config_client(&other);
     for (writer, before) in before.into_iter().enumerate() {
         let restored_count = (0..).take_while(|number| {
-            let found = content(&client, &format!("w{writer}-{number}"));
+            let found = query_content(&client, &format!("w{writer}-{number}"));
             found.inspect(|found| assert_eq!(*found, content_for(writer, *number))).is_some()
         });
         let restored_count = restored_count.count();
@@ -76,19 +76,19 @@ fn backup_under_load_is_a_consistent_snapshot() {
         );
         // A consistent snapshot has no config after a writer's last number. The writer's marker
         // config holds that number, or the previous one if its update was still in progress.
-        let last = content(&client, &format!("last-{writer}")).expect("the marker config");
+        let last = query_content(&client, &format!("last-{writer}")).expect("the marker config");
         let last: usize = last.parse().expect("a number");
         assert!(
             last + 1 == restored_count || last + 2 == restored_count,
             "writer {writer}: {last} of {restored_count}"
         );
         for number in restored_count + 1..restored_count + 50 {
-            assert_eq!(content(&client, &format!("w{writer}-{number}")), None);
+            assert_eq!(query_content(&client, &format!("w{writer}-{number}")), None);
         }
     }
     // The restored node has new node and cluster IDs, and writes to it are durable.
     let ids = |server: &Server| {
-        let store = tool(&data_dir(server), &["inspect", "--json"]).json();
+        let store = run_tool(&data_dir(server), &["inspect", "--json"]).json();
         (store["node"].clone(), store["cluster"].clone())
     };
     let (node, cluster) = ids(&server);
@@ -96,11 +96,11 @@ fn backup_under_load_is_a_consistent_snapshot() {
     publish_config(&client, "new", "of the new node");
     other.kill();
     other.start_again();
-    assert_eq!(content(&config_client(&other), "new").as_deref(), Some("of the new node"));
+    assert_eq!(query_content(&config_client(&other), "new").as_deref(), Some("of the new node"));
 }
 
 fn restore(backup: &Path, data: &Path) -> ToolOutput {
-    tool(data, &["restore", backup.to_str().expect("text")])
+    run_tool(data, &["restore", backup.to_str().expect("text")])
 }
 
 #[test]
@@ -117,11 +117,11 @@ fn offline_backup_works_and_corruption_is_detected() {
     let files = read().map(Result::unwrap);
     let backup = scratch.path().join("backup");
     let to = backup.to_str().expect("text");
-    let manifest = tool(&data, &["backup", to, "--json"]).json();
+    let manifest = run_tool(&data, &["backup", to, "--json"]).json();
     assert_eq!(manifest["families"]["1"]["records"], 30, "{manifest}");
     assert_eq!(read().map(Result::unwrap), files, "an offline backup must not modify the store");
-    assert_eq!(rows(&data, "configs", &["--name", "c29"]).len(), 1);
-    tool(&data, &["backup", to]).assert_exit(1, "is not empty");
+    assert_eq!(inspect_rows(&data, "configs", &["--name", "c29"]).len(), 1);
+    run_tool(&data, &["backup", to]).assert_exit(1, "is not empty");
 
     let restored = scratch.path().join("restored");
     for name in ["state.nacre", "manifest.json"] {
@@ -146,8 +146,8 @@ fn offline_backup_works_and_corruption_is_detected() {
     fs::create_dir_all(restored.join("raft.new")).expect("a folder");
     fs::write(restored.join("raft.new/log.wal"), "half").expect("written");
     restore(&backup, &restored).expect_ok();
-    tool(&restored, &["verify"]).assert_exit(0, "fine");
-    let all: Vec<Value> = rows(&restored, "configs", &[]);
+    run_tool(&restored, &["verify"]).assert_exit(0, "fine");
+    let all: Vec<Value> = inspect_rows(&restored, "configs", &[]);
     assert_eq!(all.len(), 30);
     restore(&backup, &restored).assert_exit(1, "it contains raft");
 }
@@ -157,16 +157,17 @@ fn stale_backup_warns_on_restore_and_stale_flag_is_checksummed() {
     let fixture = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/wire/data/stale-backup");
     let scratch = scratch_dir("stale");
     let [restored, edited] = ["data", "edited"].map(|name| scratch.path().join(name));
-    tool(&restored, &["verify", fixture.to_str().expect("text")]).assert_exit(7, "may be stale");
-    tool(&fixture, &["verify"]).assert_exit(7, "may be stale");
+    run_tool(&restored, &["verify", fixture.to_str().expect("text")])
+        .assert_exit(7, "may be stale");
+    run_tool(&fixture, &["verify"]).assert_exit(7, "may be stale");
     restore(&fixture, &restored).assert_exit(0, "may be stale");
-    assert_eq!(rows(&restored, "configs", &[]).len(), 1);
+    assert_eq!(inspect_rows(&restored, "configs", &[]).len(), 1);
 
     fs::create_dir(&edited).expect("create the directory");
     fs::copy(fixture.join("state.nacre"), edited.join("state.nacre")).expect("copy the state");
     let manifest = fs::read_to_string(fixture.join("manifest.json")).expect("read the manifest");
     fs::write(edited.join("manifest.json"), manifest.replace("\"stale\"", "\"stall\"")).unwrap();
-    tool(&edited, &["verify"]).assert_exit(1, "checksum mismatch");
+    run_tool(&edited, &["verify"]).assert_exit(1, "checksum mismatch");
 }
 
 #[test]
@@ -179,7 +180,7 @@ fn restore_and_recover_as_root_keep_the_directory_owner() {
     let (server, scratch) = (Server::start(), scratch_dir("owner"));
     let [backup, target, outside] = ["backup", "data", "outside"].map(|it| scratch.path().join(it));
     let backup = backup.to_str().expect("text");
-    tool(&data_dir(&server), &["backup", backup]).expect_ok();
+    run_tool(&data_dir(&server), &["backup", backup]).expect_ok();
     fs::create_dir(&target).expect("create the directory");
     fs::write(&outside, "").expect("write the file");
     chown(&target, Some(OWNER), Some(OWNER)).expect("change the owner");
@@ -189,10 +190,10 @@ fn restore_and_recover_as_root_keep_the_directory_owner() {
             assert_eq!(owner(&target.join(name)), OWNER, "{name}");
         }
     };
-    tool(&target, &["restore", backup]).expect_ok();
+    run_tool(&target, &["restore", backup]).expect_ok();
     assert_owned();
     symlink(&outside, target.join("raft.link")).expect("create the link");
-    tool(&target, &["cluster", "recover"]).expect_ok();
+    run_tool(&target, &["cluster", "recover"]).expect_ok();
     assert_owned();
     assert_eq!(owner(&outside), 0);
 }

@@ -27,15 +27,15 @@ pub struct RawRequest;
 
 impl RawRequest {
     /// Sends the bytes on a new connection and shuts down the sending direction.
-    fn begin(server: &Server, bytes: &[u8]) -> RawConnection {
+    fn connect_and_send(server: &Server, bytes: &[u8]) -> RawConnection {
         let mut http = RawConnection::connect(server);
         http.try_send(bytes);
-        http.end();
+        http.shutdown_write();
         http
     }
 
     pub fn send(server: &Server, bytes: &[u8]) -> Option<Response> {
-        Self::begin(server, bytes).response()
+        Self::connect_and_send(server, bytes).response()
     }
 }
 
@@ -114,12 +114,12 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
         for method in methods(row.verb) {
             let target = format!("{}?{VALID_PARAMS}", row.full_path("/nacos"));
             for (kind, body) in &bodies {
-                http.begin(method, &target, &format!("content-type: {kind}\r\n"), body);
+                http.send_request(method, &target, &format!("content-type: {kind}\r\n"), body);
             }
             let head =
                 |lines: &str| format!("{method} {target} HTTP/1.1\r\nhost: x\r\n{lines}\r\n");
             let framed = frames.iter().map(|(lines, body)| {
-                RawRequest::begin(server, &[head(lines).as_bytes(), body].concat())
+                RawRequest::connect_and_send(server, &[head(lines).as_bytes(), body].concat())
             });
             let framed: Vec<RawConnection> = framed.collect();
             for at in 0..bodies.len() {
@@ -152,7 +152,7 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
 
 /// Covers content over the config size limit, sent in full, and a chunked body that never ends.
 #[test]
-fn oversized_bodies_are_rejected_on_config_routes() {
+fn oversized_and_endless_bodies_are_rejected() {
     let server = shared_server();
     let query = "dataId=bad_heads_long&group=G&groupName=G&namespaceId=\
                  &grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db";

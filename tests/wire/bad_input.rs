@@ -273,7 +273,7 @@ fn is_paged(path: &str) -> bool {
 }
 
 /// Whether a 200 response is a rejection: some routes report errors only in the body.
-fn is_rejection(row: &Route, response: &Response) -> bool {
+fn is_rejection_in_body(row: &Route, response: &Response) -> bool {
     if row.path == "/v1/console/namespaces" && response.text_lossy() == "false" {
         return true;
     }
@@ -385,7 +385,7 @@ fn send_bad_queries(server: &Server) -> (Vec<String>, usize) {
             let queries = bad_queries(method);
             requests += queries.len();
             for (_, query) in &queries {
-                http.begin(method, &format!("{}?{query}", row.full_path("/nacos")), "", b"");
+                http.send_request(method, &format!("{}?{query}", row.full_path("/nacos")), "", b"");
             }
             for (input, _) in queries {
                 let response = http.response().expect("a response to each request");
@@ -407,7 +407,7 @@ fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response)
         true => has_reason(response),
         false => {
             response.status == 200 && is_valid_for(row, method, input)
-                || is_rejection(row, response)
+                || is_rejection_in_body(row, response)
         }
     };
     let body: String = response.text_lossy().chars().take(120).collect();

@@ -71,16 +71,16 @@ impl BoundaryValues {
     }
 
     fn boundary_strings(&mut self) -> Vec<String> {
-        pick(&mut self.random, &self.strings, 3)
+        pick_values(&mut self.random, &self.strings, 3)
     }
 
     fn numbers(&mut self) -> Vec<String> {
-        pick(&mut self.random, &NUMBERS.map(str::to_owned), 5)
+        pick_values(&mut self.random, &NUMBERS.map(str::to_owned), 5)
     }
 }
 
 /// Picks the first `always` values and two random others; with `NACRE_BOUNDARY_ALL`, all values.
-fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
+fn pick_values(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
     if std::env::var_os("NACRE_BOUNDARY_ALL").is_some() {
         return values.to_vec();
     }
@@ -90,7 +90,7 @@ fn pick(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
 }
 
 /// Runs `send` against a server with parameter validation enabled, and one with it disabled.
-fn run_with_checks_on_and_off(
+fn run_with_validation_on_and_off(
     send: impl Fn(&Server, &mut BoundaryValues) -> usize,
     requests_min: usize,
 ) {

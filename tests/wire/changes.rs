@@ -9,7 +9,7 @@ use nacre_proto::standard::Message;
 use nacre_proto::typed::config as typed;
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::md5::Md5;
-use nacre_testkit::auth_checks::{Node, call};
+use nacre_testkit::auth_checks::{AuthNode, call};
 use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::http::{Response, request};
 use serde_json::{Value, json};
@@ -19,15 +19,15 @@ const CONFIG: &str = "/v3/admin/cs/config?namespaceId=dev&groupName=g&dataId=a";
 const POLICY: &str = "/v3/admin/cs/policy?namespaceId=dev&name=p";
 const CHANGE: &str = "/v3/admin/cs/change?namespaceId=dev";
 
-fn send_json(node: &Node, method: &str, target: &str, token: &str, body: &Value) -> Response {
+fn send_json(node: &AuthNode, method: &str, target: &str, token: &str, body: &Value) -> Response {
     let request = request(&node.server, method, &format!("/nacos{target}"));
     let headers = [("accessToken", token), ("content-type", "application/json")];
     request.headers(&headers).body(body.to_string()).send()
 }
 
-fn set_policy(node: &Node) {
+fn set_policy(node: &AuthNode) {
     let policy = json!({ "name": "p", "exemptUsers": ["robot"] });
-    send_json(node, "PUT", POLICY, &node.admin, &policy).data();
+    send_json(node, "PUT", POLICY, &node.admin_token, &policy).data();
 }
 
 fn items(base: &str, content: &str) -> Value {
@@ -35,18 +35,18 @@ fn items(base: &str, content: &str) -> Value {
     json!([{ "action": "publish", "groupName": "g", "dataId": "a", "baseMd5": base, "content": content }])
 }
 
-fn send_action(node: &Node, token: &str, change: &Value, action: &str) -> Response {
+fn send_action(node: &AuthNode, token: &str, change: &Value, action: &str) -> Response {
     let (id, digest) = (&change["id"], change["digest"].as_str().unwrap());
     let query = format!("namespaceId=dev&id={id}&digest={digest}&action={action}");
     node.send("POST", &format!("/v3/admin/cs/change/action?{query}"), token)
 }
 
-fn get_config(node: &Node) -> Value {
+fn get_config(node: &AuthNode) -> Value {
     node.admin_ok("GET", CONFIG).data()
 }
 
 /// Sends the requests with which a route could write config `a`, and returns the responses.
-fn attempt_writes(node: &Node, method: &str, path: &str, archive: &[u8]) -> String {
+fn attempt_writes(node: &AuthNode, method: &str, path: &str, archive: &[u8]) -> String {
     let id = get_config(node)["id"].to_string().replace('"', "");
     let query = format!(
         "namespaceId=dev&tenant=dev&namespace=dev&targetNamespaceId=dev&group=g&groupName=g\
@@ -67,7 +67,7 @@ fn attempt_writes(node: &Node, method: &str, path: &str, archive: &[u8]) -> Stri
     ];
     let responses = attempts.map(|(selector, content_type, body)| {
         let request = request(&node.server, method, &format!("/nacos{path}?{query}{selector}"));
-        let headers = [("accessToken", &*node.admin), ("content-type", content_type)];
+        let headers = [("accessToken", &*node.admin_token), ("content-type", content_type)];
         request.headers(&headers).body(body).send().text_lossy().into_owned()
     });
     responses.join("\n")
@@ -78,11 +78,11 @@ fn every_write_path_enforces_the_approval_policy() {
     /// Path fragments of the config write routes that do not modify a config directly.
     const OTHER_WRITES: [&str; 6] =
         ["/cs/change", "/cs/policy", "/capacity", "/ops/", "/listener", "/review"];
-    let node = Node::start(&[]);
+    let node = AuthNode::start(&[]);
     node.admin_ok("POST", "/v3/admin/core/namespace?namespaceId=dev&namespaceName=dev");
     node.admin_ok("POST", &format!("{CONFIG}&content=0"));
     let beta = request(&node.server, "POST", &format!("/nacos{CONFIG}&content=beta"));
-    beta.headers(&[("accessToken", &*node.admin), ("betaIps", "127.0.0.8")]).send_ok();
+    beta.headers(&[("accessToken", &*node.admin_token), ("betaIps", "127.0.0.8")]).send_ok();
     let archive = node.admin_ok("GET", "/v3/admin/cs/config/export?namespaceId=dev").body;
     set_policy(&node);
     let history = || node.admin_ok("GET", &CONFIG.replace("config?", "history/list?")).data();
@@ -103,20 +103,22 @@ fn every_write_path_enforces_the_approval_policy() {
     assert!(checked >= 20 && unchecked.is_empty(), "{checked}: {unchecked:#?}");
     for method in ["PublishConfig", "RemoveConfig"] {
         let path = format!("/nacre.config.v1.ConfigService/{method}");
-        let status = node.call_typed(&path, ("g", "a"), &node.admin).wait_status(WAIT).unwrap();
+        let status =
+            node.call_typed(&path, ("g", "a"), &node.admin_token).wait_status(WAIT).unwrap();
         assert!(status.starts_with("7 ") && status.contains("approval"), "{method}: {status}");
     }
-    let (client, robot) = (node.client("config"), node.create_user("robot", "dev:*:*", "rw"));
+    let (client, robot) =
+        (node.connect_client("config"), node.create_user("robot", "dev:*:*", "rw"));
     let mut body = json!({ "tenant": "dev", "group": "g", "dataId": "a", "content": "1" });
     body["additionMap"] = json!({ "src_user": "robot" });
     for kind in ["ConfigPublishRequest", "ConfigRemoveRequest"] {
-        assert_eq!(call(&client, kind, &body, &node.admin)["errorCode"], 403, "{kind}");
+        assert_eq!(call(&client, kind, &body, &node.admin_token)["errorCode"], 403, "{kind}");
         assert_eq!(call(&client, kind, &body, &robot)["resultCode"], 200, "{kind}");
     }
 }
 
 fn call_typed<R: Message + Default>(
-    node: &Node,
+    node: &AuthNode,
     token: &str,
     method: &str,
     request: &impl Message,
@@ -137,7 +139,7 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
     });
     let url = format!("nacos.core.config.plugin.webhook.url=http://127.0.0.1:{}/", receiver.port());
     let enabled = "nacos.core.config.plugin.webhook.enabled=true";
-    let node = Node::start(&["-D", enabled, "-D", &url].map(str::to_owned));
+    let node = AuthNode::start(&["-D", enabled, "-D", &url].map(str::to_owned));
     node.admin_ok("POST", &format!("{CONFIG}&content=0"));
     set_policy(&node);
     let author = node.create_user("ann", "dev:g:*", "rw");
@@ -168,8 +170,11 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
             [403; 2]
         );
     }
-    assert_eq!(send_action(&node, &node.admin, &change, "bypass").status, 400);
-    assert_eq!(send_action(&node, &node.admin, &change, "approve").data()["state"], "approved");
+    assert_eq!(send_action(&node, &node.admin_token, &change, "bypass").status, 400);
+    assert_eq!(
+        send_action(&node, &node.admin_token, &change, "approve").data()["state"],
+        "approved"
+    );
     assert_eq!(send_action(&node, &author, &change, "publish").data()["state"], "completed");
     assert_eq!(get_config(&node)["content"], "1");
     assert_eq!(send_action(&node, &author, &change, "revert").data()["reverts"], 1);
@@ -186,7 +191,7 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
 
 #[test]
 fn healthy_rollout_completes_and_failing_rollout_is_rolled_back() {
-    let node = Node::start(&[]);
+    let node = AuthNode::start(&[]);
     node.admin_ok("POST", &format!("{CONFIG}&content=0"));
     let name = json!({ "tenant": "dev", "group": "g", "dataId": "a", "md5": "" });
     let listen = json!({ "listen": true, "configListenContexts": [name] });
@@ -194,18 +199,19 @@ fn healthy_rollout_completes_and_failing_rollout_is_rolled_back() {
         let profile =
             Profile { client_ip: format!("127.0.1.{number}"), ..Profile::module("config") };
         let client = client_as(&node.server, profile);
-        call(&client, "ConfigBatchListenRequest", &listen, &node.admin);
+        call(&client, "ConfigBatchListenRequest", &listen, &node.admin_token);
         client
     };
     let mut clients: Vec<_> = (1..=6).map(connect).collect();
-    let read = |it: &Client| call(it, "ConfigQueryRequest", &name, &node.admin)["content"].take();
+    let read =
+        |it: &Client| call(it, "ConfigQueryRequest", &name, &node.admin_token)["content"].take();
     for (base, content, bake_seconds, state, stage) in
         [("0", "good", 1, "completed", 2), ("good", "crash", 600, "rolled-back", 1)]
     {
         let stages = json!([{ "clients": 1, "bakeSeconds": bake_seconds }, { "percent": 50, "bakeSeconds": 1 }]);
         let draft = json!({ "items": items(base, content), "plan": { "stages": stages } });
-        let mut change = send_json(&node, "POST", CHANGE, &node.admin, &draft).data();
-        send_action(&node, &node.admin, &change, "publish").data();
+        let mut change = send_json(&node, "POST", CHANGE, &node.admin_token, &draft).data();
+        send_action(&node, &node.admin_token, &change, "publish").data();
         until(state, || {
             clients.retain(|client| read(client) != "crash");
             change = node.admin_ok("GET", &format!("{CHANGE}&id={}", change["id"])).data();
@@ -220,14 +226,14 @@ fn healthy_rollout_completes_and_failing_rollout_is_rolled_back() {
 
 #[test]
 fn closed_changes_do_not_fill_the_storage_quota() {
-    let node = Node::start(&["-D", "nacre.quota.stored-bytes=*=100000"].map(str::to_owned));
+    let node = AuthNode::start(&["-D", "nacre.quota.stored-bytes=*=100000"].map(str::to_owned));
     node.admin_ok("POST", &format!("{CONFIG}&content=0"));
     let mut base = "0".to_owned();
     for content in (1..=9).map(|digit| digit.to_string().repeat(10_000)) {
         let draft = json!({ "items": items(&base, &content) });
-        let change = send_json(&node, "POST", CHANGE, &node.admin, &draft).data();
+        let change = send_json(&node, "POST", CHANGE, &node.admin_token, &draft).data();
         assert_eq!(
-            send_action(&node, &node.admin, &change, "publish").data()["state"],
+            send_action(&node, &node.admin_token, &change, "publish").data()["state"],
             "completed"
         );
         base = content;
@@ -236,10 +242,10 @@ fn closed_changes_do_not_fill_the_storage_quota() {
 
 #[test]
 fn an_api_token_has_its_role_until_it_expires_or_is_revoked() {
-    let mut node = Node::start(&[]);
+    let mut node = AuthNode::start(&[]);
     node.create_user("deploy", "dev:g:*", "rw");
-    let create = |node: &Node, query: &str| {
-        node.send("POST", &format!("/v3/auth/token?{query}"), &node.admin)
+    let create = |node: &AuthNode, query: &str| {
+        node.send("POST", &format!("/v3/auth/token?{query}"), &node.admin_token)
     };
     let text = |response: Response| response.data()["token"].as_str().unwrap().to_owned();
     let token = text(create(&node, "name=ci_1&role=deploy&ttlSeconds=600"));
@@ -250,8 +256,12 @@ fn an_api_token_has_its_role_until_it_expires_or_is_revoked() {
         assert_eq!(create(&node, &format!("{query}&ttlSeconds=9")).status, status, "{query}");
     }
     assert_eq!(
-        node.send("POST", "/v3/auth/user?username=api-token:x&password=a-secret", &node.admin)
-            .status,
+        node.send(
+            "POST",
+            "/v3/auth/user?username=api-token:x&password=a-secret",
+            &node.admin_token
+        )
+        .status,
         400
     );
     let session = node.send("POST", "/v3/auth/user/login", &token).json();

@@ -36,14 +36,15 @@ impl ImageHome {
         Self::new(&[("conf/application.properties", text)])
     }
 
-    fn run(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Output {
+    fn run_nacre(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Output {
         let mut command = Command::new(binary());
         command.current_dir(self.0.path()).env_clear().env("NACRE_HOME", self.0.path());
         command.args(arguments).envs(environment.iter().copied()).output().expect("run nacre")
     }
 
     fn json_report(&self, arguments: &[&str], environment: &[(&str, &str)]) -> Value {
-        let output = self.run(&[&["check-config", "--json"], arguments].concat(), environment);
+        let output =
+            self.run_nacre(&[&["check-config", "--json"], arguments].concat(), environment);
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice(&output.stdout).expect("JSON")
     }
@@ -57,7 +58,7 @@ fn assert_entry(report: &Value, list: &str, parts: &[&str]) {
 
 #[test]
 #[cfg(feature = "sql")]
-fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
+fn report_lists_values_and_sources_hides_secrets_and_writes_no_files() {
     let home = ImageHome::with_properties(
         "server.port=1000\nspring.sql.init.platform=mysql\ndb.url[0]=jdbc:mysql://[::1]/n\n\
          db.password.0=SECRET\nmy.key=SECRET\ndb.url.1=jdbc:mysql://u:SECRET@h/n\n\
@@ -75,7 +76,7 @@ fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
     assert_entry(&report, "ignored", &["my.key", "unknown key"]);
     assert_entry(&report, "ignored", &["identity.value", "only to Nacos"]);
     assert_entry(&report, "warnings", &["db.password in JAVA_OPT"]);
-    let text = home.run(&["check-config"], &environment).stdout;
+    let text = home.run_nacre(&["check-config"], &environment).stdout;
     let text = String::from_utf8_lossy(&text);
     assert!(text.contains("db.user.0 = me  [environment variable DB_USER_0]"), "{text}");
     assert!(!format!("{text}{report}").contains("SECRET"), "{text}{report}");
@@ -83,7 +84,7 @@ fn the_report_has_values_and_sources_but_no_secrets_and_writes_nothing() {
 }
 
 #[test]
-fn invalid_settings_fail_as_they_do_at_startup() {
+fn check_config_reports_the_same_errors_as_startup() {
     let home = ImageHome::new(&[]);
     for (arguments, part) in [
         (["--port", "x"], "invalid value"),
@@ -91,8 +92,8 @@ fn invalid_settings_fail_as_they_do_at_startup() {
         (["-D", "nacos.functionMode=both"], "naming, config"),
         (["-D", "nacos.member.list=a:1|b:1"], "invalid member 'a:1|b:1'"),
     ] {
-        let start = home.run(&arguments, &[]);
-        let check = home.run(&[&["check-config", "--json"], &arguments[..]].concat(), &[]);
+        let start = home.run_nacre(&arguments, &[]);
+        let check = home.run_nacre(&[&["check-config", "--json"], &arguments[..]].concat(), &[]);
         assert_eq!((start.status.code(), check.status.code()), (Some(3), Some(3)), "{part}");
         assert_eq!(start.stderr, check.stderr);
         let report: Value = serde_json::from_slice(&check.stdout).expect("JSON");
@@ -201,7 +202,7 @@ fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
     let file = home.0.path().join("conf/application.properties");
     let arguments = ["--config", file.to_str().expect("a UTF-8 path")];
     let mut nodes = ports.map(|port| Server::spawn_on(port, &arguments));
-    nodes.iter_mut().for_each(Server::wait);
+    nodes.iter_mut().for_each(Server::wait_ready);
     let created = post(&nodes[0], "/nacos/v3/auth/user/admin", "password=first-secret", "");
     assert_eq!(created.status, 200, "{}", created.text());
     let token = log_in(&nodes[0], "nacos", "first-secret");
@@ -224,7 +225,7 @@ fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
     assert!(log.contains("nacos.naming.data.warmup"), "{log}");
     nodes.iter_mut().for_each(Server::kill);
     nodes.iter_mut().for_each(Server::respawn);
-    nodes.iter_mut().for_each(Server::wait);
+    nodes.iter_mut().for_each(Server::wait_ready);
     check(&nodes);
 }
 
@@ -267,7 +268,7 @@ fn variables_without_the_expected_effect_cause_warnings() {
 }
 
 #[test]
-fn a_mistake_in_the_file_does_not_reveal_a_secret() {
+fn malformed_properties_file_does_not_leak_secrets() {
     for properties in [
         "nacre.http.hosts=a\\\ndb.password=SECRET",
         "server.port=1\\\ndb.password=SECRET",
@@ -278,7 +279,7 @@ fn a_mistake_in_the_file_does_not_reveal_a_secret() {
         "nacos.core.auth.plugin.nacos.token.secret.key=\nSECRET+a==",
         "server.ssl.certificate=c\nserver.ssl.certificate-private-key=-----BEGIN KEY-----SECRET",
     ] {
-        let output = ImageHome::with_properties(properties).run(&["check-config"], &[]);
+        let output = ImageHome::with_properties(properties).run_nacre(&["check-config"], &[]);
         let text = String::from_utf8([output.stdout, output.stderr].concat()).expect("UTF-8");
         assert!(text.contains("(not shown)") && !text.contains("SECRET"), "{text}");
     }

@@ -12,12 +12,12 @@ use std::net::UdpSocket;
 const V2: &str = "/nacos/v2/ns/client";
 const V3: &str = "/nacos/v3/admin/ns/client";
 
-fn rows(value: &Value) -> &Vec<Value> {
+fn as_array(value: &Value) -> &Vec<Value> {
     value.as_array().unwrap_or_else(|| panic!("not an array: {value}"))
 }
 
 fn contains_id(list: &Value, id: &str) -> bool {
-    rows(list).iter().any(|row| *row == *id)
+    as_array(list).iter().any(|row| *row == *id)
 }
 
 fn id(client: &Client) -> String {
@@ -35,7 +35,7 @@ fn start_poller(server: &Server, service: &str) -> (UdpSocket, String) {
 }
 
 #[test]
-fn every_kind_of_client_is_listed_and_described() {
+fn client_list_and_detail_cover_grpc_http_and_persistent_clients() {
     let server = shared_server();
     let client = client(&server);
     let listener = config_client(&server);
@@ -43,10 +43,10 @@ fn every_kind_of_client_is_listed_and_described() {
     let v1 = "/nacos/v1/ns/instance?serviceName=cq_kinds";
     send_ok(&server, "POST", &format!("{v1}&ip=10.0.1.2&port=81"));
     send_ok(&server, "POST", &format!("{v1}_kept&ip=10.0.1.3&port=82&ephemeral=false"));
-    let (_socket, polls) = start_poller(&server, "cq_kinds");
+    let (_socket, poller) = start_poller(&server, "cq_kinds");
     for api in [V2, V3] {
         let all = get_data(&server, &format!("{api}/list"));
-        for id in [&id(&client), "10.0.1.2:81#true", "10.0.1.3:82#false", &format!("{polls}#true")]
+        for id in [&id(&client), "10.0.1.2:81#true", "10.0.1.3:82#false", &format!("{poller}#true")]
         {
             assert!(contains_id(&all, id), "{id} in {all}");
         }
@@ -92,7 +92,7 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     client.subscribe(&service("cq_followed"), "").unwrap();
     let id = id(&client);
     let published = get_data(&server, &format!("{V3}/publish/list?clientId={id}"));
-    assert_eq!(rows(&published).len(), 21, "19 single instances and a batch of 2");
+    assert_eq!(as_array(&published).len(), 21, "19 single instances and a batch of 2");
     let first = json!({
         "namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": "cq_of_one_00",
         "publisherInfo": {
@@ -106,7 +106,7 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
         "namespace": "public", "group": "DEFAULT_GROUP", "serviceName": "cq_of_one_00",
         "registeredInstance": {"ip": "10.0.2.1", "port": 100, "cluster": "DEFAULT"},
     });
-    assert_eq!((rows(&published).len(), &published[0]), (21, &first));
+    assert_eq!((as_array(&published).len(), &published[0]), (21, &first));
     let agent = Profile::default().version;
     let subscribed = get_data(&server, &format!("{V2}/subscribe/list?clientId={id}"));
     let app = subscribed[0]["subscriberInfo"]["app"].clone();
@@ -125,12 +125,12 @@ fn publications_and_subscriptions_of_a_client_are_listed() {
     send_ok(&server, "POST", &format!("{v1}_2"));
     send_ok(&server, "POST", &format!("{v1}_kept&ephemeral=false"));
     let ephemeral = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23true"));
-    assert_eq!(rows(&ephemeral).len(), 2, "services on all cores are listed");
+    assert_eq!(as_array(&ephemeral).len(), 2, "services on all cores are listed");
     let persistent = get_data(&server, &format!("{V2}/publish/list?clientId=10.0.2.9:9%23false"));
     assert_eq!(persistent[0]["serviceName"], "cq_of_address_kept");
-    let (_socket, polls) = start_poller(&server, "cq_polled");
-    let polled = get_data(&server, &format!("{V2}/subscribe/list?clientId={polls}%23true"));
-    let info = json!({"app": "unknown", "agent": "Nacos-Java-Client:v1.4.8", "addr": polls});
+    let (_socket, poller) = start_poller(&server, "cq_polled");
+    let polled = get_data(&server, &format!("{V2}/subscribe/list?clientId={poller}%23true"));
+    let info = json!({"app": "unknown", "agent": "Nacos-Java-Client:v1.4.8", "addr": poller});
     assert_eq!(
         (&polled[0]["serviceName"], &polled[0]["subscriberInfo"]),
         (&json!("cq_polled"), &info)
@@ -149,7 +149,7 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
         .unwrap();
     second.subscribe(&name, "").unwrap();
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=cq_of_service&ip=10.0.3.4&port=80");
-    let (_socket, polls) = start_poller(&server, "cq_of_service");
+    let (_socket, poller) = start_poller(&server, "cq_of_service");
     let query = "serviceName=cq_of_service";
     let published = get_data(&server, &format!("{V3}/service/publisher/list?{query}"));
     let expected = json!([
@@ -164,10 +164,10 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
         json!([{"clientId": id(&second), "ip": "10.0.3.3", "port": 80, "cluster": "DEFAULT"}]);
     assert_eq!(get_data(&server, &narrowed), one);
     let subscribers = get_data(&server, &format!("{V2}/service/subscriber/list?{query}"));
-    assert_eq!(rows(&subscribers).len(), 2, "{subscribers}");
-    let port: u16 = polls.rsplit(':').next().unwrap().parse().unwrap();
+    assert_eq!(as_array(&subscribers).len(), 2, "{subscribers}");
+    let port: u16 = poller.rsplit(':').next().unwrap().parse().unwrap();
     let narrowed = format!("{V2}/service/subscriber/list?{query}&ip=127.0.0.1&port={port}");
-    let one = json!([{"clientId": format!("{polls}#true"), "ip": "127.0.0.1", "port": port}]);
+    let one = json!([{"clientId": format!("{poller}#true"), "ip": "127.0.0.1", "port": port}]);
     assert_eq!(get_data(&server, &narrowed), one);
     let subscribers = get_data(&server, &format!("{V3}/service/subscriber/list?{query}&port=0"));
     let agent = Profile::default().version;
@@ -178,7 +178,7 @@ fn publishers_and_subscribers_of_a_service_are_listed() {
     second.close().unwrap();
     until("the second client's removal", || {
         let remaining = get_data(&server, &format!("{V3}/service/publisher/list?{query}"));
-        rows(&remaining).len() == 2
+        as_array(&remaining).len() == 2
     });
     let unknown = format!("{V3}/service/publisher/list?serviceName=cq_nobody");
     assert_eq!(get_data(&server, &unknown), json!([]));
@@ -208,14 +208,15 @@ fn subscribers_are_paginated() {
             client.subscribe(&service("cq_pages_more"), "a,b").unwrap();
         }
     }
-    let (_socket, polls) = start_poller(&server, "cq_pages");
+    let (_socket, poller) = start_poller(&server, "cq_pages");
     let base = "/nacos/v1/ns/service/subscribers?serviceName";
     let all = send_ok(&server, "GET", &format!("{base}=cq_pages")).json();
     // The search string is a substring of both service names, so both match.
-    assert_eq!((&all["count"], rows(&all["subscribers"]).len()), (&json!(8), 8));
-    let polled = rows(&all["subscribers"]).iter().find(|row| row["port"] != 0).expect("a poller");
+    assert_eq!((&all["count"], as_array(&all["subscribers"]).len()), (&json!(8), 8));
+    let polled =
+        as_array(&all["subscribers"]).iter().find(|row| row["port"] != 0).expect("a poller");
     let expected = json!({
-        "addrStr": polls, "agent": "Nacos-Java-Client:v1.4.8", "app": "unknown",
+        "addrStr": poller, "agent": "Nacos-Java-Client:v1.4.8", "app": "unknown",
         "ip": "127.0.0.1", "port": polled["port"], "namespaceId": "public",
         "serviceName": "DEFAULT_GROUP@@cq_pages", "cluster": "",
     });
@@ -232,7 +233,7 @@ fn subscribers_are_paginated() {
                 (&listing["totalCount"], &listing["pagesAvailable"]),
                 (&json!(6), &json!(2))
             );
-            seen += rows(&listing["pageItems"]).len();
+            seen += as_array(&listing["pageItems"]).len();
         }
         assert_eq!(seen, 6, "each subscriber is listed once");
     }
@@ -248,7 +249,7 @@ fn subscribers_are_paginated() {
 
 /// Several connections of a process count as one subscriber, except in lists of connections.
 #[test]
-fn clients_of_one_process_are_one_subscriber() {
+fn connections_of_one_process_count_as_one_subscriber() {
     let server = shared_server();
     let name = service("cq_merged");
     let clients: Vec<Client> =
@@ -257,12 +258,12 @@ fn clients_of_one_process_are_one_subscriber() {
     let v1 = "/nacos/v1/ns/service/subscribers?serviceName=cq_merged";
     for path in [v1.to_owned(), format!("{v1}&aggregation=false")] {
         let listing = send_ok(&server, "GET", &path).json();
-        let apps = rows(&listing["subscribers"]).iter().map(|row| row["app"].as_str().unwrap());
+        let apps = as_array(&listing["subscribers"]).iter().map(|row| row["app"].as_str().unwrap());
         assert_eq!((&listing["count"], apps.clone().count()), (&json!(2), 2), "{listing}");
         assert!(apps.collect::<BTreeSet<_>>().into_iter().eq(["one", "two"]), "{listing}");
     }
     let second = send_ok(&server, "GET", &format!("{v1}&pageNo=2&pageSize=1")).json();
-    assert_eq!((&second["count"], rows(&second["subscribers"]).len()), (&json!(2), 1));
+    assert_eq!((&second["count"], as_array(&second["subscribers"]).len()), (&json!(2), 1));
     let count = |api: &str| {
         let path = format!("{api}/ns/service/subscribers?serviceName=cq_merged");
         get_data(&server, &path)["totalCount"].clone()
@@ -271,7 +272,7 @@ fn clients_of_one_process_are_one_subscriber() {
     for api in [V2, V3] {
         let each =
             get_data(&server, &format!("{api}/service/subscriber/list?serviceName=cq_merged"));
-        assert_eq!(rows(&each).len(), 5, "{each}");
+        assert_eq!(as_array(&each).len(), 5, "{each}");
     }
     for client in clients {
         client.close().unwrap();
@@ -305,7 +306,7 @@ fn service_names_and_instance_statuses_are_listed() {
         send_ok(&server, "GET", &format!("{statuses}=cqdev%23%23DEFAULT_GROUP@@cq_name_a"));
     assert_eq!(response.json(), json!({"ips": ["10.0.4.1:80_true", "10.0.4.2:80_false"]}));
     let response = send_ok(&server, "PUT", &format!("{statuses}=cq_name_b")).json();
-    assert_eq!(rows(&response["ips"]).len(), 2);
+    assert_eq!(as_array(&response["ips"]).len(), 2);
     assert_eq!(send_ok(&server, "GET", &format!("{statuses}=cq_no")).json(), json!({"ips": []}));
 }
 

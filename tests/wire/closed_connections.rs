@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// Use `tuning/kernels/try` to run this on another Linux kernel.
 #[test]
-fn no_socket_is_left_whichever_side_closes_first() {
+fn no_socket_leaks_whichever_side_closes_first() {
     let server = Server::start();
     let timeout = Duration::from_secs(60);
     let plan = Plan { idle_clients: 10, connections: 2_000, timeout, is_dedicated_host: false };

@@ -8,7 +8,7 @@ const EXIT_USAGE: i32 = 2;
 const EXIT_SETTING: i32 = 3;
 const EXIT_DATA: i32 = 5;
 
-fn run(arguments: &[&str]) -> Output {
+fn run_nacre(arguments: &[&str]) -> Output {
     let home = Directory::new("command");
     let mut command = Command::new(binary());
     command.env_clear().arg("--data").arg(home.path().join("data")).args(arguments);
@@ -16,7 +16,7 @@ fn run(arguments: &[&str]) -> Output {
 }
 
 fn assert_fails(arguments: &[&str], exit: i32, parts: &[&str]) {
-    let output = run(arguments);
+    let output = run_nacre(arguments);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
     for part in parts {
@@ -31,7 +31,7 @@ fn unsupported_settings_abort_startup() {
 }
 
 #[test]
-fn a_cluster_without_a_secret_or_without_this_node_does_not_start() {
+fn cluster_startup_requires_a_secret_and_this_node_in_the_member_list() {
     let members = "nacos.member.list=10.0.0.1:8848,10.0.0.2:8848";
     assert_fails(&["-D", members], EXIT_SETTING, &["nacre.cluster.secret.file", "10.0.0.1:8848"]);
     let secret = "nacre.cluster.secret=sixteen letters!";
@@ -71,7 +71,7 @@ fn invalid_signing_key_aborts_startup_and_is_not_printed() {
     ] {
         let define = format!("{KEY}={value}");
         assert_fails(&["-D", &define], EXIT_SETTING, &[KEY, reason]);
-        let stderr = run(&["-D", &define]).stderr;
+        let stderr = run_nacre(&["-D", &define]).stderr;
         assert!(!String::from_utf8_lossy(&stderr).contains(value), "{value}");
     }
 }

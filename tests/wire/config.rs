@@ -18,9 +18,9 @@ fn call_json(client: &Client, kind: &str, body: Value) -> Value {
     call(client, kind, &body).json().expect("a JSON response")
 }
 
-fn publish(client: &Client, data_id: &str, content: &str, more: Value) -> Value {
+fn publish(client: &Client, data_id: &str, content: &str, extra_fields: Value) -> Value {
     let mut body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content});
-    for (key, value) in more.as_object().into_iter().flatten() {
+    for (key, value) in extra_fields.as_object().into_iter().flatten() {
         body[key] = value.clone();
     }
     call_json(client, "ConfigPublishRequest", body)
@@ -30,7 +30,7 @@ fn query(client: &Client, data_id: &str) -> Value {
     call_json(client, "ConfigQueryRequest", json!({"dataId": data_id, "group": "G", "tenant": ""}))
 }
 
-fn content(client: &Client, data_id: &str) -> Option<String> {
+fn query_content(client: &Client, data_id: &str) -> Option<String> {
     let response = query(client, data_id);
     match response["errorCode"].as_i64() {
         Some(0) => Some(response["content"].as_str().expect("content").to_owned()),
@@ -51,7 +51,7 @@ fn listen(client: &Client, data_id: &str, tenant: Value, md5: &str) -> Value {
     call_json(client, "ConfigBatchListenRequest", body)["changedConfigs"].clone()
 }
 
-fn next_notify(client: &Client) -> (Push, Value) {
+fn next_notification(client: &Client) -> (Push, Value) {
     let push = client.wait_push(WAIT, NOTIFY, |push| push.kind == NOTIFY).expect("a notification");
     let body = serde_json::from_slice(&push.body).expect("pushes are JSON");
     (push, body)
@@ -91,7 +91,7 @@ fn acknowledged_publish_is_visible_to_all_clients() {
         let value = format!("round {round}");
         publish_config(&writer, "own-write", &value);
         for reader in &readers {
-            assert_eq!(content(reader, "own-write").as_deref(), Some(value.as_str()));
+            assert_eq!(query_content(reader, "own-write").as_deref(), Some(value.as_str()));
         }
     }
 }
@@ -109,13 +109,13 @@ fn listeners_are_notified_only_of_changes() {
     assert!(listener.next_push(QUIET).is_err(), "unchanged content is not notified");
     listener.set_ack_mode(AckMode::Manual);
     publish_config(&writer, "heard", "2");
-    let (push, body) = next_notify(&listener);
+    let (push, body) = next_notification(&listener);
     assert_eq!((&body["dataId"], &body["tenant"]), (&json!("heard"), &json!("public")));
     query(&listener, "heard");
     listener.ack(&push).expect("the stream is there");
     assert!(listener.next_push(QUIET).is_err(), "an acknowledged push is not repeated");
     remove(&writer, "heard", None);
-    next_notify(&listener);
+    next_notification(&listener);
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), changed);
     let off = json!({"dataId": "heard", "group": "G", "tenant": "public", "md5": ""});
     let body = json!({"listen": false, "configListenContexts": [off]});
@@ -126,16 +126,16 @@ fn listeners_are_notified_only_of_changes() {
 
 /// The server waits 3 s for the ack, then resends with a backoff of 2 s, 4 s, and so on.
 #[test]
-fn an_unacknowledged_notification_is_repeated() {
+fn an_unacknowledged_notification_is_resent() {
     let server = shared_server();
     let (writer, listener) = (config_client(&server), config_client(&server));
     listener.set_ack_mode(AckMode::Manual);
     listen(&listener, "unacked", json!(""), "");
     let started_at = Instant::now();
     publish_config(&writer, "unacked", "1");
-    next_notify(&listener);
-    let (second, _) = next_notify(&listener);
-    assert_lasted(second.at - started_at, Duration::from_millis(4_900));
+    next_notification(&listener);
+    let (second, _) = next_notification(&listener);
+    assert_elapsed(second.at - started_at, Duration::from_millis(4_900));
     query(&listener, "unacked");
     listener.ack(&second).expect("the stream is there");
     assert!(listener.next_push(QUIET).is_err());
@@ -143,7 +143,7 @@ fn an_unacknowledged_notification_is_repeated() {
 
 /// The tenants `""` and `public` name the same namespace. The config is created after the listen.
 #[test]
-fn default_tenant_is_returned_as_each_client_sent_it() {
+fn default_tenant_is_echoed_in_the_form_that_each_client_sent() {
     let server = shared_server();
     let writer = config_client(&server);
     let (blank, named) = (config_client(&server), config_client(&server));
@@ -154,14 +154,14 @@ fn default_tenant_is_returned_as_each_client_sent_it() {
     }
     let public = json!({"tenant": "public"});
     assert_eq!(publish(&writer, "spelled", "1", public)["resultCode"], 200);
-    assert_eq!(next_notify(&blank).1.get("tenant"), None);
-    assert_eq!(next_notify(&absent).1.get("tenant"), None);
-    assert_eq!(next_notify(&named).1["tenant"], "public");
+    assert_eq!(next_notification(&blank).1.get("tenant"), None);
+    assert_eq!(next_notification(&absent).1.get("tenant"), None);
+    assert_eq!(next_notification(&named).1["tenant"], "public");
     let changed = |client, tenant| listen(client, "spelled", tenant, "")[0].clone();
     assert_eq!(changed(&blank, json!(""))["tenant"], "");
     assert_eq!(changed(&named, json!("public"))["tenant"], "public");
     assert_eq!(changed(&absent, Value::Null).get("tenant"), None);
-    assert_eq!(content(&blank, "spelled").as_deref(), Some("1"));
+    assert_eq!(query_content(&blank, "spelled").as_deref(), Some("1"));
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn cas_publish_requires_a_matching_md5() {
     let lost = cas("3", &md5);
     assert_eq!((&lost["resultCode"], &lost["errorCode"]), (&json!(500), &json!(500)));
     assert_eq!(lost["message"], "Cas publish fail, server md5 may have changed.");
-    assert_eq!(content(&client, "cas").as_deref(), Some("2"));
+    assert_eq!(query_content(&client, "cas").as_deref(), Some("2"));
     assert_eq!(cas("4", "")["resultCode"], 200, "a blank casMd5 publishes unconditionally");
 }
 
@@ -190,19 +190,19 @@ fn beta_is_served_only_to_listed_addresses() {
     listen(&listed, "beta", json!(""), &md5);
     let beta = json!({"additionMap": {"betaIps": "192.0.2.1,192.0.2.77"}});
     assert_eq!(publish(&writer, "beta", "for some", beta)["resultCode"], 200);
-    next_notify(&listed);
+    next_notification(&listed);
     assert_ne!(listen(&listed, "beta", json!(""), &md5), json!([]));
     let seen = query(&listed, "beta");
     assert_eq!((&seen["content"], &seen["beta"]), (&json!("for some"), &json!(true)));
     assert_eq!(seen.get("encryptedDataKey"), None);
-    assert_eq!(content(&other, "beta").as_deref(), Some("formal"));
+    assert_eq!(query_content(&other, "beta").as_deref(), Some("formal"));
     assert_eq!(listen(&other, "beta", json!(""), &md5), json!([]));
     // Stopping the beta restores the regular content; stopping it again succeeds.
     for _ in 0..2 {
         assert_eq!(remove(&writer, "beta", Some("beta"))["resultCode"], 200);
     }
-    next_notify(&listed);
-    assert_eq!(content(&listed, "beta").as_deref(), Some("formal"));
+    next_notification(&listed);
+    assert_eq!(query_content(&listed, "beta").as_deref(), Some("formal"));
 }
 
 #[test]
@@ -222,7 +222,7 @@ fn unknown_tag_does_not_fall_back_to_formal_content() {
     );
     let unknown = query_tag("t2");
     assert_eq!((&unknown["errorCode"], &unknown["tag"]), (&json!(300), &json!("t2")));
-    assert_eq!(content(&client, "tagged").as_deref(), Some("formal"));
+    assert_eq!(query_content(&client, "tagged").as_deref(), Some("formal"));
 }
 
 #[test]
@@ -322,9 +322,9 @@ fn acknowledged_configs_survive_kill_9() {
         if round > 0 {
             for number in 0..40 {
                 let expected = format!("{} of {number}", round - 1);
-                assert_eq!(content(&writer, &format!("kept-{number}")), Some(expected));
+                assert_eq!(query_content(&writer, &format!("kept-{number}")), Some(expected));
             }
-            assert_eq!(content(&writer, "gone"), None);
+            assert_eq!(query_content(&writer, "gone"), None);
             assert_eq!(query(&client_with_ip(&server, "192.0.2.9"), "gray")["beta"], true);
         }
         let beta = json!({"additionMap": {"betaIps": "192.0.2.9"}});
@@ -345,7 +345,7 @@ fn acknowledged_configs_survive_a_graceful_shutdown() {
     publish_config(&config_client(&server), "stopped", "1");
     assert!(server.terminate().success());
     server.start_again();
-    assert_eq!(content(&config_client(&server), "stopped").as_deref(), Some("1"));
+    assert_eq!(query_content(&config_client(&server), "stopped").as_deref(), Some("1"));
 }
 
 #[test]
@@ -366,7 +366,7 @@ fn a_thousand_listeners_are_all_notified() {
     for listener in &listeners {
         let mut notified = std::collections::BTreeSet::new();
         while notified.len() < 20 {
-            notified.insert(next_notify(listener).1["dataId"].to_string());
+            notified.insert(next_notification(listener).1["dataId"].to_string());
         }
     }
 }

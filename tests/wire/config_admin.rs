@@ -124,7 +124,7 @@ fn lists_are_searched_and_paged() {
 }
 
 #[test]
-fn config_details_are_shown_and_deletion_by_id_works() {
+fn config_details_are_returned_and_configs_are_deleted_by_id() {
     let server = shared_server();
     let more = "type=json&desc=about&use=u&effect=e&schema=s&config_tags=a,b&src_user=me";
     publish_ok(&server, "details", "d1", "%7B%7D", more);
@@ -360,7 +360,7 @@ fn grpc_and_http_listeners_are_listed() {
 }
 
 #[test]
-fn quotas_are_set_and_shown() {
+fn capacity_api_sets_and_returns_quotas() {
     let server = shared_server();
     publish_ok(&server, "quota", "q", "x", "");
     let path = "/nacos/v1/cs/capacity?tenant=quota";
@@ -469,7 +469,7 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
 
 /// Needs its own server, because the switches apply to all clients.
 #[test]
-fn switches_published_over_grpc_apply_to_long_polls() {
+fn switch_config_published_over_grpc_shortens_long_polls() {
     let server = Server::start();
     let client = config_client(&server);
     let body = json!({"dataId": "com.alibaba.nacos.meta.switch", "group": "DEFAULT_GROUP",

@@ -36,7 +36,7 @@ fn send_batch(server: &Server, query: &str, items: &[Value]) -> Response {
     request.body(json!({ "items": items }).to_string()).send()
 }
 
-fn content(server: &Server, data_id: &str) -> Option<String> {
+fn get_content(server: &Server, data_id: &str) -> Option<String> {
     get_text(server, &format!("{CONFIG}{data_id}"))
 }
 
@@ -86,7 +86,7 @@ fn a_rejected_item_prevents_all_writes() {
     }
     until_metric(&server, LIMIT_METRIC, 2.0);
     assert_eq!(send_batch(&server, "dryRun=true", &[item("a", "1", "2")]).status, 200);
-    assert_eq!(content(&server, "a").as_deref(), Some("1"));
+    assert_eq!(get_content(&server, "a").as_deref(), Some("1"));
 }
 
 #[test]
@@ -107,7 +107,8 @@ fn each_item_is_handled_like_a_single_write() {
         assert_eq!(send_batch(&server, "source=git", &items).status, 200);
         assert!(changed.join().unwrap().text().starts_with("a%02g"));
     });
-    let contents = ["a", "b", "b&tag=canary", "cipher-aes-c"].map(|name| content(&server, name));
+    let contents =
+        ["a", "b", "b&tag=canary", "cipher-aes-c"].map(|name| get_content(&server, name));
     assert_eq!(json!(contents), json!(["2", null, "gray", "2"]));
     let get = |path: &str| send_ok(&server, "GET", &format!("/nacos/v3/console/cs/{path}")).data();
     assert_ne!(get("config?groupName=g&dataId=cipher-aes-c")["md5"], md5("2"));
@@ -155,5 +156,5 @@ fn typed_api_batch_write_is_atomic() {
         let written = call(vec![update(), write("", "b", "2", "")], validate_only);
         assert_eq!(written, Ok(vec![md5("3"), String::new()]));
     }
-    assert_eq!(json!([content(&server, "a"), content(&server, "b")]), json!(["3", null]));
+    assert_eq!(json!([get_content(&server, "a"), get_content(&server, "b")]), json!(["3", null]));
 }

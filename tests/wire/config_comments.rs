@@ -1,6 +1,6 @@
 //! Tests of the comments that can be attached to a config publish.
 
-use crate::wire::tool::{data_dir, scratch_dir, tool};
+use crate::wire::tool::{data_dir, run_tool, scratch_dir};
 use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::{Directory, Server};
@@ -14,22 +14,22 @@ fn publish(server: &Server, content: &str, comment: &str) {
     send_ok(server, "POST", &format!("{CONFIG}&content={content}&comment={}", url_encode(comment)));
 }
 
-fn history(server: &Server) -> Vec<Value> {
+fn get_history(server: &Server) -> Vec<Value> {
     let path = "/nacos/v3/admin/cs/history/list?groupName=g&dataId=d&pageNo=1&pageSize=9";
     send_ok(server, "GET", path).json()["data"]["pageItems"].as_array().expect("rows").clone()
 }
 
 /// Returns the comments of the history rows, newest first.
 fn comments(server: &Server) -> Value {
-    history(server).iter().map(|row| row["comment"].clone()).collect()
+    get_history(server).iter().map(|row| row["comment"].clone()).collect()
 }
 
 fn cluster_version(server: &Server) -> Value {
-    tool(&data_dir(server), &["status", "--json"]).json()["cluster_version"].take()
+    run_tool(&data_dir(server), &["status", "--json"]).json()["cluster_version"].take()
 }
 
 #[test]
-fn comments_survive_trimming_a_restart_and_a_restore() {
+fn comments_survive_history_trimming_restart_and_restore() {
     let mut server = Server::start_with(&["-D", "nacre.config.history.max-entries=4"]);
     let text = "扩容 \"pool\"\n😀";
     publish(&server, "1", "trimmed");
@@ -39,14 +39,14 @@ fn comments_survive_trimming_a_restart_and_a_restore() {
     let directory = scratch_dir("comments");
     send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=4&comment=v1");
     let backup = directory.path().join("backup");
-    tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
+    run_tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
     server.kill();
     server.start_again();
     let home = Directory::new("comments-restored");
-    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
+    run_tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
     for server in [server, Server::start_in(home, &[], &[])] {
         assert_eq!(comments(&server), json!(["v1", "canary", null, text]));
-        let id = history(&server)[3]["id"].as_str().unwrap().to_owned();
+        let id = get_history(&server)[3]["id"].as_str().unwrap().to_owned();
         let path = format!("/nacos/v3/console/cs/history/detail?groupName=g&dataId=d&nid={id}");
         let change = send_ok(&server, "GET", &path).json()["data"].take();
         assert_eq!((&change["comment"], &change["updatedContent"]), (&json!(text), &json!("2")));

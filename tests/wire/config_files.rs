@@ -26,7 +26,7 @@ pub fn content(server: &Server, namespace: &str, data_id: &str) -> Option<String
     (response.status == 200).then(|| response.text().to_owned())
 }
 
-pub fn config_detail(server: &Server, namespace: &str, data_id: &str) -> Value {
+pub fn get_config_detail(server: &Server, namespace: &str, data_id: &str) -> Value {
     let path = format!("{ADMIN}?dataId={data_id}&groupName=G&namespaceId={namespace}");
     send_ok(server, "GET", &path).json()["data"].clone()
 }
@@ -76,7 +76,7 @@ fn export_is_imported_with_each_conflict_policy() {
     let result = code_and_data(&import(&server, &path("ABORT"), &file.body));
     assert_eq!(result, (0, json!({"succCount": 3, "skipCount": 0})));
     assert_eq!(content(&server, "files-to", "b").as_deref(), Some("\u{4f60}"));
-    let imported = config_detail(&server, "files-to", "a.yaml");
+    let imported = get_config_detail(&server, "files-to", "a.yaml");
     assert_eq!((&imported["type"], &imported["desc"]), (&json!("yaml"), &json!("it's \"a\"")));
     assert_eq!(imported["appName"], "shop");
 
@@ -137,7 +137,7 @@ fn large_export_is_streamed_and_can_be_imported() {
     // A client that disconnects during an export must release its export permit.
     for _ in 0..6 {
         let mut http = RawConnection::connect(&server);
-        http.begin("GET", &export, "", b"");
+        http.send_request("GET", &export, "", b"");
         drop(http);
     }
     until("an export permit is free", || send(&server, "GET", &export).status == 200);
@@ -164,7 +164,7 @@ fn slow_export_readers_do_not_block_searches() {
     }
     let export = format!("{ADMIN}/export?namespaceId=files-slow");
     let mut readers: Vec<RawConnection> = (0..4).map(|_| RawConnection::connect(&server)).collect();
-    readers.iter_mut().for_each(|reader| reader.begin("GET", &export, "", b""));
+    readers.iter_mut().for_each(|reader| reader.send_request("GET", &export, "", b""));
     until_metric(&server, "nacre_config_exports", 4.0);
     let rejected = send(&server, "GET", &export);
     let message = "Too many concurrent exports, please try again later.";
@@ -197,15 +197,15 @@ fn v1_and_console_routes_export_and_import() {
         code_and_data(&import(&server, &to, &v2.body)),
         (200, json!({"succCount": 1, "skipCount": 0}))
     );
-    let imported = config_detail(&server, "files-v1-to", "a.yaml");
+    let imported = get_config_detail(&server, "files-v1-to", "a.yaml");
     assert_eq!((&imported["configTags"], &imported["type"]), (&json!("x,y"), &json!("yaml")));
     let old = send_ok(&server, "GET", &format!("{CONFIGS}?export=true&tenant=files-v1"));
     assert_eq!(
         code_and_data(&import(&server, &to, &old.body)),
         (200, json!({"succCount": 2, "skipCount": 0}))
     );
-    assert_eq!(config_detail(&server, "files-v1-to", "a.yaml")["appName"], "shop");
-    let ids = [config_detail(&server, "files-v1", "b")["id"].clone()];
+    assert_eq!(get_config_detail(&server, "files-v1-to", "a.yaml")["appName"], "shop");
+    let ids = [get_config_detail(&server, "files-v1", "b")["id"].clone()];
     let ids = ids[0].as_str().expect("an id");
     let path = format!("/v3/console/cs/config/export2?namespaceId=files-v1&ids={ids}");
     let one = send_ok(&server, "GET", &path);
@@ -215,7 +215,7 @@ fn v1_and_console_routes_export_and_import() {
 }
 
 #[test]
-fn invalid_files_are_rejected_with_their_codes() {
+fn invalid_imports_are_rejected_with_nacos_error_codes() {
     let server = shared_server();
     let path = format!("{ADMIN}/import?namespaceId=public");
     let code = |path: &str, file: &[u8]| code_and_data(&import(&server, path, file)).0;
@@ -235,7 +235,7 @@ fn invalid_files_are_rejected_with_their_codes() {
 }
 
 #[test]
-fn configs_are_cloned() {
+fn configs_are_cloned_through_v1_admin_and_console_routes() {
     let server = shared_server();
     for id in ["clone-from", "clone-to"] {
         create_namespace(&server, id);
@@ -243,7 +243,7 @@ fn configs_are_cloned() {
     publish_ok(&server, "clone-from", "a", "one", "type=json&desc=about");
     publish_ok(&server, "clone-from", "b", "two", "");
     let id = |data_id: &str| {
-        let detail = config_detail(&server, "clone-from", data_id);
+        let detail = get_config_detail(&server, "clone-from", data_id);
         detail["id"].as_str().expect("an id").to_owned()
     };
     let post = |path: &str, body: &Value| {
@@ -255,7 +255,7 @@ fn configs_are_cloned() {
                       {"cfgId": id("b"), "dataId": "b2", "group": "G"}]);
     assert_eq!(code_and_data(&post(&v1, &body)), (200, json!({"succCount": 2, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "b2").as_deref(), Some("two"));
-    let cloned = config_detail(&server, "clone-to", "a");
+    let cloned = get_config_detail(&server, "clone-to", "a");
     assert_eq!((&cloned["type"], &cloned["desc"]), (&json!("json"), &json!("about")));
     let admin = format!("{ADMIN}/clone?namespaceId=clone-to&policy=SKIP");
     let body = json!([{"configId": id("a"), "targetDataId": "a", "targetGroupName": "G"}]);
@@ -265,7 +265,7 @@ fn configs_are_cloned() {
     let body = json!([{"cfgId": id("b"), "dataId": "a", "group": null}]);
     assert_eq!(code_and_data(&post(console, &body)), (0, json!({"succCount": 1, "skipCount": 0})));
     assert_eq!(content(&server, "clone-to", "a").as_deref(), Some("two"));
-    let md5 = |data_id| config_detail(&server, "clone-from", data_id)["md5"].take();
+    let md5 = |data_id| get_config_detail(&server, "clone-from", data_id)["md5"].take();
     let reviewed = |target: &str, source_md5: Value, cas_md5: Value| {
         let item =
             json!({"cfgId": id("a"), "dataId": target, "sourceMd5": source_md5, "casMd5": cas_md5});

@@ -32,7 +32,7 @@ fn publish_ok(server: &Server, data_id: &str, content: &str) {
     assert_eq!((response.status, response.text()), (200, "true"));
 }
 
-fn content(server: &Server, data_id: &str) -> Option<String> {
+fn get_content(server: &Server, data_id: &str) -> Option<String> {
     let response = send(server, "GET", &target(data_id, ""));
     match response.status {
         200 => Some(response.text().to_owned()),
@@ -49,7 +49,7 @@ fn poll_record(data_id: &str, md5: &str, tenant: &str) -> String {
 pub fn send_poll(server: &Server, records: &str, headers: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let body = format!("Listening-Configs={records}&");
-    http.begin("POST", POLL, &format!("{FORM}{headers}"), body.as_bytes());
+    http.send_request("POST", POLL, &format!("{FORM}{headers}"), body.as_bytes());
     http
 }
 
@@ -91,7 +91,7 @@ fn java_1_4_8_requests_publish_read_and_remove_a_config() {
     for _ in 0..2 {
         let removed = send_ok(&server, "DELETE", &target("http_life", ""));
         assert_eq!(removed.text(), "true", "deleting an absent config succeeds");
-        assert_eq!(content(&server, "http_life"), None);
+        assert_eq!(get_content(&server, "http_life"), None);
     }
 }
 
@@ -101,9 +101,9 @@ fn python_and_npm_request_styles_are_accepted() {
     let server = shared_server();
     let path = target("http_ways", "&content=v1+%C3%A9");
     assert_eq!(send_ok(&server, "POST", &path).text(), "true");
-    assert_eq!(content(&server, "http_ways").as_deref(), Some("v1 \u{e9}"));
+    assert_eq!(get_content(&server, "http_ways").as_deref(), Some("v1 \u{e9}"));
     publish_ok(&server, "http_ways", "v2");
-    assert_eq!(content(&server, "http_ways").as_deref(), Some("v2"));
+    assert_eq!(get_content(&server, "http_ways").as_deref(), Some("v2"));
     let slash = format!("{CONFIGS}/?dataId=http_ways&group=G");
     assert_eq!(send_ok(&server, "GET", &slash).text(), "v2");
 }
@@ -144,7 +144,7 @@ fn cas_publish_returns_false_on_md5_mismatch() {
     assert_eq!(cas(one, "two").text(), "true");
     let lost = cas(one, "three");
     assert_eq!((lost.status, lost.text()), (500, "false"));
-    assert_eq!(content(&server, "http_cas").as_deref(), Some("two"));
+    assert_eq!(get_content(&server, "http_cas").as_deref(), Some("two"));
     let path = "/nacos/v2/cs/config?dataId=http_cas&group=G&content=three";
     let lines = format!("casMd5: {one}\r\n");
     let lost = send_with(&server, "POST", path, &lines, b"");
@@ -169,7 +169,7 @@ fn gray_releases_match_by_address_and_tag() {
     assert_eq!(found["content"], "for all");
     let removed = send_ok(&server, "DELETE", &target("http_gray", "&tag=beta"));
     assert_eq!(removed.text(), "true");
-    assert_eq!(content(&server, "http_gray").as_deref(), Some("for all"));
+    assert_eq!(get_content(&server, "http_gray").as_deref(), Some("for all"));
 
     publish(&server, "http_gray", "for the tag", "tag=t1");
     let tagged = send_ok(&server, "GET", &target("http_gray", "&tag=t1"));
@@ -233,7 +233,7 @@ fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
     until("the disconnected poll is dropped", || metric(&server, LONG_POLLS_GAUGE) == 2.0);
     let response = shortest.response().expect("a response");
     assert_eq!((response.status, response.text()), (200, ""));
-    assert_lasted(started_at.elapsed(), Duration::from_secs(10));
+    assert_elapsed(started_at.elapsed(), Duration::from_secs(10));
     server.send_sigterm();
     let response = stopped.response().expect("a response before shutdown");
     assert_eq!((response.status, response.text()), (200, ""));
@@ -274,10 +274,10 @@ fn http_and_grpc_share_the_same_configs() {
     let body = json!({"dataId": "http_both", "group": "G", "tenant": "", "content": "over gRPC"});
     call(&client, "ConfigPublishRequest", &body);
     assert_eq!(pending.response().expect("a push").text(), "http_both%02G%02public%01\n");
-    assert_eq!(content(&server, "http_both").as_deref(), Some("over gRPC"));
+    assert_eq!(get_content(&server, "http_both").as_deref(), Some("over gRPC"));
     let body = json!({"dataId": "http_both", "group": "G", "tenant": ""});
     call(&client, "ConfigRemoveRequest", &body);
-    assert_eq!(content(&server, "http_both"), None);
+    assert_eq!(get_content(&server, "http_both"), None);
 }
 
 #[test]
@@ -301,11 +301,11 @@ fn bad_input_is_rejected_with_nacos_messages() {
         let response = send(&server, method, path);
         assert_eq!((response.status, response.text()), (400, text), "{method} {path}");
     };
-    let dash = "illegal characters should not appear in the param.\r\n";
-    rejected("GET", &target("d%C3%A9j%C3%A0", ""), &format!("Param 'dataId' is illegal, {dash}"));
-    rejected("DELETE", &target("a%20b", ""), &format!("Param 'dataId' is illegal, {dash}"));
+    let suffix = "illegal characters should not appear in the param.\r\n";
+    rejected("GET", &target("d%C3%A9j%C3%A0", ""), &format!("Param 'dataId' is illegal, {suffix}"));
+    rejected("DELETE", &target("a%20b", ""), &format!("Param 'dataId' is illegal, {suffix}"));
     let tenant = target("a", "&tenant=a.b&content=x");
-    rejected("POST", &tenant, &format!("Param 'namespaceId/tenant' is illegal, {dash}"));
+    rejected("POST", &tenant, &format!("Param 'namespaceId/tenant' is illegal, {suffix}"));
     let long = target(&"x".repeat(257), "");
     rejected(
         "GET",
@@ -340,9 +340,9 @@ fn bad_input_is_rejected_with_nacos_messages() {
     // For duplicate parameters, the first wins.
     let twice = target("http_first", "&content=1&content=2&dataId=http_second");
     send_ok(&server, "POST", &twice);
-    assert_eq!(content(&server, "http_first").as_deref(), Some("1"));
-    assert_eq!(content(&server, "http_second"), None);
-    assert_eq!(content(&server, "a"), None, "rejected requests create no config");
+    assert_eq!(get_content(&server, "http_first").as_deref(), Some("1"));
+    assert_eq!(get_content(&server, "http_second"), None);
+    assert_eq!(get_content(&server, "a"), None, "rejected requests create no config");
 }
 
 #[test]

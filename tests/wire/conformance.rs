@@ -159,14 +159,14 @@ fn unknown_keys_numeric_strings_and_derived_keys_are_accepted() {
 }
 
 #[test]
-fn a_setup_with_an_ability_table_even_empty_is_acknowledged_within_100_ms() {
+fn setup_with_an_empty_ability_table_is_acknowledged_within_100_ms() {
     let server = shared_server();
     // Take the fastest of ten attempts, because a busy machine may delay any of them.
-    let best = (0..10).map(|_| setup_ack_latency(&server)).min().unwrap();
+    let best = (0..10).map(|_| measure_setup_ack_latency(&server)).min().unwrap();
     assert!(best <= SETUP_ACK_MAX, "{best:?}");
 }
 
-fn setup_ack_latency(server: &Server) -> Duration {
+fn measure_setup_ack_latency(server: &Server) -> Duration {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let sent = Instant::now();
     peer.send_setup(1, br#"{"labels":{"module":"naming"},"abilityTable":{}}"#).unwrap();
@@ -309,7 +309,7 @@ fn invalid_parameters_get_400_with_nacos_messages() {
 }
 
 #[test]
-fn parameter_errors_use_each_requests_response_type() {
+fn parameter_error_has_the_response_type_of_its_request() {
     let server = shared_server();
     let client = client(&server);
     for (request, response, body) in [
@@ -364,7 +364,7 @@ fn unknown_methods_are_unimplemented() {
 }
 
 #[test]
-fn ids_are_unique_among_concurrent_clients() {
+fn connection_ids_are_unique_among_concurrent_clients() {
     let server = shared_server();
     let clients: Vec<Client> = (0..64).map(|_| unary_client(&server)).collect();
     let mut ids: Vec<_> = clients.iter().map(|client| client.connection_id().unwrap()).collect();

@@ -153,7 +153,7 @@ fn start_with_two_namespaces() -> (AuthServer, String) {
         ("there", "same", "1"),
         ("there", "only-there", "1"),
     ] {
-        publish(&auth.server, namespace, data_id, content, &auth.admin);
+        publish(&auth.server, namespace, data_id, content, &auth.admin_token);
     }
     let service = "namespaceId=there&serviceName=pay-api";
     auth.admin_ok("POST", "/nacos/v3/console/ns/service", service);
@@ -173,7 +173,7 @@ fn search_covers_only_readable_configs() {
     let find = |values: &[(&str, &str)], token: &str| {
         request_data(&auth.server, "GET", &format!("{ROUTE_PREFIX}/find"), values, token)
     };
-    let all = find(&[("text", "PAY")], &auth.admin);
+    let all = find(&[("text", "PAY")], &auth.admin_token);
     assert_eq!(config_names(&all["configs"]), ["here/pay.yaml", "there/pay.yaml"]);
     assert_eq!(all["services"][0]["serviceName"], "pay-api");
     let readable = find(&[("text", "pay")], &reader);
@@ -182,21 +182,21 @@ fn search_covers_only_readable_configs() {
         (vec!["here/pay.yaml".into()], &json!([]))
     );
 
-    let there = find(&[("text", "pay"), ("namespaceId", "there")], &auth.admin);
+    let there = find(&[("text", "pay"), ("namespaceId", "there")], &auth.admin_token);
     assert_eq!(
         (config_names(&there["configs"]), &there["total"]),
         (vec!["there/pay.yaml".into()], &json!(3))
     );
 
-    let first = find(&[("text", "only"), ("pageSize", "1")], &auth.admin);
+    let first = find(&[("text", "only"), ("pageSize", "1")], &auth.admin_token);
     assert_eq!(config_names(&first["configs"]), ["here/only-here"]);
     let next = first["next"].as_str().expect("a next page");
-    let second = find(&[("text", "only"), ("from", next)], &auth.admin);
+    let second = find(&[("text", "only"), ("from", next)], &auth.admin_token);
     assert_eq!(
         (config_names(&second["configs"]), &second["next"]),
         (vec!["there/only-there".into()], &Value::Null)
     );
-    let found = find(&[("text", "É URL"), ("contents", "true")], &auth.admin);
+    let found = find(&[("text", "É URL"), ("contents", "true")], &auth.admin_token);
     assert_eq!(found["configs"], json!([]), "case folding is ASCII-only");
     let found = find(&[("text", "é URL"), ("contents", "true")], &reader);
     let hit = &found["configs"][0];
@@ -217,7 +217,7 @@ fn namespace_comparison_lists_differing_configs() {
     let (mut found, mut same) = (Vec::new(), 0);
     loop {
         let values = [&sides[..], &[("pageSize", "1"), ("from", &*from)]].concat();
-        let part = request_data(&auth.server, "GET", &path, &values, &auth.admin);
+        let part = request_data(&auth.server, "GET", &path, &values, &auth.admin_token);
         found.extend(part["items"].as_array().expect("rows").iter().map(state));
         same += part["same"].as_u64().expect("a number");
         match part["next"].as_str() {
@@ -265,7 +265,7 @@ fn deleted_config_is_listed_until_it_is_recreated() {
 }
 
 #[test]
-fn review_is_limited_to_one_mib() {
+fn reviewed_content_is_limited_to_one_mib() {
     let server = shared_server();
     let longest = "x".repeat(1024 * 1024);
     let found = review(&server, "long", &[("content", &longest), ("before", &longest)]);
@@ -284,7 +284,7 @@ fn review_is_limited_to_one_mib() {
 }
 
 #[test]
-fn filters_ignore_case_only_on_request() {
+fn config_filters_are_case_sensitive_unless_ignore_case_is_set() {
     let server = Server::start();
     let config = [("groupName", "Shop"), ("dataId", "OrderQuery.yaml"), ("content", "Pool: 1")];
     let values = [&config[..], &[("appName", "Orders"), ("configTags", "EU,hot")]].concat();
@@ -348,7 +348,7 @@ fn ignoring_case_does_not_widen_a_permission() {
             ["own", "foreign"].map(|name| String::from_utf8_lossy(&body).contains(name))
         };
         assert_eq!(
-            (visible(&reader), visible(&auth.admin)),
+            (visible(&reader), visible(&auth.admin_token)),
             ([true, false], [true, true]),
             "{route}"
         );
@@ -356,7 +356,7 @@ fn ignoring_case_does_not_widen_a_permission() {
 }
 
 #[test]
-fn readable_configs_are_sorted_compared_and_exported() {
+fn list_compare_and_export_include_only_readable_configs() {
     let auth = AuthServer::start();
     for config in [
         "groupName=team-b&dataId=own-2&type=json&appName=z",
@@ -387,7 +387,7 @@ fn readable_configs_are_sorted_compared_and_exported() {
     assert_eq!(get("configs?namespaceId=other").status, 403);
 
     let path = format!("{ROUTE_PREFIX}/configs");
-    let all = request_data(&auth.server, "GET", &path, &[], &auth.admin);
+    let all = request_data(&auth.server, "GET", &path, &[], &auth.admin_token);
     let ids = [0, 1, 2, 3].map(|row| all["pageItems"][row]["id"].as_str().expect("an id"));
     let by_ids = format!("configs/export?ids={}", ids.join(","));
     for target in ["configs/export", by_ids.as_str(), "compare?with=prod"] {

@@ -8,34 +8,34 @@ use nacre_testkit::port::Port;
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-fn console_data(server: &Server, path: &str) -> Value {
+fn get_console_data(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", &format!("/v3/console/nacre/{path}")).json()["data"].take()
 }
 
-fn health_row(server: &Server, name: &str) -> Value {
-    console_data(server, &format!("health?serviceName={name}"))["rows"][0].take()
+fn get_health_row(server: &Server, name: &str) -> Value {
+    get_console_data(server, &format!("health?serviceName={name}"))["rows"][0].take()
 }
 
 #[test]
-fn health_row_reports_the_liveness_source() {
+fn health_row_shows_if_liveness_comes_from_connection_or_heartbeat() {
     let server = Server::start();
     let provider = client(&server);
     provider.register(&service("connected"), &instance("10.0.0.1", 80, &[])).expect("register");
-    let connected = health_row(&server, "connected");
+    let connected = get_health_row(&server, "connected");
     assert_eq!(
         (&connected["livesBy"], &connected["ip"]),
         (&json!("connection"), &"10.0.0.1".into())
     );
     assert!(connected["lastSign"].as_u64() > Some(0) && connected["reason"].is_null());
     let id = connected["clientId"].as_str().expect("its client");
-    let one = console_data(&server, &format!("clients/one?clientId={id}"));
+    let one = get_console_data(&server, &format!("clients/one?clientId={id}"));
     assert_eq!(one["publishes"][0]["serviceName"], "connected");
 
     // The long poll returns as soon as the service changes.
     let path = "changes?serviceName=connected";
-    let since = console_data(&server, path)["since"].as_u64().expect("a revision");
+    let since = get_console_data(&server, path)["since"].as_u64().expect("a revision");
     let changed = std::thread::scope(|scope| {
-        let poll = scope.spawn(|| console_data(&server, &format!("{path}&since={since}")));
+        let poll = scope.spawn(|| get_console_data(&server, &format!("{path}&since={since}")));
         provider.register(&service("connected"), &instance("10.0.0.9", 80, &[])).expect("change");
         poll.join().expect("a response")
     });
@@ -45,12 +45,12 @@ fn health_row_reports_the_liveness_source() {
                  %22preserved.heart.beat.timeout%22:%22300%22%7D";
     let beats = format!("serviceName=beats&ip=10.0.0.2&port=80&metadata={times}");
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{beats}"));
-    assert_eq!(health_row(&server, "beats")["livesBy"], "beat");
-    until("it is unhealthy", || health_row(&server, "beats")["reason"] == "no beat");
-    let silent = health_row(&server, "beats");
+    assert_eq!(get_health_row(&server, "beats")["livesBy"], "beat");
+    until("it is unhealthy", || get_health_row(&server, "beats")["reason"] == "no beat");
+    let silent = get_health_row(&server, "beats");
     assert!(silent["unhealthySince"].as_u64() > silent["lastSign"].as_u64(), "{silent}");
     until("the service is flagged as down", || {
-        let row = console_data(&server, "troubles")["rows"][0].take();
+        let row = get_console_data(&server, "troubles")["rows"][0].take();
         (&row["serviceName"], &row["trouble"]) == (&"beats".into(), &"down".into())
     });
 }
@@ -67,12 +67,12 @@ fn failed_health_check_reports_its_reason() {
     );
     let at = format!("ip=127.0.0.1&port={}&ephemeral=false", port.number());
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName=checked&{at}"));
-    until("the first health check", || !health_row(&server, "checked")["lastSign"].is_null());
-    let healthy = health_row(&server, "checked");
+    until("the first health check", || !get_health_row(&server, "checked")["lastSign"].is_null());
+    let healthy = get_health_row(&server, "checked");
     assert_eq!((&healthy["livesBy"], &healthy["reason"]), (&json!("check"), &Value::Null));
     port.set_open(false);
-    until("it is unhealthy", || health_row(&server, "checked")["healthy"] == false);
-    let refused = health_row(&server, "checked");
+    until("it is unhealthy", || get_health_row(&server, "checked")["healthy"] == false);
+    let refused = get_health_row(&server, "checked");
     assert_eq!(refused["reason"], "refused", "{refused}");
     assert!(refused["unhealthySince"].as_u64() > Some(0), "{refused}");
 }
@@ -109,7 +109,7 @@ fn bulk_update_changes_only_the_selected_instances() {
     }
 
     // The client route disables all instances of one client, in every service.
-    let rows = console_data(&server, "health?serviceName=many");
+    let rows = get_console_data(&server, "health?serviceName=many");
     let mut rows = rows["rows"].as_array().expect("rows").iter();
     let third = rows.find(|row| row["ip"] == "10.0.0.3").expect("its row");
     let id = third["clientId"].as_str().expect("its client");
@@ -136,7 +136,7 @@ fn instances_are_filtered_and_keep_their_order_when_disabled() {
     let change = format!("/v3/console/nacre/instances?serviceName=large&{first}");
     send_ok(&server, "PUT", &format!("{change}&enabled=false"));
     let page = |query: &str| {
-        console_data(
+        get_console_data(
             &server,
             &format!("health?serviceName=large&withInstances=true&pageSize=3&{query}"),
         )
@@ -196,9 +196,9 @@ fn fully_disabled_service_is_flagged_and_found_ignoring_case() {
         let counts = json!([line["availableInstanceCount"], line["disabledInstanceCount"]]);
         assert_eq!(counts, json!([0, 1]), "{query}");
     }
-    assert_eq!(console_data(&server, "troubles")["rows"][0]["trouble"], "disabled");
+    assert_eq!(get_console_data(&server, "troubles")["rows"][0]["trouble"], "disabled");
     assert_eq!(
-        console_data(&server, "find?text=orderquery")["services"][0]["serviceName"],
+        get_console_data(&server, "find?text=orderquery")["services"][0]["serviceName"],
         "OrderQuery"
     );
 }
@@ -212,13 +212,13 @@ fn service_whose_weights_are_all_zero_is_unavailable() {
     let path = format!("/v3/console/nacre/instances?serviceName=drained&{address}&weight=0");
     send_ok(&server, "PUT", &path);
 
-    let listed = console_data(&server, "services?hasUnhealthy=true");
+    let listed = get_console_data(&server, "services?hasUnhealthy=true");
     assert_eq!(listed["pageItems"][0]["availableInstanceCount"], 0);
     assert_eq!(
-        console_data(&server, "health?serviceName=drained&withInstances=true")["counts"],
+        get_console_data(&server, "health?serviceName=drained&withInstances=true")["counts"],
         json!({"all": 1, "healthy": 1, "disabled": 0, "available": 0, "drained": 1})
     );
-    assert_eq!(console_data(&server, "troubles")["rows"][0]["trouble"], "down");
+    assert_eq!(get_console_data(&server, "troubles")["rows"][0]["trouble"], "down");
 }
 
 #[test]
@@ -243,7 +243,7 @@ fn clients_are_listed_in_pages() {
     let clients: Vec<_> = (0..5).map(|_| client(&server)).collect();
     let (mut seen, mut from) = (Vec::new(), String::new());
     loop {
-        let page = console_data(&server, &format!("clients?pageSize=2{from}"));
+        let page = get_console_data(&server, &format!("clients?pageSize=2{from}"));
         let rows = page["rows"].as_array().expect("rows");
         assert!(rows.len() <= 2, "{page}");
         seen.extend(rows.iter().map(|row| row["clientId"].to_string()));
@@ -264,7 +264,7 @@ fn clients_are_listed_in_pages() {
 fn users_can_query_their_own_permissions() {
     let auth = AuthServer::start();
     let namespace = "/v3/console/core/namespace?customNamespaceId=prod&namespaceName=prod";
-    assert_eq!(auth.send("POST", namespace, "", &auth.admin).status, 200);
+    assert_eq!(auth.send("POST", namespace, "", &auth.admin_token).status, 200);
     let reader = auth.create_user("reader", "prod:*:*", "r");
     let group_user = auth.create_user("part", "prod:G:*", "rw");
     let me = |token: &str, more: &str| {
@@ -281,11 +281,15 @@ fn users_can_query_their_own_permissions() {
         (&json!("reader"), &json!(false))
     );
     assert_eq!(profile["namespaces"], json!([read]));
-    assert_eq!(me(&auth.admin, "?username=reader").1, profile, "an admin can query other users");
+    assert_eq!(
+        me(&auth.admin_token, "?username=reader").1,
+        profile,
+        "an admin can query other users"
+    );
     assert_eq!(me(&reader, "?username=part").0, 403);
     let (_, part) = me(&group_user, "");
     assert_eq!(part["namespaces"][0]["some"], json!([{"resource": "prod:G:*", "action": "rw"}]));
-    assert_eq!(me(&auth.admin, "").1["namespaces"].as_array().map(Vec::len), Some(2));
+    assert_eq!(me(&auth.admin_token, "").1["namespaces"].as_array().map(Vec::len), Some(2));
     assert_eq!(me("", "").0, 403);
 
     // A read-only user cannot use the bulk instance update.

@@ -18,7 +18,7 @@ pub const ENABLED: [&str; 2] = ["-D", "nacre.consul.enabled=true"];
 const REGISTER: &str = "/v1/agent/service/register";
 const ROW_LIMIT_SERIES: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
 
-pub fn start(settings: &[&str]) -> Server {
+pub fn start_with_consul(settings: &[&str]) -> Server {
     let settings = settings.iter().flat_map(|setting| ["-D", setting]);
     Server::start_with(&ENABLED.into_iter().chain(settings).collect::<Vec<_>>())
 }
@@ -33,7 +33,7 @@ fn shorten_check_interval(server: &Server) {
 }
 
 /// Builds a registration as daprd sends it, with the ID `{app}-{check_port}`.
-fn registration(app: &str, port: u16, check_port: u16) -> Value {
+fn registration_body(app: &str, port: u16, check_port: u16) -> Value {
     let url = format!("http://127.0.0.1:{check_port}/v1.0/healthz?appid={app}");
     json!({
         "ID": format!("{app}-{check_port}"), "Name": app, "Address": "127.0.0.1", "Port": port,
@@ -88,30 +88,31 @@ pub fn consul_index(response: &Response) -> &str {
 pub fn watch(server: &Server, target: &str, previous: &Response, token: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let headers = format!("x-consul-token: {token}\r\n");
-    http.begin("GET", &format!("{target}&index={}", consul_index(previous)), &headers, b"");
+    http.send_request("GET", &format!("{target}&index={}", consul_index(previous)), &headers, b"");
     // Wait, so that a query that wrongly does not block has time to return the old state.
     std::thread::sleep(QUIET);
     http
 }
 
 #[test]
-fn the_api_is_off_by_default_and_without_the_naming_module() {
-    let body = registration("orders", 1, 2).to_string();
+fn consul_api_is_off_by_default_and_without_the_naming_module() {
+    let body = registration_body("orders", 1, 2).to_string();
     let disabled = shared_server();
     assert_response(&send(&disabled, "PUT", REGISTER, "", &body), 404, "nacre.consul.enabled");
     for target in ["/v1/health/service/orders", "/v1/catalog/services", "/v1/status/leader"] {
         assert_response(&http::send(&disabled, "GET", target), 404, "nacre.consul.enabled");
     }
-    let server = start(&["nacos.functionMode=config"]);
+    let server = start_with_consul(&["nacos.functionMode=config"]);
     assert_response(&send(&server, "PUT", REGISTER, "", &body), 501, "naming");
     assert!(server.log().contains("nacre.consul.enabled is ignored"), "{}", server.log());
 }
 
 #[test]
-fn health_follows_the_check_url_and_wakes_blocking_queries() {
-    let (server, sidecar, application) = (start(&[]), StatusServer::start(500), Port::closed());
+fn http_check_result_sets_health_and_wakes_blocking_queries() {
+    let (server, sidecar, application) =
+        (start_with_consul(&[]), StatusServer::start(500), Port::closed());
     shorten_check_interval(&server);
-    register(&server, &registration("orders", application.number(), sidecar.port()));
+    register(&server, &registration_body("orders", application.number(), sidecar.port()));
     let target = health_state_path(&["orders", "unknown"]);
     let mut latest = send_ok(&server, "GET", &target);
     assert_eq!(latest.json()[0]["Status"], "critical");
@@ -135,22 +136,22 @@ fn health_follows_the_check_url_and_wakes_blocking_queries() {
 }
 
 #[test]
-fn a_query_blocks_until_its_own_result_changes() {
-    let server = start(&[]);
+fn blocking_query_returns_only_when_its_result_changes() {
+    let server = start_with_consul(&[]);
     disable_checks(&server);
     let target = health_state_path(&["orders"]);
     let empty = send_ok(&server, "GET", &target);
     let started_at = Instant::now();
     let unchanged =
         send_ok(&server, "GET", &format!("{target}&index={}&wait=400ms", consul_index(&empty)));
-    assert_lasted(started_at.elapsed(), Duration::from_millis(400));
+    assert_elapsed(started_at.elapsed(), Duration::from_millis(400));
     assert_eq!((unchanged.text(), consul_index(&unchanged)), ("[]", consul_index(&empty)));
 
     let mut watcher = watch(&server, &target, &empty, "");
-    register(&server, &registration("other", 1, 2));
-    let elsewhere = registration("orders", 9, 2).to_string();
+    register(&server, &registration_body("other", 1, 2));
+    let elsewhere = registration_body("orders", 9, 2).to_string();
     assert_response(&send(&server, "PUT", &format!("{REGISTER}?dc=dev"), "", &elsewhere), 200, "");
-    register(&server, &registration("orders", 1, 2));
+    register(&server, &registration_body("orders", 1, 2));
     let first = watcher.response().expect("a response");
     assert_eq!(first.json()[0]["ServiceID"], "orders-2");
     assert_eq!(
@@ -160,20 +161,23 @@ fn a_query_blocks_until_its_own_result_changes() {
 
     // Dapr reloads a service only if Node, ServiceID or Status differs.
     let mut watcher = watch(&server, &target, &first, "");
-    register(&server, &registration("orders", 1, 2));
-    register(&server, &with_field(registration("orders", 1, 2), "/Meta/DAPR_PORT", json!("50003")));
+    register(&server, &registration_body("orders", 1, 2));
+    register(
+        &server,
+        &with_field(registration_body("orders", 1, 2), "/Meta/DAPR_PORT", json!("50003")),
+    );
     let second = watcher.response().expect("a response");
     assert_ne!(second.json()[0]["Node"], first.json()[0]["Node"]);
     let outdated = send_ok(&server, "GET", &format!("{target}&index={}", consul_index(&empty)));
     assert_eq!(consul_index(&outdated), consul_index(&second));
 
-    register(&server, &registration("orders", 3, 2));
+    register(&server, &registration_body("orders", 3, 2));
     assert_eq!(service_ports(&server, "orders"), [3], "the same ID with another application port");
 }
 
 #[test]
-fn instances_of_other_apis_and_hosts_are_not_changed() {
-    let server = start(&[]);
+fn consul_writes_do_not_change_instances_of_other_apis_or_hosts() {
+    let server = start_with_consul(&[]);
     disable_checks(&server);
     let nacos = |method: &str, more: &str| {
         let query = format!("serviceName=orders&ip=127.0.0.1&ephemeral=false&{more}");
@@ -184,7 +188,7 @@ fn instances_of_other_apis_and_hosts_are_not_changed() {
     nacos("POST", "port=3&metadata=DAPR_PORT=50002&enabled=false");
     nacos("POST", "port=4&metadata=DAPR_PORT=50002&weight=0");
     assert_eq!(service_ports(&server, "orders?passing=1"), [2]);
-    let taken = registration("orders", 2, 9).to_string();
+    let taken = registration_body("orders", 2, 9).to_string();
     assert_response(&send(&server, "PUT", REGISTER, "", &taken), 409, "another API");
     assert_response(&deregister(&server, "orders-127.0.0.1-2", ""), 404, "unknown service ID");
 
@@ -201,15 +205,15 @@ fn instances_of_other_apis_and_hosts_are_not_changed() {
     assert_eq!(service_ports(&server, "orders"), [1, 2, 12, 13]);
 
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=sdk&ip=127.0.0.1&port=1");
-    let ephemeral = registration("sdk", 2, 3).to_string();
+    let ephemeral = registration_body("sdk", 2, 3).to_string();
     assert_response(&send(&server, "PUT", REGISTER, "", &ephemeral), 400, "is ephemeral service");
 }
 
 #[test]
 fn bad_input_is_rejected_and_stores_nothing() {
-    let (server, sidecar) = (start(&[]), Port::closed());
+    let (server, sidecar) = (start_with_consul(&[]), Port::closed());
     let port = sidecar.number();
-    let valid = registration("orders", 1, port);
+    let valid = registration_body("orders", 1, port);
     let url = format!("http://127.0.0.1:{port}/");
     let target = "IP is the Address";
     for (pointer, value, error) in [
@@ -269,14 +273,14 @@ fn bad_input_is_rejected_and_stores_nothing() {
 }
 
 #[test]
-fn permissions_ownership_and_audit_apply() {
+fn consul_api_checks_permissions_and_ownership_and_is_audited() {
     let log = ["-D", "nacre.log=warn,nacre::audit=info"];
     let auth = AuthServer::start_with(&[ENABLED, log].concat());
     let (server, sidecar) = (&auth.server, Port::closed());
     auth.create_user("orders", "public:DEFAULT_GROUP:naming/orders", "rw");
     auth.create_user("reader", "public:*:*", "r");
     let (writer, reader) = ("orders:orders-pw", "reader:reader-pw");
-    let body = |app| registration(app, 1, sidecar.number()).to_string();
+    let body = |app| registration_body(app, 1, sidecar.number()).to_string();
     let id = format!("orders-{}", sidecar.number());
     let both = health_state_path(&["orders", "billing"]);
     for token in ["", "orders:wrong", "no-token"] {
@@ -293,7 +297,7 @@ fn permissions_ownership_and_audit_apply() {
         "",
     );
     assert_response(&send(server, "PUT", REGISTER, writer, &body("orders")), 200, "");
-    assert_response(&send(server, "PUT", REGISTER, &auth.admin, &body("billing")), 200, "");
+    assert_response(&send(server, "PUT", REGISTER, &auth.admin_token, &body("billing")), 200, "");
 
     assert_response(&send(server, "GET", "/v1/health/service/billing", writer, ""), 403, "");
     let rows = |token| send(server, "GET", &both, token, "").json().as_array().unwrap().len();
@@ -303,13 +307,13 @@ fn permissions_ownership_and_audit_apply() {
     auth.admin_ok("PUT", "/nacos/v3/auth/user", "username=reader&newPassword=another-pw");
     assert_response(&watcher.response().expect("a response"), 403, "");
 
-    assert_response(&deregister(server, &id, &auth.admin), 404, "unknown service ID");
+    assert_response(&deregister(server, &id, &auth.admin_token), 404, "unknown service ID");
     let permission = "role=of-orders&resource=public:DEFAULT_GROUP:naming/orders&action=rw";
     auth.admin_ok("DELETE", &format!("/nacos/v3/auth/permission?{permission}"), "");
     assert_response(&deregister(server, &id, writer), 403, "");
     auth.admin_ok("POST", "/nacos/v3/auth/permission", permission);
     assert_response(&deregister(server, &id, writer), 200, "");
-    assert_eq!(rows(&auth.admin), 1);
+    assert_eq!(rows(&auth.admin_token), 1);
 
     let log = server.log();
     assert!(!log.contains("-pw"), "{log}");
@@ -332,8 +336,8 @@ fn instance_quota_and_watch_limits_are_enforced() {
     let arguments = [ENABLED, ["-D", "nacre.quota.instances=*=1"], ["--cores", "0"]];
     let server = Server::start_with(&arguments.concat());
     disable_checks(&server);
-    register(&server, &registration("orders", 1, 2));
-    let second = registration("orders", 3, 4).to_string();
+    register(&server, &registration_body("orders", 1, 2));
+    let second = registration_body("orders", 3, 4).to_string();
     assert_response(&send(&server, "PUT", REGISTER, "", &second), 503, "nacre.quota.instances");
 
     let names: Vec<String> = (0..257).map(|number| format!("app{number}")).collect();
@@ -343,7 +347,7 @@ fn instance_quota_and_watch_limits_are_enforced() {
     let target = format!("{target}&index={}", consul_index(&send_ok(&server, "GET", &target)));
     let mut watchers: Vec<RawConnection> =
         (0..8_192 / 256 + 1).map(|_| RawConnection::connect(&server)).collect();
-    watchers.iter_mut().for_each(|watcher| watcher.begin("GET", &target, "", b""));
+    watchers.iter_mut().for_each(|watcher| watcher.send_request("GET", &target, "", b""));
     until_metric(&server, ROW_LIMIT_SERIES, 2.0);
     let brief = || http::send(&server, "GET", &format!("{target}&wait=1ms"));
     assert_response(&brief(), 503, "too many services are watched");
@@ -353,13 +357,13 @@ fn instance_quota_and_watch_limits_are_enforced() {
 }
 
 #[test]
-fn the_clusters_of_unused_check_ports_are_reused() {
-    let server = start(&[]);
+fn cluster_names_of_unused_health_check_ports_are_reused() {
+    let server = start_with_consul(&[]);
     disable_checks(&server);
-    register(&server, &registration("orders", 1, 1));
+    register(&server, &registration_body("orders", 1, 1));
     let mut names = BTreeSet::new();
     for check_port in 2..280 {
-        register(&server, &registration("orders", 2, check_port));
+        register(&server, &registration_body("orders", 2, check_port));
         let service =
             send_ok(&server, "GET", "/nacos/v1/ns/catalog/service?serviceName=orders").json();
         let clusters = service["clusters"].as_array().expect("a list").iter();
@@ -372,24 +376,24 @@ fn the_clusters_of_unused_check_ports_are_reused() {
 
 #[test]
 fn only_dead_sidecars_are_removed() {
-    let server = start(&["nacre.consul.remove-after-seconds=1"]);
+    let server = start_with_consul(&["nacre.consul.remove-after-seconds=1"]);
     shorten_check_interval(&server);
     let (healthy, failing, dead) =
         (StatusServer::start(204), StatusServer::start(500), Port::closed());
     let foreign = format!("serviceName=orders&ip=127.0.0.1&port={}", dead.number());
     let foreign = format!("{foreign}&ephemeral=false&metadata=DAPR_PORT=1");
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{foreign}"));
-    register(&server, &registration("orders", 1, healthy.port()));
-    register(&server, &registration("orders", 2, failing.port()));
+    register(&server, &registration_body("orders", 1, healthy.port()));
+    register(&server, &registration_body("orders", 2, failing.port()));
     let failed = r#"nacre_health_probes_total{outcome="failed"}"#;
     until_metric(&server, failed, 3.0);
-    register(&server, &registration("orders", 3, dead.number()));
+    register(&server, &registration_body("orders", 3, dead.number()));
     until("the dead sidecar is removed", || !service_ports(&server, "orders").contains(&3));
     assert_eq!(service_ports(&server, "orders"), [1, 2, dead.number().into()]);
 
     // Register another service whose check uses the failing sidecar's address.
     let check = json!({"TCP": format!("127.0.0.1:{}", failing.port()), "Status": "passing"});
-    register(&server, &with_field(registration("billing", 4, 0), "/Checks/0", check));
+    register(&server, &with_field(registration_body("billing", 4, 0), "/Checks/0", check));
     until("the replaced sidecar is removed", || !service_ports(&server, "orders").contains(&2));
     assert_eq!(service_ports(&server, "orders"), [1, dead.number().into()]);
     assert_eq!(service_ports(&server, "billing"), [4]);
@@ -397,16 +401,16 @@ fn only_dead_sidecars_are_removed() {
 
 #[test]
 fn registrations_checks_and_indexes_survive_a_restart() {
-    let (mut server, sidecar) = (start(&[]), StatusServer::start(500));
+    let (mut server, sidecar) = (start_with_consul(&[]), StatusServer::start(500));
     shorten_check_interval(&server);
-    register(&server, &registration("orders", 1, sidecar.port()));
+    register(&server, &registration_body("orders", 1, sidecar.port()));
     let target = health_state_path(&["orders"]);
     let latest = send_ok(&server, "GET", &target);
     server.kill();
     server.respawn();
     // A registration is accepted even while the node is still replaying its log.
     until("the port opens", || TcpStream::connect(("127.0.0.1", server.http_port())).is_ok());
-    register(&server, &registration("early", 2, sidecar.port()));
+    register(&server, &registration_body("early", 2, sidecar.port()));
     let mut watcher = watch(&server, &target, &latest, "");
     sidecar.set_status(204);
     let latest = watcher.response().expect("a response");
@@ -421,7 +425,7 @@ fn every_node_of_a_cluster_serves_the_same_registrations() {
     let (sidecar, target) = (StatusServer::start(204), health_state_path(&["orders"]));
     let nodes = &mut cluster.nodes;
     let passing = |port| {
-        let mut body = registration("orders", port, sidecar.port());
+        let mut body = registration_body("orders", port, sidecar.port());
         body["Checks"][0]["Status"] = json!("passing");
         with_field(body, "/ID", json!(format!("orders-{port}")))
     };

@@ -2,7 +2,8 @@
 
 use crate::wire::auth::AuthServer;
 use crate::wire::consul::{
-    ENABLED, assert_response, consul_index, health_state_path, register, send, start, watch,
+    ENABLED, assert_response, consul_index, health_state_path, register, send, start_with_consul,
+    watch,
 };
 use crate::wire::support::*;
 use nacre_client::{ServiceName, instance};
@@ -19,14 +20,14 @@ fn add_instance(server: &Server, query: &str) {
     send_ok(server, "POST", &format!("/nacos/v1/ns/instance?ip=127.0.0.1&{query}"));
 }
 
-fn values_at(rows: &Value, pointer: &str) -> Value {
+fn collect_field(rows: &Value, pointer: &str) -> Value {
     let rows = rows.as_array().expect("a list").iter();
     rows.map(|row| row.pointer(pointer).expect("a member").clone()).collect()
 }
 
 #[test]
-fn ordinary_instances_are_listed_with_tags_and_metadata() {
-    let server = start(&[]);
+fn nacos_instances_are_listed_with_tags_and_metadata() {
+    let server = start_with_consul(&[]);
     let (client, orders) = (client(&server), ServiceName::public("orders"));
     let mut instances: Vec<_> = (1..=4).map(|port| instance("127.0.0.1", port, &[])).collect();
     instances[0] = instance("127.0.0.1", 1, &[("tags", "blue, web"), ("zone", "a\"b")]);
@@ -48,7 +49,7 @@ fn ordinary_instances_are_listed_with_tags_and_metadata() {
         "Port": 1, "Meta": meta, "Weights": {"Passing": 3, "Warning": 1},
     });
     assert_eq!(health[0]["Service"], expected);
-    assert_eq!(values_at(&health, "/Checks/0/Status"), json!(["passing", "critical"]));
+    assert_eq!(collect_field(&health, "/Checks/0/Status"), json!(["passing", "critical"]));
     let expected = json!({
         "ID": health[0]["Node"]["ID"], "Node": "127.0.0.1", "Address": "127.0.0.1",
         "Datacenter": "public", "ServiceID": "orders-127.0.0.1-1", "ServiceName": "orders",
@@ -66,11 +67,11 @@ fn ordinary_instances_are_listed_with_tags_and_metadata() {
     ] {
         for (route, pointer) in [("health", "/Service/Port"), ("catalog", "/ServicePort")] {
             let rows = get_json(&server, &format!("/v1/{route}/service/{query}"));
-            assert_eq!(values_at(&rows, pointer), ports, "{route} {query}");
+            assert_eq!(collect_field(&rows, pointer), ports, "{route} {query}");
         }
     }
     let ids = json!(["orders-127.0.0.1-1", "orders-127.0.0.1-2", "shop@@orders-127.0.0.1-5"]);
-    assert_eq!(values_at(&get_json(&server, CHECKS), "/ServiceID"), ids);
+    assert_eq!(collect_field(&get_json(&server, CHECKS), "/ServiceID"), ids);
     assert_eq!(get_json(&server, "/v1/agent/self")["Config"]["Datacenter"], "public");
     assert_eq!(get_json(&server, "/v1/status/leader"), server.address());
 
@@ -84,7 +85,7 @@ fn ordinary_instances_are_listed_with_tags_and_metadata() {
 
 #[test]
 fn dapr_sees_only_instances_with_a_sidecar() {
-    let server = start(&[]);
+    let server = start_with_consul(&[]);
     add_instance(&server, "serviceName=mixed&port=1");
     add_instance(&server, "serviceName=mixed&port=2&metadata=DAPR_PORT=50002");
     add_instance(&server, "serviceName=plain&port=3");
@@ -101,10 +102,10 @@ fn dapr_sees_only_instances_with_a_sidecar() {
         ("curl/8", "mixed?passing", json!([1, 2])),
     ] {
         let rows = get(agent, &format!("/v1/health/service/{query}"));
-        assert_eq!(values_at(&rows, "/Service/Port"), ports, "{agent} {query}");
+        assert_eq!(collect_field(&rows, "/Service/Port"), ports, "{agent} {query}");
     }
     let names =
-        |agent| values_at(&get(agent, &health_state_path(&["mixed", "plain"])), "/ServiceName");
+        |agent| collect_field(&get(agent, &health_state_path(&["mixed", "plain"])), "/ServiceName");
     assert_eq!(
         (names(go), names("curl/8")),
         (json!(["mixed"]), json!(["mixed", "mixed", "plain"]))
@@ -112,8 +113,8 @@ fn dapr_sees_only_instances_with_a_sidecar() {
 }
 
 #[test]
-fn queries_of_a_namespace_block_until_their_result_changes() {
-    let server = start(&[]);
+fn namespace_wide_queries_block_until_their_result_changes() {
+    let server = start_with_consul(&[]);
     let (client, orders) = (client(&server), ServiceName::public("orders"));
     client.register(&orders, &instance("127.0.0.1", 1, &[])).expect("register");
     let initial = send_ok(&server, "GET", SERVICES);
@@ -125,21 +126,23 @@ fn queries_of_a_namespace_block_until_their_result_changes() {
     add_instance(&server, "serviceName=other&port=1&namespaceId=dev");
     client.register(&orders, &instance("127.0.0.1", 2, &[])).expect("register");
     let checks = checks.response().expect("a response").json();
-    assert_eq!(values_at(&checks, "/ServiceID"), json!(["orders-127.0.0.1-2"]));
+    assert_eq!(collect_field(&checks, "/ServiceID"), json!(["orders-127.0.0.1-2"]));
     drop(client);
     assert_eq!(services.response().expect("a response").text(), "{}");
 }
 
 #[test]
 fn large_results_are_complete_and_the_same_for_all_watchers() {
-    let server = start(&[]);
+    let server = start_with_consul(&[]);
     let (client, large) = (client(&server), ServiceName::public("large"));
     let mut instances: Vec<_> = (1..=700).map(|port| instance("127.0.0.1", port, &[])).collect();
     client.batch_register(&large, &instances).expect("register");
     let target = "/v1/health/service/large";
     let watched = format!("{target}?index={}", consul_index(&send_ok(&server, "GET", target)));
     let mut watchers: Vec<_> = (0..40).map(|_| RawConnection::connect(&server)).collect();
-    watchers.iter_mut().for_each(|it| it.begin("GET", &watched, "accept-encoding: gzip\r\n", b""));
+    watchers
+        .iter_mut()
+        .for_each(|it| it.send_request("GET", &watched, "accept-encoding: gzip\r\n", b""));
     instances.push(instance("127.0.0.1", 701, &[("last", "true")]));
     client.batch_register(&large, &instances).expect("register");
     let current = send_ok(&server, "GET", target);
@@ -161,19 +164,19 @@ fn each_user_sees_only_the_services_that_it_may_read() {
     let server = &auth.server;
     for service in ["orders", "billing", "orders&groupName=shop"] {
         let target = format!("/nacos/v1/ns/instance?ip=127.0.0.1&port=1&serviceName={service}");
-        assert_eq!(auth.send("POST", &target, "", &auth.admin).status, 200);
+        assert_eq!(auth.send("POST", &target, "", &auth.admin_token).status, 200);
     }
     let reader = auth.create_user("reader", "public:DEFAULT_GROUP:naming/orders", "r");
     let get = |target: &str, token: &str| send(server, "GET", target, token, "");
     for target in [SERVICES, CHECKS, "/v1/catalog/service/orders", "/v1/status/leader"] {
         assert_response(&get(target, ""), 403, "");
     }
-    assert_eq!(get(SERVICES, &auth.admin).json().as_object().expect("an object").len(), 3);
+    assert_eq!(get(SERVICES, &auth.admin_token).json().as_object().expect("an object").len(), 3);
     assert_eq!(get(SERVICES, &reader).json(), json!({"orders": []}));
-    assert_eq!(values_at(&get(CHECKS, &reader).json(), "/ServiceName"), json!(["orders"]));
+    assert_eq!(collect_field(&get(CHECKS, &reader).json(), "/ServiceName"), json!(["orders"]));
     for service in ["billing", "shop@@orders"] {
         let target = format!("/v1/catalog/service/{service}");
-        assert_response(&get(&target, &auth.admin), 200, service);
+        assert_response(&get(&target, &auth.admin_token), 200, service);
         assert_response(&get(&target, &reader), 403, "");
     }
     assert_response(
@@ -196,7 +199,7 @@ fn concurrent_requests_with_the_same_password_all_succeed() {
     auth.admin_ok("POST", "/nacos/v3/auth/user", "username=dapr&password=dapr-pw");
     let mut sidecars: Vec<_> = (0..150).map(|_| RawConnection::connect(&auth.server)).collect();
     for sidecar in &mut sidecars {
-        sidecar.begin("GET", "/v1/agent/self", "x-consul-token: dapr:dapr-pw\r\n", b"");
+        sidecar.send_request("GET", "/v1/agent/self", "x-consul-token: dapr:dapr-pw\r\n", b"");
     }
     for mut sidecar in sidecars {
         assert_response(&sidecar.response().expect("a response"), 200, "");

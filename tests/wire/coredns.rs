@@ -10,7 +10,7 @@ const PLUGIN_HEADERS: &str =
     "user-agent: Go-http-client/1.1\r\nclient-version: Nacos-DNS:v1.0.1\r\n";
 const API: &str = "/nacos/v1/ns/api";
 
-fn plugin_get(http: &mut RawConnection, call: &str) -> Value {
+fn get_as_plugin(http: &mut RawConnection, call: &str) -> Value {
     let response = http.request_with("GET", &format!("{API}/{call}"), PLUGIN_HEADERS, b"");
     assert_eq!(response.status, 200, "{}", response.text_lossy());
     response.json()
@@ -23,18 +23,18 @@ fn coredns_plugin_gets_service_names_and_instances() {
         send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?serviceName={instance}"));
     }
     let mut http = RawConnection::connect(&server);
-    let names = plugin_get(&mut http, "allDomNames?udpPort=55021");
+    let names = get_as_plugin(&mut http, "allDomNames?udpPort=55021");
     let public = names["doms"]["public"].as_array().expect("names of a namespace");
     assert!(["coredns_a", "coredns_b"].iter().all(|name| public.contains(&json!(name))), "{names}");
     assert!(names["count"].as_u64() >= Some(2), "{names}");
 
-    let list = plugin_get(&mut http, "srvIPXT?clientIP=10.0.0.9&dom=coredns_a&udpPort=55021");
+    let list = get_as_plugin(&mut http, "srvIPXT?clientIP=10.0.0.9&dom=coredns_a&udpPort=55021");
     assert_eq!((&list["dom"], &list["cacheMillis"]), (&json!("coredns_a"), &json!(3_000)));
     assert_eq!(list["hosts"].as_array().map(Vec::len), Some(1), "{list}");
     let host = &list["hosts"][0];
     let read = ["ip", "port", "weight", "valid"].map(|key| &host[key]);
     assert_eq!(read, [&json!("10.0.0.1"), &json!(80), &json!(2.5), &json!(true)]);
-    let nothing = plugin_get(&mut http, "srvIPXT?dom=coredns_none&udpPort=55021");
+    let nothing = get_as_plugin(&mut http, "srvIPXT?dom=coredns_none&udpPort=55021");
     assert_eq!(nothing["hosts"], json!([]));
 }
 

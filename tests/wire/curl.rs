@@ -21,9 +21,9 @@ use ExpectedResponse::{Json, Rejection, Text};
 /// An example and its expected response. The examples of one list are run in order.
 type Example = (&'static str, ExpectedResponse);
 
-type Reply = (u16, String);
+type StatusAndBody = (u16, String);
 
-fn run_curl(server: &Server, example: &str, extra_args: &str) -> Reply {
+fn run_curl(server: &Server, example: &str, extra_args: &str) -> StatusAndBody {
     let example = example.replace("127.0.0.1:8848", &server.address());
     let command = format!("{example} -sS --max-time 60 -w '\\n%{{http_code}}' {extra_args}");
     let output = Command::new("sh").args(["-c", &command]).output().expect("run a shell");
@@ -57,7 +57,7 @@ fn contains_json(actual: &Value, expected: &Value) -> bool {
     }
 }
 
-fn assert_reply(example: &str, (status, body): &Reply, expected: &ExpectedResponse) {
+fn assert_reply(example: &str, (status, body): &StatusAndBody, expected: &ExpectedResponse) {
     let is_ok = match expected {
         Text(text) => *status == 200 && body == text,
         Json(pattern) => {
@@ -251,7 +251,7 @@ fn v1_service_examples() -> Vec<Example> {
 }
 
 /// The config examples from <https://nacos.io/docs/v2/guide/user/open-api>.
-fn v2_examples() -> Vec<Example> {
+fn v2_config_examples() -> Vec<Example> {
     let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
         (
@@ -397,7 +397,7 @@ fn v3_examples() -> Vec<Example> {
     ]
 }
 
-fn public_examples() -> Vec<Example> {
+fn examples_without_auth() -> Vec<Example> {
     vec![
         (
             "curl -X GET '127.0.0.1:8848/nacos/v1/ns/operator/metrics'",
@@ -411,12 +411,12 @@ fn public_examples() -> Vec<Example> {
     ]
 }
 
-fn protected_examples() -> Vec<Example> {
+fn examples_requiring_auth() -> Vec<Example> {
     [
         v1_config_examples(),
         v1_instance_examples(),
         v1_service_examples(),
-        v2_examples(),
+        v2_config_examples(),
         v2_naming_examples(),
         v3_examples(),
     ]
@@ -431,7 +431,8 @@ fn documented_examples_work_without_authentication() {
         return;
     }
     let server = Server::start();
-    for (example, expected) in public_examples().into_iter().chain(protected_examples()) {
+    for (example, expected) in examples_without_auth().into_iter().chain(examples_requiring_auth())
+    {
         assert_reply(example, &run_curl(&server, example, ""), &expected);
     }
 }
@@ -443,7 +444,7 @@ fn documented_examples_work_with_authentication() {
     }
     let auth = AuthServer::start();
     let server = &auth.server;
-    for (example, expected) in public_examples() {
+    for (example, expected) in examples_without_auth() {
         assert_reply(example, &run_curl(server, example, ""), &expected);
     }
     let mut token = String::new();
@@ -459,12 +460,12 @@ fn documented_examples_work_with_authentication() {
         let reply = run_curl(server, &valid, "");
         let fields = json!({"tokenTtl": 18000, "globalAdmin": true, "username": "nacos"});
         assert_reply(&valid, &reply, &Json(fields));
-        let said: Value = serde_json::from_str(&reply.1).expect("JSON");
-        token = said["accessToken"].as_str().expect("a token").to_owned();
+        let login_response: Value = serde_json::from_str(&reply.1).expect("JSON");
+        token = login_response["accessToken"].as_str().expect("a token").to_owned();
     }
     let headers =
         [format!("-H 'accessToken: {token}'"), format!("-H 'Authorization: Bearer {token}'")];
-    for (at, (example, expected)) in protected_examples().into_iter().enumerate() {
+    for (at, (example, expected)) in examples_requiring_auth().into_iter().enumerate() {
         let (status, body) = run_curl(server, example, "");
         assert!(status == 403 && body.contains("User not found"), "{example}\n{status} {body}");
         let command = match example.contains('?') {

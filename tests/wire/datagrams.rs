@@ -16,7 +16,7 @@ fn bind_udp(ip: &str) -> UdpSocket {
     socket
 }
 
-fn poll(server: &Server, service: &str, port: u16, agent: &str) -> Value {
+fn poll_instances(server: &Server, service: &str, port: u16, agent: &str) -> Value {
     let path = format!(
         "/nacos/v1/ns/instance/list?serviceName={service}&clientIP=127.0.0.3&udpPort={port}&clusters="
     );
@@ -38,12 +38,13 @@ fn next_datagram(socket: &UdpSocket) -> Option<(u64, usize)> {
     let datagram: Value = serde_json::from_slice(&text).expect("JSON");
     assert_eq!(datagram["type"], "dom");
     let list: Value = serde_json::from_str(datagram["data"].as_str().expect("text")).expect("JSON");
-    let number = datagram["lastRefTime"].as_u64().expect("a number");
-    Some((number, list["hosts"].as_array().expect("hosts").len()))
+    let last_ref_time = datagram["lastRefTime"].as_u64().expect("a number");
+    Some((last_ref_time, list["hosts"].as_array().expect("hosts").len()))
 }
 
-fn send_ack(socket: &UdpSocket, number: u64) {
-    let text = format!("{{\"type\": \"push-ack\", \"lastRefTime\":\"{number}\", \"data\":\"\"}}");
+fn send_ack(socket: &UdpSocket, last_ref_time: u64) {
+    let text =
+        format!("{{\"type\": \"push-ack\", \"lastRefTime\":\"{last_ref_time}\", \"data\":\"\"}}");
     socket.send(text.as_bytes()).expect("send an ack");
 }
 
@@ -61,18 +62,18 @@ fn polling_client_is_notified_of_changes() {
     let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
     assert_eq!(
-        poll(&server, "udp_told", port, JAVA_AGENT)["hosts"].as_array().map(Vec::len),
+        poll_instances(&server, "udp_told", port, JAVA_AGENT)["hosts"].as_array().map(Vec::len),
         Some(0)
     );
-    let (number, hosts) = next_datagram(&client).expect("the initial push");
+    let (last_ref_time, hosts) = next_datagram(&client).expect("the initial push");
     assert_eq!(hosts, 0);
-    send_ack(&client, number);
+    send_ack(&client, last_ref_time);
     // The list becomes long enough to be compressed.
     for last in 1..=5 {
         register(&server, "udp_told", last);
         loop {
-            let (number, hosts) = next_datagram(&client).expect("a push per change");
-            send_ack(&client, number);
+            let (last_ref_time, hosts) = next_datagram(&client).expect("a push per change");
+            send_ack(&client, last_ref_time);
             if hosts == last {
                 break;
             }
@@ -87,9 +88,9 @@ fn only_clients_that_support_udp_push_get_datagrams() {
     let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
     for agent in ["user-agent: Nacos-Python-Client:v1.0.0\r\n", "user-agent: curl/8.0\r\n", ""] {
-        poll(&server, "udp_unknown", port, agent);
+        poll_instances(&server, "udp_unknown", port, agent);
     }
-    poll(&server, "udp_unknown", 0, JAVA_AGENT);
+    poll_instances(&server, "udp_unknown", 0, JAVA_AGENT);
     register(&server, "udp_unknown", 1);
     client.set_read_timeout(Some(QUIET)).unwrap();
     assert_eq!(next_datagram(&client), None);
@@ -98,12 +99,12 @@ fn only_clients_that_support_udp_push_get_datagrams() {
 
 /// The poll comes from 127.0.0.1 but gives 127.0.0.3 as the client address.
 #[test]
-fn datagrams_cannot_be_directed_at_another_address() {
+fn udp_push_ignores_a_spoofed_client_ip_parameter() {
     let server = Server::start();
     let victim = bind_udp("127.0.0.3");
     let port = victim.local_addr().unwrap().port();
     victim.set_read_timeout(Some(QUIET)).unwrap();
-    poll(&server, "udp_aimed", port, JAVA_AGENT);
+    poll_instances(&server, "udp_aimed", port, JAVA_AGENT);
     register(&server, "udp_aimed", 1);
     assert_eq!(next_datagram(&victim), None);
 }
@@ -113,7 +114,7 @@ fn datagrams_stop_without_acknowledgements() {
     let server = Server::start();
     let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
-    poll(&server, "udp_mute", port, JAVA_AGENT);
+    poll_instances(&server, "udp_mute", port, JAVA_AGENT);
     for last in 1..=60 {
         register(&server, "udp_mute", last % 250);
         std::thread::sleep(std::time::Duration::from_millis(50));

@@ -32,7 +32,7 @@ fn sample_value(name: &str, schema: &Value) -> &'static str {
     }
 }
 
-fn parameters_of(operation: &Value) -> Vec<Parameter> {
+fn query_and_form_parameters(operation: &Value) -> Vec<Parameter> {
     let mut all = Vec::new();
     for parameter in operation["parameters"].as_array().expect("parameters") {
         if parameter["in"] == "query" {
@@ -65,7 +65,7 @@ fn requires_header_or_file(operation: &Value) -> bool {
         || multipart["schema"]["required"][0].is_string()
 }
 
-fn request(
+fn send_with_parameters(
     http: &mut RawConnection,
     method: &str,
     path: &str,
@@ -78,7 +78,7 @@ fn request(
     http.request(method, &format!("/nacos{path}?{}", query.join("&")))
 }
 
-fn is_missing_parameter(response: &Response) -> bool {
+fn is_missing_parameter_error(response: &Response) -> bool {
     let text = response.text_lossy();
     response.status == 400
         && ["is required", "not present", "is missing", "parameter missing"]
@@ -87,7 +87,7 @@ fn is_missing_parameter(response: &Response) -> bool {
 }
 
 #[test]
-fn required_parameters_match_the_document() {
+fn required_parameters_match_the_openapi_document() {
     let server = Server::start();
     let document = send_ok(&server, "GET", "/nacos/openapi.json").json();
     assert_eq!(document["openapi"], "3.1.0");
@@ -101,19 +101,22 @@ fn required_parameters_match_the_document() {
             if !is_served || is_json {
                 continue;
             }
-            let all = parameters_of(operation);
+            let all = query_and_form_parameters(operation);
             let method = method.to_ascii_uppercase();
             let required: Vec<&Parameter> =
                 all.iter().filter(|parameter| parameter.required).collect();
-            let minimal = request(&mut http, &method, path, &required);
+            let minimal = send_with_parameters(&mut http, &method, path, &required);
             let summary = format!("{method} {path}: {} {}", minimal.status, minimal.text_lossy());
             // A few routes need one of several parameters, which OpenAPI cannot express.
-            let takes_one = path.ends_with("/capacity")
+            let needs_one_of = path.ends_with("/capacity")
                 || path == "/v1/cs/history"
                 || path.contains("/auth")
                 || path.ends_with("/ai/mcp") && matches!(&*method, "GET" | "DELETE")
                 || path.ends_with("/draft") && method == "POST";
-            if !takes_one && !requires_header_or_file(operation) && is_missing_parameter(&minimal) {
+            if !needs_one_of
+                && !requires_header_or_file(operation)
+                && is_missing_parameter_error(&minimal)
+            {
                 mismatches.push(format!("more is required than is said: {summary}"));
             }
             for omitted in &required {
@@ -122,14 +125,15 @@ fn required_parameters_match_the_document() {
                     .copied()
                     .filter(|parameter| parameter.name != omitted.name)
                     .collect();
-                let response = request(&mut http, &method, path, &sent);
+                let response = send_with_parameters(&mut http, &method, path, &sent);
                 let summary =
                     format!("{method} {path}: {} {}", response.status, response.text_lossy());
                 // No 4xx is expected from v1's namespace routes, which return `false`, or from
                 // logins, which always succeed with authentication off.
-                let is_quiet = path == "/v1/console/namespaces" && response.text() == "false"
+                let never_returns_4xx = path == "/v1/console/namespaces"
+                    && response.text() == "false"
                     || path.ends_with("/login");
-                if !is_quiet && !(400..500).contains(&response.status) {
+                if !never_returns_4xx && !(400..500).contains(&response.status) {
                     mismatches.push(format!("{} is not required: {summary}", omitted.name));
                 }
                 checked += 1;

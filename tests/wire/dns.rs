@@ -80,7 +80,7 @@ impl DnsResponse {
     }
 
     /// Returns the last octet of each A record in the answer section, sorted.
-    fn octets(&self) -> Vec<u8> {
+    fn last_octets(&self) -> Vec<u8> {
         let mut hosts: Vec<_> = self.record_data(0, A).iter().map(|data| data[3]).collect();
         hosts.sort_unstable();
         hosts
@@ -104,12 +104,12 @@ fn encode_query(name: &str, kind: u16, edns_bytes: Option<u16>) -> Vec<u8> {
     bytes
 }
 
-struct Node {
+struct DnsNode {
     server: Server,
     dns: SocketAddr,
 }
 
-impl Node {
+impl DnsNode {
     fn start(more: &[&str]) -> Self {
         let dns = SocketAddr::from(([127, 0, 0, 1], free_port()));
         let port = format!("nacre.dns.port={}", dns.port());
@@ -182,7 +182,7 @@ fn read_framed(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 #[test]
 fn the_endpoints_of_a_private_mcp_server_are_not_resolved() {
     let auth = ["nacos.core.auth.enabled=true", "nacos.core.auth.admin.enabled=true"];
-    let node = Node::start(&["-D", auth[0], "-D", auth[1], "-D", "nacre.dns.namespaces=public"]);
+    let node = DnsNode::start(&["-D", auth[0], "-D", auth[1], "-D", "nacre.dns.namespaces=public"]);
     send_ok(&node.server, "POST", "/nacos/v3/auth/user/admin?password=first-secret");
     let send = |method, path: &str, pairs: &[(&str, &str)]| {
         let login = [("username", "nacos"), ("password", "first-secret")];
@@ -202,16 +202,16 @@ fn the_endpoints_of_a_private_mcp_server_are_not_resolved() {
     let resolve =
         |name| node.resolve_when_ready(&format!("{name}--1.mcp-endpoints.public.nacos"), A);
     nacre_testkit::wait::until("both resolve", || {
-        ["open", "hidden"].into_iter().all(|name| resolve(name).octets() == [7])
+        ["open", "hidden"].into_iter().all(|name| resolve(name).last_octets() == [7])
     });
     send("PUT", "/v3/admin/ai/mcp/scope", &[("mcpName", "hidden"), ("scope", "PRIVATE")]);
     nacre_testkit::wait::until("NXDOMAIN when private", || resolve("hidden").code == NXDOMAIN);
-    assert_eq!(resolve("open").octets(), [7]);
+    assert_eq!(resolve("open").last_octets(), [7]);
 }
 
 #[test]
-fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
-    let node = Node::start(&[]);
+fn name_variants_resolve_to_the_current_healthy_instances() {
+    let node = DnsNode::start(&[]);
     node.register("Order.Service", "ip=10.0.0.1");
     node.register("Order.Service", "ip=10.0.0.2&healthy=false");
     node.register("Order.Service", "ip=10.0.0.3&enabled=false");
@@ -223,12 +223,14 @@ fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
         "ORDER_service.default_group.Nacos",
         "order-service.default-group.public.nacos",
     ] {
-        until(name, || node.resolve(name, A).octets() == [1]);
+        until(name, || node.resolve(name, A).last_octets() == [1]);
         let v6: IpAddr = "2001:db8::5".parse().unwrap();
         let IpAddr::V6(v6) = v6 else { unreachable!() };
         assert_eq!(node.resolve(name, AAAA).record_data(0, AAAA), [v6.octets()]);
     }
-    until("another group", || node.resolve("order-service.other.dev_1.nacos", A).octets() == [6]);
+    until("another group", || {
+        node.resolve("order-service.other.dev_1.nacos", A).last_octets() == [6]
+    });
     let none = node.resolve("order-service.other.dev_1.nacos", AAAA);
     assert_eq!(
         (none.code, none.record_data(0, AAAA).len(), none.record_data(1, SOA).len()),
@@ -236,13 +238,13 @@ fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
     );
     // The service is watched, so a change is visible without waiting for an expiry.
     node.register("Order.Service", "ip=10.0.0.7");
-    until("the added instance", || node.resolve("order-service.nacos", A).octets() == [1, 7]);
+    until("the added instance", || node.resolve("order-service.nacos", A).last_octets() == [1, 7]);
     send_ok(
         &node.server,
         "DELETE",
         "/nacos/v1/ns/instance?serviceName=Order.Service&ip=10.0.0.1&port=80",
     );
-    until("the deregistration", || node.resolve("order-service.nacos", A).octets() == [7]);
+    until("the deregistration", || node.resolve("order-service.nacos", A).last_octets() == [7]);
     let response = node.resolve("order-service.nacos", A);
     assert!((1..=30).contains(&response.records[0].2), "{response:?}");
     until_metric(&node.server, r#"nacre_dns_answers_total{code="noerror"}"#, 5.0);
@@ -250,7 +252,7 @@ fn healthy_instances_resolve_by_any_spelling_and_stay_current() {
 
 #[test]
 fn srv_targets_are_resolvable() {
-    let node = Node::start(&[]);
+    let node = DnsNode::start(&[]);
     node.register("srv", "ip=10.0.0.9&weight=2.5");
     for name in ["srv.nacos", "_http._tcp.srv.nacos"] {
         until(name, || node.resolve(name, SRV).record_data(0, SRV).len() == 1);
@@ -259,13 +261,13 @@ fn srv_targets_are_resolvable() {
         assert_eq!(response.record_data(0, SRV), [&expected[..]]);
         assert_eq!(response.record_data(2, A), [[10, 0, 0, 9]], "additional section");
     }
-    assert_eq!(node.resolve("10.0.0.9.nacos", A).octets(), [9]);
-    assert_eq!(node.resolve("_http._tcp.srv.nacos", A).octets(), [0; 0]);
+    assert_eq!(node.resolve("10.0.0.9.nacos", A).last_octets(), [9]);
+    assert_eq!(node.resolve("_http._tcp.srv.nacos", A).last_octets(), [0; 0]);
 }
 
 #[test]
 fn nxdomain_is_returned_only_after_warm_up_and_for_absent_names() {
-    let node = Node::start(&[]);
+    let node = DnsNode::start(&[]);
     let first = node.resolve("nobody.nacos", A);
     assert_eq!((first.code, first.record_data(1, SOA).len()), (SERVFAIL, 0), "warm-up");
     node.register("somebody", "ip=10.0.0.1&groupName=some_group&namespaceId=space_1");
@@ -285,12 +287,12 @@ fn nxdomain_is_returned_only_after_warm_up_and_for_absent_names() {
         assert_eq!(node.resolve(name, AAAA).code, code, "{name}");
     }
     node.register("nobody", "ip=10.0.0.1");
-    until("the new service resolves", || node.resolve("nobody.nacos", A).octets() == [1]);
+    until("the new service resolves", || node.resolve("nobody.nacos", A).last_octets() == [1]);
 }
 
 #[test]
 fn bracketed_addresses_and_host_names_are_resolved() {
-    let node = Node::start(&[]);
+    let node = DnsNode::start(&[]);
     node.register("six", "ip=%5B::1%5D");
     node.register("named", "ip=db.example");
     let loopback = std::net::Ipv6Addr::LOCALHOST.octets();
@@ -304,7 +306,7 @@ fn bracketed_addresses_and_host_names_are_resolved() {
 
 #[test]
 fn cname_within_the_zone_is_followed_once() {
-    let node = Node::start(&[]);
+    let node = DnsNode::start(&[]);
     node.register("target", "ip=127.0.0.4");
     for (service, host, addresses) in [
         ("to-service", "target.nacos", &[[127, 0, 0, 4]][..]),
@@ -320,8 +322,8 @@ fn cname_within_the_zone_is_followed_once() {
 }
 
 #[test]
-fn responses_echo_do_and_cd_bits_and_errors_have_an_opt_record() {
-    let node = Node::start(&[]);
+fn responses_echo_dnssec_flags_and_errors_have_an_opt_record() {
+    let node = DnsNode::start(&[]);
     for (opcode, code) in [(0, NO_ERROR), (5, NOTIMP)] {
         let mut query = encode_query("nacos", SOA, Some(4_096));
         let do_at = query.len() - 4;
@@ -334,7 +336,7 @@ fn responses_echo_do_and_cd_bits_and_errors_have_an_opt_record() {
 
 #[test]
 fn parent_domains_of_served_names_return_noerror() {
-    let node = Node::start(&["-D", "nacre.dns.namespaces=dev_1"]);
+    let node = DnsNode::start(&["-D", "nacre.dns.namespaces=dev_1"]);
     for name in ["dev_1.nacos", "shop.dev_1.nacos", "0.1.nacos"] {
         assert_eq!(node.resolve(name, A).code, NO_ERROR, "{name}");
     }
@@ -342,26 +344,26 @@ fn parent_domains_of_served_names_return_noerror() {
 }
 
 #[test]
-fn services_with_colliding_names_are_both_omitted() {
-    let node = Node::start(&[]);
+fn services_with_colliding_dns_names_return_servfail() {
+    let node = DnsNode::start(&[]);
     node.register("twin.a", "ip=10.0.0.1");
-    until("the first service resolves", || node.resolve("twin-a.nacos", A).octets() == [1]);
+    until("the first service resolves", || node.resolve("twin-a.nacos", A).last_octets() == [1]);
     node.register("Twin-A", "ip=10.0.0.2");
     until("the name collision", || node.resolve("twin-a.nacos", A).code == SERVFAIL);
     assert!(node.server.log_tail().contains("public@@DEFAULT_GROUP@@Twin-A"));
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/instance?serviceName=Twin-A&ip=10.0.0.2&port=80");
     send_ok(&node.server, "DELETE", "/nacos/v1/ns/service?serviceName=Twin-A");
-    until("the collision ends", || node.resolve("twin-a.nacos", A).octets() == [1]);
+    until("the collision ends", || node.resolve("twin-a.nacos", A).last_octets() == [1]);
 }
 
 #[test]
 fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
-    let node = Node::start(&[]);
+    let node = DnsNode::start(&[]);
     for host in 1..=200 {
         node.register("crowd", &format!("ip=10.0.0.{host}"));
     }
     let crowd_query = |bytes| encode_query("crowd.nacos", A, bytes);
-    until("all records", || node.send_over_tcp(&[crowd_query(None)])[0].octets().len() == 200);
+    until("all records", || node.send_over_tcp(&[crowd_query(None)])[0].last_octets().len() == 200);
     for (edns, max_bytes) in
         [(None, 512), (Some(100), 512), (Some(900), 900), (Some(65_535), 1_232)]
     {
@@ -375,7 +377,7 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
     }
     let mut seen = std::collections::BTreeSet::new();
     until("every instance has appeared", || {
-        seen.extend(node.send(&crowd_query(None)).octets());
+        seen.extend(node.send(&crowd_query(None)).last_octets());
         seen.len() == 200
     });
     let responses = node.send_over_tcp(&[
@@ -393,7 +395,7 @@ fn long_lists_are_truncated_over_udp_and_complete_over_tcp() {
 
 #[test]
 fn tcp_query_size_idle_time_and_connection_count_are_limited() {
-    let node = Node::start(&["-D", "nacre.cores=0", "-D", "nacre.shards=1"]);
+    let node = DnsNode::start(&["-D", "nacre.cores=0", "-D", "nacre.shards=1"]);
     // An oversized query closes its connection.
     let mut long = TcpStream::connect(node.dns).expect("connect");
     long.set_read_timeout(Some(WAIT)).expect("set a timeout");
@@ -405,7 +407,7 @@ fn tcp_query_size_idle_time_and_connection_count_are_limited() {
     idle.set_read_timeout(Some(WAIT)).expect("set a timeout");
     idle.write_all(&[0]).expect("send");
     assert!(read_framed(&mut idle).is_err());
-    assert_lasted(started_at.elapsed(), Duration::from_secs(10));
+    assert_elapsed(started_at.elapsed(), Duration::from_secs(10));
     let connections: Vec<_> =
         (0..300).map(|_| TcpStream::connect(node.dns).expect("connect")).collect();
     until_metric(&node.server, r#"nacre_limit_reached_total{limit="dns_connections"}"#, 44.0);
@@ -418,7 +420,7 @@ fn tcp_query_size_idle_time_and_connection_count_are_limited() {
     });
 }
 
-fn response_to(query: &[u8]) -> Vec<u8> {
+fn build_upstream_response(query: &[u8]) -> Vec<u8> {
     let mut response = query.to_vec();
     (response[2], response[7]) = (0x81, 1);
     let edns = response.split_off(query.len() - 11);
@@ -437,7 +439,7 @@ fn bind_udp_and_tcp() -> (UdpSocket, TcpListener) {
 }
 
 #[test]
-fn other_names_are_forwarded_only_if_configured() {
+fn names_outside_the_zone_are_forwarded_to_the_upstream() {
     let (upstream, listener) = bind_udp_and_tcp();
     let address = upstream.local_addr().unwrap();
     std::thread::spawn(move || {
@@ -446,11 +448,11 @@ fn other_names_are_forwarded_only_if_configured() {
             let query = &bytes[..length];
             let is_silent = query[12..].starts_with(b"\x06silent");
             // First send a response with the wrong ID, which the forwarder must ignore.
-            let mut forged = response_to(query);
+            let mut forged = build_upstream_response(query);
             forged[0] ^= 1;
             upstream.send_to(&forged, from).expect("send");
             if !is_silent {
-                upstream.send_to(&response_to(query), from).expect("send");
+                upstream.send_to(&build_upstream_response(query), from).expect("send");
             }
         }
     });
@@ -458,14 +460,17 @@ fn other_names_are_forwarded_only_if_configured() {
         for stream in listener.incoming() {
             let mut stream = stream.expect("a connection");
             let query = read_framed(&mut stream).expect("a query");
-            stream.write_all(&length_prefixed(&response_to(&query))).expect("send");
+            stream.write_all(&length_prefixed(&build_upstream_response(&query))).expect("send");
         }
     });
-    let node = Node::start(&["-D", &format!("nacre.dns.upstream={address}")]);
+    let node = DnsNode::start(&["-D", &format!("nacre.dns.upstream={address}")]);
     let response = node.resolve("example.com", A);
-    assert_eq!((response.id, response.code, response.octets()), ([0xab, 0xcd], NO_ERROR, vec![7]));
+    assert_eq!(
+        (response.id, response.code, response.last_octets()),
+        ([0xab, 0xcd], NO_ERROR, vec![7])
+    );
     let response = &node.send_over_tcp(&[encode_query("example.com", A, Some(1_232))])[0];
-    assert_eq!((response.id, response.octets()), ([0xab, 0xcd], vec![7]));
+    assert_eq!((response.id, response.last_octets()), ([0xab, 0xcd], vec![7]));
     assert_eq!(node.resolve("silent.example.com", A).code, SERVFAIL);
     let mut non_recursive = encode_query("example.com", A, None);
     non_recursive[2] = 0;
@@ -475,9 +480,9 @@ fn other_names_are_forwarded_only_if_configured() {
 /// After a kill, the node's first NOERROR response already contains the saved instances.
 #[test]
 fn restart_never_reports_a_service_as_missing() {
-    let mut node = Node::start(&[]);
+    let mut node = DnsNode::start(&[]);
     node.register("kept", "ip=10.0.0.1");
-    until("the service resolves", || node.resolve("kept.nacos", A).octets() == [1]);
+    until("the service resolves", || node.resolve("kept.nacos", A).last_octets() == [1]);
     let saved = node.server.home().join("data/instances");
     until("the instance is saved to disk", || {
         std::fs::read(&saved).is_ok_and(|bytes| bytes.windows(4).any(|part| part == b"kept"))
@@ -495,10 +500,10 @@ fn restart_never_reports_a_service_as_missing() {
         }
         let Ok(length) = socket.recv(&mut bytes) else { return false };
         let response = DnsResponse::parse(&bytes[..length]);
-        assert!(response.code == SERVFAIL || response.octets() == [1], "{response:?}");
+        assert!(response.code == SERVFAIL || response.last_octets() == [1], "{response:?}");
         response.code == NO_ERROR
     });
-    node.server.wait();
+    node.server.wait_ready();
 }
 
 #[test]
@@ -508,12 +513,12 @@ fn nacos_dns_settings_set_port_domain_and_ttl() {
     let settings =
         ["enabled=true", &port, "domain-suffix=svc", "namespace=Dev", "default-group=A_B"];
     let flags = settings.map(|setting| format!("-Dnacos.naming.dns.{setting}"));
-    let node = Node { server: Server::start_with(&flags.each_ref().map(String::as_str)), dns };
+    let node = DnsNode { server: Server::start_with(&flags.each_ref().map(String::as_str)), dns };
     node.register("orders", "ip=10.0.0.1&namespaceId=Dev&groupName=A_B");
     node.register("orders", "ip=10.0.0.2&namespaceId=Dev&groupName=shop");
     node.register("orders", "ip=10.0.0.3");
-    until("the default group", || node.resolve("orders.svc", A).octets() == [1]);
-    until("an explicit group", || node.resolve("orders.shop.svc", A).octets() == [2]);
+    until("the default group", || node.resolve("orders.svc", A).last_octets() == [1]);
+    until("an explicit group", || node.resolve("orders.shop.svc", A).last_octets() == [2]);
     assert_eq!(node.resolve("orders.svc", A).records[0].2, 60, "the TTL");
     assert_eq!(node.resolve("orders.default-group.public.svc", A).code, REFUSED);
 }
@@ -537,19 +542,19 @@ fn a_failing_upstream_server_is_skipped() {
     let servers =
         [SERVFAIL, REFUSED, NXDOMAIN].map(|code| start_upstream(code).to_string()).join(",");
     let servers = format!("-Dnacos.naming.dns.forward-servers={servers}");
-    let node = Node::start(&["-Dnacos.naming.dns.forward-enabled=true", &servers]);
+    let node = DnsNode::start(&["-Dnacos.naming.dns.forward-enabled=true", &servers]);
     assert_eq!(node.resolve("a.example", A).code, NXDOMAIN);
 }
 
 #[test]
 fn linked_services_are_resolved_while_they_are_exported() {
-    let node = Node::start(&[]);
+    let node = DnsNode::start(&[]);
     for service in ["lent", "kept"] {
         node.register(service, "ip=127.0.0.7&namespaceId=base");
     }
     crate::wire::sharing::export_and_link(&node.server, "", ["base", "public"], "lent");
     let hosts =
-        |name: &str| node.resolve(&format!("{name}.default-group.public.nacos"), A).octets();
+        |name: &str| node.resolve(&format!("{name}.default-group.public.nacos"), A).last_octets();
     until("the source's address", || hosts("lent") == [7]);
     assert!(hosts("kept").is_empty());
     let export = "/nacos/v3/admin/core/sharing/export?namespaceId=base&name=service";

@@ -108,7 +108,7 @@ fn http_writes_are_stored_encrypted() {
 }
 
 #[test]
-fn plaintext_and_other_data_ids_are_unchanged() {
+fn plaintext_configs_and_other_prefixes_bypass_the_cipher() {
     let server = shared_server();
     let client = config_client(&server);
     publish_over_grpc(&client, "cipher-aes-plain", "was never encrypted", "");
@@ -126,7 +126,7 @@ fn plaintext_and_other_data_ids_are_unchanged() {
 }
 
 #[test]
-fn an_import_encrypts_and_an_export_decrypts() {
+fn import_encrypts_and_export_decrypts_cipher_configs() {
     let server = shared_server();
     let client = config_client(&server);
     for id in ["cipher-from", "cipher-to"] {
@@ -158,7 +158,7 @@ fn encryption_of_writes_can_be_disabled() {
 }
 
 #[test]
-fn clones_and_imports_keep_the_key_of_ciphertext() {
+fn clones_and_imports_keep_the_data_key_of_encrypted_configs() {
     let server = Server::start();
     let client = config_client(&server);
     let id = "cipher-kms-db";

@@ -1,7 +1,7 @@
 //! `nacre events`: streams every change with its cause.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, tool};
+use crate::wire::tool::{data_dir, run_tool};
 use nacre_client::instance;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::process::Process;
@@ -25,7 +25,7 @@ impl EventReader {
         Self { child: Process(child), lines }
     }
 
-    fn next(&mut self) -> Value {
+    fn next_event(&mut self) -> Value {
         loop {
             let line = self.lines.next().expect("another line").expect("text");
             let value: Value = serde_json::from_str(&line).expect("JSON");
@@ -38,13 +38,13 @@ impl EventReader {
 
     #[track_caller]
     fn assert_next(&mut self, expected: &Value) {
-        let event = self.next();
+        let event = self.next_event();
         for (name, value) in expected.as_object().expect("an object") {
             assert_eq!(event[name], *value, "{name} of {event}");
         }
     }
 
-    fn resume_token(mut self) -> String {
+    fn read_resume_token(mut self) -> String {
         let line = self.lines.next().expect("a resume line").expect("text");
         let value: Value = serde_json::from_str(&line).expect("JSON");
         value["resume"].as_str().expect("a position").to_owned()
@@ -65,27 +65,27 @@ fn every_change_is_streamed_and_readers_can_resume() {
     });
     let publisher = client(&server);
     publisher.register(&service("orders"), &instance("10.0.0.1", 80, &[])).expect("registered");
-    let mut event = reader.next();
+    let mut event = reader.next_event();
     while event["kind"] == "config-changed" {
         assert_eq!((&event["data_id"], &event["ip"]), (&json!("app.yaml"), &json!("127.0.0.1")));
-        event = reader.next();
+        event = reader.next_event();
     }
     assert_eq!(event["kind"], "instance-registered", "{event}");
     assert_eq!((&event["service"], &event["port"]), (&json!("orders"), &json!(80)), "{event}");
     assert_eq!(event["cause"], "request", "{event}");
-    let position = reader.resume_token();
+    let position = reader.read_resume_token();
 
     drop(publisher);
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=app.yaml&group=G");
     let mut resumed = EventReader::start(&server, &["--after", &position]);
-    let mut seen = [resumed.next(), resumed.next()];
+    let mut seen = [resumed.next_event(), resumed.next_event()];
     seen.sort_by_key(|event| event["kind"].to_string());
     let [config, instance] = seen;
     assert_eq!((&config["kind"], &config["ip"]), (&json!("config-removed"), &json!("127.0.0.1")));
     assert_eq!(instance["kind"], "instance-removed", "{instance}");
     assert_eq!(instance["cause"], "disconnect", "{instance}");
 
-    let position = resumed.resume_token();
+    let position = resumed.read_resume_token();
     let mut dev = EventReader::start(&server, &["--namespace", "dev", "--after", &position]);
     for namespace in ["public", "dev"] {
         let query = format!("serviceName=beats&ip=10.0.0.2&port=81&namespaceId={namespace}");
@@ -97,16 +97,16 @@ fn every_change_is_streamed_and_readers_can_resume() {
 }
 
 #[test]
-fn invalid_requests_are_rejected_with_a_reason() {
+fn events_command_reports_bad_arguments_and_the_stream_limit() {
     let mut server = Server::start_with(&["--cores", "0"]);
     let data = data_dir(&server);
-    tool(&data, &["events", "--kind", "dance"])
+    run_tool(&data, &["events", "--kind", "dance"])
         .assert_exit(1, "expected one of instance-registered");
-    tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");
+    run_tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");
     let mut readers: Vec<_> = (0..4).map(|_| EventReader::start(&server, &[])).collect();
     until("four readers are connected", || {
         // This command may take the fourth stream slot from a reader, so restart rejected readers.
-        let output = tool(&data, &["events", "--after", "dance"]);
+        let output = run_tool(&data, &["events", "--after", "dance"]);
         for reader in &mut readers {
             if reader.child.try_wait().expect("its state").is_some() {
                 *reader = EventReader::start(&server, &[]);
@@ -114,8 +114,8 @@ fn invalid_requests_are_rejected_with_a_reason() {
         }
         output.text.contains("limit of 4 concurrent event streams")
     });
-    assert_eq!(tool(&data, &["status", "--json"]).json()["state"], "up");
+    assert_eq!(run_tool(&data, &["status", "--json"]).json()["state"], "up");
     drop(readers);
     server.kill();
-    tool(&data, &["events"]).assert_exit(2, "no node is running");
+    run_tool(&data, &["events"]).assert_exit(2, "no node is running");
 }

@@ -42,7 +42,7 @@ fn start_policy_server(port: u16) -> (GrpcServer, CheckLog) {
     (server, checks)
 }
 
-fn settings(port: u16, more: &[&str]) -> Vec<String> {
+fn ext_authz_arguments(port: u16, more: &[&str]) -> Vec<String> {
     let defaults = [
         &format!("nacre.auth.ext-authz.address=http://127.0.0.1:{port}"),
         "nacre.auth.ext-authz.namespaces=shop,other",
@@ -52,7 +52,7 @@ fn settings(port: u16, more: &[&str]) -> Vec<String> {
 }
 
 fn start_server(port: u16, more: &[&str]) -> AuthServer {
-    let settings = settings(port, more);
+    let settings = ext_authz_arguments(port, more);
     AuthServer::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
@@ -139,7 +139,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
     let port = free_port();
     for (more, status) in [(vec![], 503), (vec!["nacre.auth.ext-authz.on-failure=allow"], 200)] {
         let overrides = ["nacre.auth.ext-authz.cache-ms=0", "nacre.auth.ext-authz.timeout-ms=2000"];
-        let settings = settings(port, &[&more[..], &overrides].concat());
+        let settings = ext_authz_arguments(port, &[&more[..], &overrides].concat());
         let server = Server::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
         let list = |namespace: &str| {
             let path = format!("/nacos/v1/ns/instance/list?serviceName=s&namespaceId={namespace}");
@@ -194,7 +194,7 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
             false => Reply::Never,
         });
         let timeout = format!("nacre.auth.ext-authz.timeout-ms={timeout_ms}");
-        let settings = settings(port, &[&timeout]);
+        let settings = ext_authz_arguments(port, &[&timeout]);
         let server = Server::start_with(&settings.iter().map(String::as_str).collect::<Vec<_>>());
         until("the failure is logged", || {
             let path = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=shop";
@@ -205,7 +205,7 @@ fn the_log_distinguishes_an_error_response_from_a_timeout() {
 }
 
 #[test]
-fn the_consul_catalog_of_a_denied_namespace_is_an_error() {
+fn consul_catalog_of_a_denied_namespace_returns_403() {
     let port = free_port();
     let _policy = start_policy_server(port);
     let auth = start_server(port, &["nacre.consul.enabled=true"]);
@@ -227,7 +227,7 @@ fn policy_of_the_source_namespace_applies_to_linked_reads() {
         (auth.create_user("dev", "team:*:*", "rw"), auth.create_user("boss", "*:*:*", "rw"));
     let client = client_as(&auth.server, Profile::module("config"));
     publish_test_configs(&client, &boss);
-    crate::wire::sharing::export_and_link(&auth.server, &auth.admin, ["shop", "team"], "*");
+    crate::wire::sharing::export_and_link(&auth.server, &auth.admin_token, ["shop", "team"], "*");
     for (name, status) in [("open", 200), ("closed", 403)] {
         let query = json!({"dataId": name, "group": "G", "tenant": "team"});
         let response = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
@@ -262,7 +262,7 @@ fn existing_subscription_is_reauthorized_when_a_link_is_added() {
     register("closed", "10.0.0.1");
     let before = client(&auth.server);
     assert_eq!(subscribe(&before, "closed"), 0);
-    crate::wire::sharing::export_and_link(&auth.server, &auth.admin, ["shop", "team"], "*");
+    crate::wire::sharing::export_and_link(&auth.server, &auth.admin_token, ["shop", "team"], "*");
     let reset = before.wait_push(WAIT, "a reset", |push| {
         assert!(!String::from_utf8_lossy(&push.body).contains("10.0.0.1"));
         push.kind == "ConnectResetRequest"

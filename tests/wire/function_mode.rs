@@ -19,11 +19,11 @@ const CONFIG: &str = "/nacos/v1/cs/configs?dataId=kept&group=g";
 const NAMING_SERVICE: &str = "nacre.naming.v1.NamingService";
 const CONFIG_SERVICE: &str = "nacre.config.v1.ConfigService";
 
-fn start(mode: &str) -> Server {
+fn start_in_mode(mode: &str) -> Server {
     Server::start_with(&["-D", &format!("nacos.functionMode={mode}")])
 }
 
-fn restart(server: &mut Server, mode: &str) {
+fn restart_in_mode(server: &mut Server, mode: &str) {
     server.kill();
     server.remove_setting("nacos.functionMode");
     server.add_arguments(&["-D", &format!("nacos.functionMode={mode}")]);
@@ -31,7 +31,7 @@ fn restart(server: &mut Server, mode: &str) {
 }
 
 /// Routes of a module that have neither `/ns/` nor `/cs/` in their path.
-fn other_routes(disabled: &str) -> &'static [&'static str] {
+fn unprefixed_routes(disabled: &str) -> &'static [&'static str] {
     match disabled {
         "naming" => &[
             "/prometheus",
@@ -48,11 +48,11 @@ fn other_routes(disabled: &str) -> &'static [&'static str] {
 }
 
 #[test]
-fn http_api_and_its_description_omit_the_disabled_module() {
+fn http_api_and_openapi_document_omit_the_disabled_module() {
     for (mode, disabled, part, kept) in
         [("naming", "config", "/cs/", "/ns/"), ("config", "naming", "/ns/", "/cs/")]
     {
-        let server = start(mode);
+        let server = start_in_mode(mode);
         let state = send_ok(&server, "GET", "/nacos/v3/admin/core/state").json();
         assert_eq!(state["data"]["function_mode"], mode);
         let document = send_ok(&server, "GET", "/nacos/openapi.json").json();
@@ -62,7 +62,8 @@ fn http_api_and_its_description_omit_the_disabled_module() {
             let is_described = document["paths"].get(route.path).is_some();
             if route.path.contains(kept) {
                 assert!(is_described, "{}", route.path);
-            } else if route.path.contains(part) || other_routes(disabled).contains(&route.path) {
+            } else if route.path.contains(part) || unprefixed_routes(disabled).contains(&route.path)
+            {
                 assert!(!is_described, "{}", route.path);
                 let response = http.request(methods(route.verb)[0], &route.full_path("/nacos"));
                 assert_eq!(response.status, 501, "{}: {response:?}", route.path);
@@ -79,7 +80,7 @@ fn http_api_and_its_description_omit_the_disabled_module() {
 #[test]
 fn grpc_has_no_handlers_for_the_disabled_module() {
     for (mode, disabled) in [("naming", Module::Config), ("config", Module::Naming)] {
-        let server = start(mode);
+        let server = start_in_mode(mode);
         let client = client_as(&server, Profile::module(mode));
         for kind in Kind::ALL.into_iter().filter(|kind| kind.has_handler()) {
             let (_, _, code, text) = outcome(&call(&client, kind.name(), &json!({})));
@@ -93,7 +94,7 @@ fn typed_api_health_and_reflection_omit_the_disabled_module() {
     for (mode, present, absent) in
         [("naming", NAMING_SERVICE, CONFIG_SERVICE), ("config", CONFIG_SERVICE, NAMING_SERVICE)]
     {
-        let server = start(mode);
+        let server = start_in_mode(mode);
         let client = unary_client(&server);
         for path in nacre_api::typed_api::paths().filter(|path| path.contains(absent)) {
             let error = client.call_bytes(path, vec![0; 5]).unwrap_err();
@@ -122,9 +123,9 @@ fn typed_api_health_and_reflection_omit_the_disabled_module() {
 }
 
 #[test]
-fn the_data_of_a_disabled_module_is_kept_and_is_not_probed() {
+fn disabled_module_keeps_its_data_and_runs_no_health_checks() {
     let mut port = Port::open();
-    let mut server = start("all");
+    let mut server = start_in_mode("all");
     let check_params =
         "entry=tcpHealthParams&value=%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     send_ok(&server, "POST", &format!("{CONFIG}&content=one"));
@@ -140,22 +141,22 @@ fn the_data_of_a_disabled_module_is_kept_and_is_not_probed() {
         ["configs", "services"].map(|kind| found["data"][kind].as_array().unwrap().len())
     };
 
-    restart(&mut server, "naming");
+    restart_in_mode(&mut server, "naming");
     assert_eq!(send(&server, "DELETE", CONFIG).status, 501);
     until("the service is found", || found(&server) == [0, 1]);
 
-    restart(&mut server, "config");
+    restart_in_mode(&mut server, "config");
     port.set_open(false);
     assert_eq!(send_ok(&server, "GET", CONFIG).text(), "one");
     assert_eq!(found(&server), [1, 0]);
     // Use a second node with probes enabled as a reference. The first probe is due after 2 to 5 s
     // and the next 3 s later, so once that node has completed two, `server` would have run one.
-    let control = start("all");
+    let control = start_in_mode("all");
     create_instance(&control);
     until_metric(&control, r#"nacre_health_probes_total{outcome="failed"}"#, 2.0);
     assert_eq!(metric(&server, r#"nacre_health_probes_total{outcome="failed"}"#), 0.0);
 
-    restart(&mut server, "all");
+    restart_in_mode(&mut server, "all");
     until("the instance is probed again", || {
         send_ok(&server, "GET", &instance).json()["healthy"] == false
     });

@@ -27,7 +27,7 @@ fn wait_until_listed(client: &Client, namespace: &str, count: usize) {
     until("all are listed", || usize::try_from(listed()) == Ok(count));
 }
 
-fn publish(client: &Client, namespace: &str, name: &str) {
+fn register_instance(client: &Client, namespace: &str, name: &str) {
     client.register(&service_in(namespace, name), &instance("10.0.0.1", 1, &[])).unwrap();
 }
 
@@ -55,9 +55,9 @@ fn initial_sync_of_23_services_sends_3_batches_and_a_finish_message() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
     for number in 0..23 {
-        publish(&publisher, "fw-init", &format!("order-{number}"));
+        register_instance(&publisher, "fw-init", &format!("order-{number}"));
     }
-    publish(&publisher, "fw-init", "payment");
+    register_instance(&publisher, "fw-init", "payment");
     wait_until_listed(&publisher, "fw-init", 24);
     let pattern = "fw-init>>DEFAULT_GROUP>>order*";
     let started_at = Instant::now();
@@ -72,12 +72,12 @@ fn initial_sync_of_23_services_sends_3_batches_and_a_finish_message() {
         batches.insert(sync.current_batch);
         keys.extend(sync.contexts.into_iter().map(|context| context.service_key));
     }
-    assert_lasted(started_at.elapsed(), SYNC_DELAY);
+    assert_elapsed(started_at.elapsed(), SYNC_DELAY);
     assert_eq!(batches, BTreeSet::from([1, 2, 3]));
     let expected = (0..23).map(|number| format!("fw-init@@DEFAULT_GROUP@@order-{number}"));
     assert_eq!(keys, expected.collect());
     expect_finish(&watcher, pattern);
-    assert_lasted(started_at.elapsed(), SYNC_DELAY + FINISH_DELAY - Duration::from_millis(100));
+    assert_elapsed(started_at.elapsed(), SYNC_DELAY + FINISH_DELAY - Duration::from_millis(100));
     assert!(watcher.next_push(QUIET).is_err());
 }
 
@@ -97,11 +97,11 @@ fn service_changes_are_pushed_but_instance_changes_are_not() {
     let pattern = "fw-change>>*>>a*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
     expect_finish(&watcher, pattern);
-    publish(&publisher, "fw-change", "abc");
+    register_instance(&publisher, "fw-change", "abc");
     assert_eq!(next_change(&watcher), "ADD_SERVICE fw-change@@DEFAULT_GROUP@@abc");
     let other = client(&server);
-    publish(&other, "fw-change", "abc");
-    publish(&publisher, "fw-change", "xyz");
+    register_instance(&other, "fw-change", "abc");
+    register_instance(&publisher, "fw-change", "xyz");
     publisher.register(&service_in("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
     publisher.deregister(&service_in("fw-change", "abc"), &instance("10.0.0.3", 3, &[])).unwrap();
     assert!(watcher.next_push(QUIET).is_err(), "instance changes are not pushed");
@@ -113,8 +113,8 @@ fn service_changes_are_pushed_but_instance_changes_are_not() {
 fn watch_after_a_reconnect_gets_only_missed_changes() {
     let server = shared_server();
     let (publisher, watcher) = (client(&server), client(&server));
-    publish(&publisher, "fw-diff", "kept");
-    publish(&publisher, "fw-diff", "new");
+    register_instance(&publisher, "fw-diff", "kept");
+    register_instance(&publisher, "fw-diff", "new");
     let key = |name: &str| format!("fw-diff@@DEFAULT_GROUP@@{name}");
     watcher.fuzzy_watch("fw-diff>>*>>*", &[key("kept"), key("gone")], false).unwrap();
     let sync = next_sync(&watcher);
@@ -143,7 +143,7 @@ fn cancelled_watch_gets_no_pushes() {
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
     expect_finish(&watcher, pattern);
     watcher.cancel_fuzzy_watch(pattern).unwrap();
-    publish(&publisher, "fw-cancel", "unheard");
+    register_instance(&publisher, "fw-cancel", "unheard");
     assert!(watcher.next_push(QUIET).is_err());
 }
 
@@ -151,7 +151,7 @@ fn cancelled_watch_gets_no_pushes() {
 fn an_unacknowledged_batch_is_sent_again() {
     let server = Server::start_with(&["-D", "nacos.naming.push.pushTaskTimeout=500"]);
     let (publisher, watcher) = (client(&server), client(&server));
-    publish(&publisher, "public", "again");
+    register_instance(&publisher, "public", "again");
     watcher.set_ack_mode(AckMode::Manual);
     watcher.fuzzy_watch("public>>*>>*", &[], true).unwrap();
     let is_sync = |push: &Push| push.kind == SYNC;
@@ -197,7 +197,7 @@ fn too_many_matches_return_50311_and_a_partial_sync() {
         Server::start_with(&["-D", "nacos.naming.fuzzy.watch.max.pattern.match.service.count=5"]);
     let (publisher, watcher) = (client(&server), client(&server));
     for number in 0..8 {
-        publish(&publisher, "public", &format!("s{number}"));
+        register_instance(&publisher, "public", &format!("s{number}"));
     }
     wait_until_listed(&publisher, "public", 8);
     let error = watcher.fuzzy_watch("public>>*>>*", &[], true).unwrap_err();
@@ -212,7 +212,7 @@ fn match_limit_is_reached_at_500_services() {
     let server = Server::start();
     let (publisher, watcher) = (client(&server), client(&server));
     for number in 0..499 {
-        publish(&publisher, "public", &format!("s{number}"));
+        register_instance(&publisher, "public", &format!("s{number}"));
     }
     wait_until_listed(&publisher, "public", 499);
     watcher.fuzzy_watch("public>>*>>s*", &[], true).unwrap();
@@ -223,7 +223,7 @@ fn match_limit_is_reached_at_500_services() {
         keys.extend(sync.contexts.into_iter().map(|context| context.service_key));
     }
     expect_finish(&watcher, "public>>*>>s*");
-    publish(&publisher, "public", "s499");
+    register_instance(&publisher, "public", "s499");
     assert_eq!(next_change(&watcher), "ADD_SERVICE public@@DEFAULT_GROUP@@s499");
     // At the limit the matches may be incomplete: the watch gets an error but is still served.
     let late = client(&server);

@@ -1,7 +1,7 @@
 //! Named gray releases with label rules (`config.md` 8).
 
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, scratch_dir, tool};
+use crate::wire::tool::{data_dir, run_tool, scratch_dir};
 use nacre_client::{Client, Profile};
 use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{Response, send, send_ok, send_with};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g";
 
-fn publish_regular(server: &Server, data_id: &str) {
+fn publish_formal(server: &Server, data_id: &str) {
     let target = "/nacos/v3/admin/cs/config?groupName=g&content=formal&type=yaml";
     send_ok(server, "POST", &format!("{target}&dataId={data_id}"));
 }
@@ -51,7 +51,7 @@ fn gray_release_reaches_listeners_with_matching_labels() {
     let north = labelled_client(&server, &[("app_zone", "north")]);
     // Only labels with the `app_` prefix are matched, so the plain `zone` label is ignored.
     let south = labelled_client(&server, &[("app_zone", "south"), ("zone", "north")]);
-    publish_regular(&server, id);
+    publish_formal(&server, id);
     let formal = query(&north, id)["md5"].clone();
     assert!(!listen(&north, id, &formal));
 
@@ -86,9 +86,9 @@ fn gray_release_reaches_listeners_with_matching_labels() {
 }
 
 #[test]
-fn the_matching_release_with_the_highest_priority_wins() {
+fn matching_gray_release_with_the_highest_priority_wins() {
     let (server, id) = (shared_server(), "gray-priorities");
-    publish_regular(&server, id);
+    publish_formal(&server, id);
     for (name, rule, priority) in [
         ("low", "zone=north,south", -5),
         ("b", "zone=north && tier=web || AppName=shop", 1),
@@ -115,7 +115,7 @@ fn the_matching_release_with_the_highest_priority_wins() {
 }
 
 #[test]
-fn invalid_requests_return_nacos_error_codes() {
+fn invalid_gray_requests_return_nacos_error_codes() {
     let server = shared_server();
     let long_name = format!("grayName={}&grayVersion=1.0.0&grayRuleExp=a%3Db", "n".repeat(129));
     let long_rule = format!("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3D{}", "b".repeat(65_534));
@@ -166,7 +166,7 @@ fn gray_releases_are_limited_and_removed_by_exact_name() {
 #[test]
 fn gray_release_survives_config_deletion_and_appears_in_history() {
     let server = Server::start();
-    publish_regular(&server, "d");
+    publish_formal(&server, "d");
     assert_eq!(publish_gray(&server, "d", "north", "zone=north", 0).status, 200);
     send_ok(&server, "DELETE", "/nacos/v3/admin/cs/config?groupName=g&dataId=d");
     let client = labelled_client(&server, &[("app_zone", "north")]);
@@ -183,11 +183,11 @@ fn gray_release_survives_a_restart_and_a_restore() {
     assert_eq!(publish_gray(&server, "d", "north", "zone=north||a=b", 3).status, 200);
     let directory = scratch_dir("gray");
     let backup = directory.path().join("backup");
-    tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
+    run_tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
     server.kill();
     server.start_again();
     let home = Directory::new("gray-restored");
-    tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
+    run_tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
     for server in [server, Server::start_in(home, &[], &[])] {
         let found = send_ok(&server, "GET", &format!("{GRAY}&dataId=d&grayName=north")).json();
         let rule: Value =
@@ -202,7 +202,7 @@ fn gray_release_survives_a_restart_and_a_restore() {
 #[test]
 fn console_api_lists_and_changes_gray_releases() {
     let (server, id) = (shared_server(), "gray-console");
-    publish_regular(&server, id);
+    publish_formal(&server, id);
     let target = |path: &str| format!("/nacos/v3/console/cs/config{path}?groupName=g&dataId={id}");
     let get = |target: &str| send_ok(&server, "GET", target).json()["data"].clone();
     let release = format!("{}&grayName=north", target("/gray"));

@@ -2,8 +2,8 @@
 //! route must read them correctly, or reject them with the reason and location.
 
 use crate::wire::config_files::{
-    ADMIN, CONFIGS, code_and_data, config_detail, config_key, content, create_namespace, import,
-    publish_ok,
+    ADMIN, CONFIGS, code_and_data, config_key, content, create_namespace, get_config_detail,
+    import, publish_ok,
 };
 use crate::wire::jobs::zip;
 use crate::wire::support::*;
@@ -65,14 +65,14 @@ fn export_repacked_on_macos_or_windows_is_imported() {
             names.sort_unstable();
             assert_eq!(names, others.iter().map(|name| Some(*name)).collect::<Vec<_>>(), "{path}");
             assert_eq!(content(&server, "hand-packed", "a.yaml").as_deref(), Some("a: 1"));
-            let config = config_detail(&server, "hand-packed", "a.yaml");
+            let config = get_config_detail(&server, "hand-packed", "a.yaml");
             assert_eq!((&config["type"], &config["desc"]), (&json!("yaml"), &json!("one\ntwo")));
         }
     }
 }
 
 #[test]
-fn old_export_gets_types_from_file_extensions() {
+fn import_of_the_old_format_infers_types_from_file_extensions() {
     let server = shared_server();
     create_namespace(&server, "hand-old");
     let meta = b"G.one~yaml.app=shop\rG.two~properties.app=till\r";
@@ -91,7 +91,7 @@ fn old_export_gets_types_from_file_extensions() {
         ("three.json", "json", ""),
         ("four", "text", ""),
     ] {
-        let config = config_detail(&server, "hand-old", data_id);
+        let config = get_config_detail(&server, "hand-old", data_id);
         let expected = (&json!(config_type), &json!(application));
         assert_eq!((&config["type"], &config["appName"]), expected, "{data_id}");
     }
@@ -116,12 +116,12 @@ fn every_export_keeps_tags_and_every_import_reads_them() {
         let file = send_ok(&server, "GET", from);
         send(&server, "DELETE", &format!("{CONFIGS}?dataId=a&group=G&tenant=hand-tags-to"));
         assert_eq!(code_and_data(&import(&server, &to, &file.body)).1["succCount"], 1, "{from}");
-        assert_eq!(config_detail(&server, "hand-tags-to", "a")["configTags"], "x,y", "{from}");
+        assert_eq!(get_config_detail(&server, "hand-tags-to", "a")["configTags"], "x,y", "{from}");
     }
 }
 
 #[test]
-fn invalid_file_is_rejected_with_reason_and_location() {
+fn invalid_import_file_is_rejected_with_reason_and_location() {
     let server = shared_server();
     create_namespace(&server, "hand-bad");
     let metadata = |text: &'static str| zip(&[(".metadata.yml", text.as_bytes()), ("G/a", b"x")]);
@@ -215,7 +215,7 @@ fn config_content_can_be_published_from_a_file() {
 }
 
 #[test]
-fn forms_and_json_saved_by_editors_are_read() {
+fn bodies_with_a_bom_utf16_or_trailing_newline_are_accepted() {
     let server = shared_server();
     let form = "serviceName=hand_form&ip=192.0.2.1&port=80&metadata=%7B%22lane%22%3A%22a%22%7D";
     let utf_16: Vec<u8> =
@@ -233,7 +233,7 @@ fn forms_and_json_saved_by_editors_are_read() {
         create_namespace(&server, id);
     }
     publish_ok(&server, "hand-json", "a", "1", "type=yaml%0A");
-    let found = config_detail(&server, "hand-json", "a");
+    let found = get_config_detail(&server, "hand-json", "a");
     assert_eq!(found["type"], "yaml");
     let path = format!("{ADMIN}/clone?namespaceId=hand-json-to&policy=SKIP");
     let list = format!("\u{feff}{}", json!([{ "configId": found["id"] }]));
@@ -246,7 +246,7 @@ fn forms_and_json_saved_by_editors_are_read() {
 }
 
 #[test]
-fn error_names_the_unreadable_parameter() {
+fn decoding_error_names_the_malformed_parameter() {
     let server = shared_server();
     let path = "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1";
     for (query, reason) in [

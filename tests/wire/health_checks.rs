@@ -22,7 +22,7 @@ fn speed_up_checks(server: &Server) {
     }
 }
 
-fn register(server: &Server, name: &ServiceName, ip: &str, port: u16) {
+fn register_persistent(server: &Server, name: &ServiceName, ip: &str, port: u16) {
     let query = format!("serviceName={}&ip={ip}&port={port}&ephemeral=false", name.name);
     send_ok(server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
 }
@@ -48,7 +48,7 @@ fn tcp_check_updates_health_and_removes_no_instance() {
     let server = Server::start();
     speed_up_checks(&server);
     let name = service("checked-tcp");
-    register(&server, &name, "127.0.0.1", port.number());
+    register_persistent(&server, &name, "127.0.0.1", port.number());
     let subscriber = client(&server);
     assert!(subscriber.subscribe(&name, "").unwrap().hosts[0].healthy);
     until_metric(&server, PASSED_PROBES, 1.0);
@@ -68,9 +68,9 @@ fn http_check_expects_200_on_the_cluster_port() {
     // The instance's own port is never checked. A second instance, in another cluster, stays
     // healthy: configuring a cluster gives the service a protection threshold, and without a
     // healthy instance all would be reported as healthy (`naming.md` 5.2).
-    register(&server, &name, "127.0.0.1", 1);
+    register_persistent(&server, &name, "127.0.0.1", 1);
     let open = Port::open();
-    register(&server, &name, "127.0.0.1&clusterName=other", open.number());
+    register_persistent(&server, &name, "127.0.0.1&clusterName=other", open.number());
     let checker = "%7B%22type%22:%22HTTP%22,%22path%22:%22/up%22%7D";
     set_checker(&server, &name, checker, peer.port());
     let subscriber = client(&server);
@@ -87,7 +87,7 @@ fn unchecked_instances_keep_their_health_and_are_counted() {
     let server = Server::start();
     let name = service("unchecked");
     for (ip, port) in [("0.0.0.0", 80), ("0.0.0.0", 81), ("host.example", 80)] {
-        register(&server, &name, ip, port);
+        register_persistent(&server, &name, ip, port);
     }
     let unchecked = |reason: &str| format!("nacre_unchecked_instances{{why=\"{reason}\"}}");
     until_metric(&server, &unchecked("address_forbidden"), 2.0);

@@ -21,7 +21,7 @@ const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 /// A webhook receiver. It responds only to the requests that the test accepts.
 struct WebhookReceiver(Port);
 
-struct Event {
+struct WebhookEvent {
     request: MockRequest,
     body: Value,
 }
@@ -37,20 +37,20 @@ impl WebhookReceiver {
     }
 
     /// Accepts the next request without responding.
-    fn next(&self) -> Event {
+    fn accept_event(&self) -> WebhookEvent {
         let request = MockRequest::accept(&self.0.listener().expect("an open port"));
-        Event { body: serde_json::from_slice(&request.body).expect("JSON"), request }
+        WebhookEvent { body: serde_json::from_slice(&request.body).expect("JSON"), request }
     }
 
     /// Responds to the next event with 200 and returns its body.
     fn ack_next(&self) -> Value {
-        let event = self.next();
+        let event = self.accept_event();
         event.respond(200);
         event.body
     }
 }
 
-impl Event {
+impl WebhookEvent {
     fn respond(&self, status: u16) {
         self.request.respond(status, "");
     }
@@ -94,7 +94,7 @@ fn every_change_sends_an_event_with_nacos_fields() {
     let (receiver, server) = WebhookReceiver::with_node(&["-D", limit]);
     let more = "&content=%22%0A%7B%C3%A9%7D+and+more&type=yaml&desc=d&appName=shop&config_tags=a,b";
     send_ok(&server, "POST", &config_url("a", more));
-    let event = receiver.next();
+    let event = receiver.accept_event();
     assert_eq!((&*event.request.method, &*event.request.target), ("POST", "/hook?token=t"));
     assert_eq!(event.header("content-type"), "application/json;charset=UTF-8");
     assert_eq!(event.header("webhook-signature"), "", "without a secret");
@@ -148,11 +148,11 @@ fn missed_events_are_delivered_later_in_order() {
         send_ok(server, "POST", &config_url("kept", &format!("&content=v{number}")));
     };
     publish(&server, 0);
-    let first = receiver.next();
+    let first = receiver.accept_event();
     let id = first.id().to_owned();
     first.respond(503);
     drop(first);
-    let retry = receiver.next();
+    let retry = receiver.accept_event();
     assert_eq!((retry.id(), &retry.body["content"]), (&*id, &json!("v0")), "the event is resent");
     retry.respond(200);
     drop(retry);
@@ -170,11 +170,11 @@ fn missed_events_are_delivered_later_in_order() {
 }
 
 #[test]
-fn rejected_event_does_not_block_the_next() {
+fn rejected_webhook_event_does_not_block_later_events() {
     let (receiver, server) = WebhookReceiver::with_node(&[]);
     for (data_id, status) in [("a", 400), ("b", 302), ("c", 200)] {
         send_ok(&server, "POST", &config_url(data_id, "&content=x"));
-        let event = receiver.next();
+        let event = receiver.accept_event();
         assert_eq!(event_summary(&event.body).2, data_id);
         event.respond(status);
     }
@@ -182,7 +182,7 @@ fn rejected_event_does_not_block_the_next() {
 }
 
 #[test]
-fn informational_responses_do_not_count_as_the_status() {
+fn webhook_skips_1xx_responses_and_reads_the_final_status() {
     let (receiver, server) = WebhookReceiver::with_node(&[]);
     let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
     for (count, interim) in [
@@ -191,7 +191,7 @@ fn informational_responses_do_not_count_as_the_status() {
         (3.0, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\n"),
     ] {
         send_ok(&server, "POST", &config_url("a", &format!("&content={count}")));
-        let event = receiver.next();
+        let event = receiver.accept_event();
         (&event.request.stream).write_all(interim.as_bytes()).expect("the server reads");
         event.respond(204);
         until_metric(&server, &series("sent"), count);
@@ -216,7 +216,7 @@ fn webhook_request_matches_the_url_and_ignores_proxy_variables() {
         let server =
             Server::start_in(nacre_testkit::server::Directory::new("url"), &on, &environment);
         send_ok(&server, "POST", &config_url("a", "&content=x"));
-        let event = receiver.next();
+        let event = receiver.accept_event();
         assert_eq!((&*event.request.method, &*event.request.target), ("POST", expected));
         let host = host.replace("7f00:1", "127.0.0.1");
         assert_eq!(event.header("host"), format!("{host}:{port}"));
@@ -225,7 +225,7 @@ fn webhook_request_matches_the_url_and_ignores_proxy_variables() {
 }
 
 #[test]
-fn an_event_is_sent_again_after_a_panic() {
+fn webhook_event_is_resent_after_a_panic() {
     let receiver = WebhookReceiver(Port::open());
     let url = format!("http://127.0.0.1:{}/", receiver.0.number());
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
@@ -242,7 +242,7 @@ fn endless_response_does_not_block_the_next_event() {
     for data_id in ["a", "b"] {
         send_ok(&server, "POST", &config_url(data_id, "&content=x"));
     }
-    let first = receiver.next();
+    let first = receiver.accept_event();
     first.respond(200);
     until("the server closes the connection", || (&first.request.stream).write_all(b"x").is_err());
     assert_eq!(event_summary(&receiver.ack_next()).2, "b");
@@ -254,7 +254,7 @@ fn cloud_events_are_signed() {
     let (receiver, server) =
         WebhookReceiver::with_node(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
     send_ok(&server, "POST", &config_url("signed", "&content=x"));
-    let event = receiver.next();
+    let event = receiver.accept_event();
     let content_type = event.header("content-type");
     assert_eq!(content_type, "application/cloudevents+json;charset=UTF-8");
     let body = &event.body;
@@ -274,7 +274,7 @@ fn cloud_events_are_signed() {
 #[test]
 fn https_receiver_needs_a_trusted_certificate() {
     let (trusted, untrusted) = (Certificates::generate(), Certificates::generate());
-    let receiver = Server::spawn_on(free_port(), &as_strs(&trusted.http()));
+    let receiver = Server::spawn_on(free_port(), &as_strs(&trusted.http_arguments()));
     let port = receiver.http_port();
     until("the receiver listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     let path = "/nacos/v1/cs/configs?dataId=told&group=G&content=x";
@@ -316,7 +316,7 @@ fn import_accepts_only_allowed_types() {
 }
 
 #[test]
-fn content_must_match_its_declared_type() {
+fn format_check_rejects_content_that_does_not_match_its_type() {
     let on = "nacos.core.config.plugin.fileformatcheck.enabled=true";
     let server = Server::start_with(&["-D", on]);
     send_ok(&server, "POST", &config_url("x.json", "&type=json&content=%7B%7D"));

@@ -64,7 +64,7 @@ fn head_is_get_without_the_body() {
 }
 
 #[test]
-fn every_line_of_the_metrics_parses_in_both_formats() {
+fn metrics_parse_in_prometheus_and_openmetrics_formats() {
     let server = shared_server();
     client(&server).health_check().unwrap();
     let path = "/nacos/actuator/prometheus";
@@ -137,7 +137,7 @@ fn grpc_port_serves_a_plain_health_check() {
 }
 
 #[test]
-fn the_root_redirects_to_a_context_path_of_several_segments() {
+fn root_path_redirects_to_a_multi_segment_context_path() {
     let server = Server::start_with(&["-D", "server.servlet.contextPath=/infra/nacos"]);
     let redirect = send(&server, "GET", "/");
     assert_eq!((redirect.status, redirect.header("location")), (302, Some("infra/nacos/")));

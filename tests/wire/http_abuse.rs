@@ -102,7 +102,7 @@ fn invalid_values_are_rejected_with_nacos_messages() {
 }
 
 #[test]
-fn bodies_are_bounded_and_forms_must_parse() {
+fn oversized_bodies_and_malformed_forms_are_rejected() {
     let server = shared_server();
     let path = "/nacos/v1/ns/instance?serviceName=s&ip=1&port=1";
     let form = "content-type: application/x-www-form-urlencoded\r\n";

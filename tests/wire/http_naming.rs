@@ -12,13 +12,13 @@ fn grouped_name(name: &str) -> String {
     format!("DEFAULT_GROUP@@{name}")
 }
 
-fn list(server: &Server, service: &str) -> Value {
+fn get_instance_list(server: &Server, service: &str) -> Value {
     send_ok(server, "GET", &format!("/nacos/v1/ns/instance/list?serviceName={service}")).json()
 }
 
 /// Returns the sorted IPs of the service's instances; unhealthy ones have the prefix `!`.
 fn listed_hosts(server: &Server, service: &str) -> Vec<String> {
-    let list = list(server, service);
+    let list = get_instance_list(server, service);
     let mut hosts: Vec<String> =
         list["hosts"].as_array().expect("hosts").iter().map(format_host).collect();
     hosts.sort();
@@ -33,7 +33,7 @@ fn format_host(host: &Value) -> String {
 const INSTANCE: &str = "/nacos/v1/ns/instance";
 
 #[test]
-fn v1_instance_lifecycle_works() {
+fn v1_instance_is_registered_read_updated_and_deregistered() {
     let server = shared_server();
     let name = "http_v1_life";
     let query = format!("serviceName={}&ip=10.0.0.1&port=80", grouped_name(name));
@@ -45,7 +45,7 @@ fn v1_instance_lifecycle_works() {
     );
     let response = http.request("POST", &register);
     assert_eq!((response.status, response.text()), (200, "ok"));
-    let list = list(&server, name);
+    let list = get_instance_list(&server, name);
     assert_eq!(list["name"], grouped_name(name));
     assert_eq!((&list["clusters"], &list["cacheMillis"]), (&json!(""), &json!(10_000)));
     let host = &list["hosts"][0];
@@ -61,7 +61,7 @@ fn v1_instance_lifecycle_works() {
 
     let response = http.request("PUT", &format!("{INSTANCE}?{query}&weight=0.5&metadata=c=d"));
     assert_eq!((response.status, response.text()), (200, "ok"));
-    let host = self::list(&server, name)["hosts"][0].clone();
+    let host = self::get_instance_list(&server, name)["hosts"][0].clone();
     let merged = json!({"a": "b", "c": "d"});
     assert_eq!((&host["weight"], &host["metadata"]), (&json!(0.5), &merged));
 
@@ -155,7 +155,7 @@ fn instance_without_heartbeats_turns_unhealthy_then_expires() {
     let path = format!("{INSTANCE}/beat?serviceName={}", grouped_name(name));
     let heartbeat = send_with(&server, "PUT", &path, form, body.as_bytes()).json();
     assert_eq!(heartbeat["code"], 10_200, "a full heartbeat registers the instance again");
-    assert_eq!(list(&server, name)["hosts"][0]["clusterName"], "c1");
+    assert_eq!(get_instance_list(&server, name)["hosts"][0]["clusterName"], "c1");
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn heartbeats_keep_an_instance_alive() {
         assert_eq!(http.request("PUT", &format!("{INSTANCE}/beat?{query}")).json()["code"], 10_200);
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
-    assert_eq!(list(&server, name)["hosts"].as_array().map(Vec::len), Some(1));
+    assert_eq!(get_instance_list(&server, name)["hosts"].as_array().map(Vec::len), Some(1));
 }
 
 #[test]
@@ -206,7 +206,7 @@ fn services_are_created_updated_read_and_deleted() {
 }
 
 #[test]
-fn any_core_serves_any_service() {
+fn registered_instance_is_listed_whichever_core_gets_the_query() {
     let server = shared_server();
     for number in 0..32 {
         let name = format!("http_core_{number}");
@@ -223,7 +223,7 @@ fn persistent_instances_need_no_heartbeats_or_client() {
     let name = "http_persistent";
     let query = format!("serviceName={name}&ip=10.0.0.1&port=80&ephemeral=False&metadata=p=1");
     assert_eq!(send_ok(&server, "POST", &format!("{INSTANCE}?{query}")).text(), "ok");
-    let host = list(&server, name)["hosts"][0].clone();
+    let host = get_instance_list(&server, name)["hosts"][0].clone();
     assert_eq!((&host["ephemeral"], &host["metadata"]["p"]), (&json!(false), &json!("1")));
     assert_eq!(host["instanceId"], format!("10.0.0.1#80#DEFAULT#DEFAULT_GROUP@@{name}"));
     let other = format!("{INSTANCE}?serviceName={name}&ip=10.0.0.2&port=80");

@@ -14,7 +14,7 @@ fn instances_path(server: &Server) -> PathBuf {
     server.home().join("data/instances")
 }
 
-fn read_file(server: &Server) -> Vec<u8> {
+fn read_instances_file(server: &Server) -> Vec<u8> {
     fs::read(instances_path(server)).unwrap_or_default()
 }
 
@@ -22,7 +22,7 @@ fn read_file(server: &Server) -> Vec<u8> {
 /// have then been saved too.
 pub fn register_and_save(server: &Server, client: &Client, name: &str, ip: &str) {
     client.register(&service(name), &instance(ip, 80, &[])).expect("register");
-    until(ip, || read_file(server).windows(ip.len()).any(|part| part == ip.as_bytes()));
+    until(ip, || read_instances_file(server).windows(ip.len()).any(|part| part == ip.as_bytes()));
 }
 
 pub fn listed_addresses(server: &Server, name: &str) -> Vec<String> {
@@ -37,12 +37,12 @@ fn a_change_in_a_large_service_appends_one_publication() {
     let instances: Vec<_> = (1..=2_000).map(|port| instance("127.0.0.2", port, &[])).collect();
     bulk.batch_register(&service("large"), &instances).expect("register");
     register_and_save(&server, &changing, "large", "127.0.1.1");
-    let before = read_file(&server);
+    let before = read_instances_file(&server);
     assert!(before.len() > 40_000, "{}", before.len());
     for ip in ["127.0.1.2", "127.0.1.3"] {
         register_and_save(&server, &changing, "large", ip);
     }
-    let after = read_file(&server);
+    let after = read_instances_file(&server);
     assert!(after.starts_with(&before));
     assert!(after.len() - before.len() < 2 * 200, "{} bytes", after.len() - before.len());
     server.kill();
@@ -52,7 +52,7 @@ fn a_change_in_a_large_service_appends_one_publication() {
 }
 
 #[test]
-fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
+fn removals_are_saved_and_a_corrupt_tail_loses_only_the_last_record() {
     let mut server = Server::start();
     let (stays, leaves) = (client(&server), client(&server));
     let http = "/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.4&port=80";
@@ -65,7 +65,7 @@ fn removals_are_saved_and_a_damaged_tail_loses_only_its_own_changes() {
     register_and_save(&server, &stays, "s", "127.0.1.2");
     register_and_save(&server, &stays, "s", "127.0.1.3");
     server.kill();
-    let original = read_file(&server);
+    let original = read_instances_file(&server);
     let torn = original[..original.len() - 1].to_vec();
     let flipped = [&torn[..], &[!original[original.len() - 1]]].concat();
     let zeros = [&original[..], &[0; 4_096]].concat();
@@ -96,7 +96,7 @@ fn the_file_is_compacted_when_changes_outgrow_the_snapshot() {
         until_metric(&server, WRITTEN_BYTES, written + 200_000.0);
     }
     until_metric(&server, SNAPSHOTS, 2.0);
-    assert!(read_file(&server).len() < 250_000, "{}", read_file(&server).len());
+    assert!(read_instances_file(&server).len() < 250_000, "{}", read_instances_file(&server).len());
     register_and_save(&server, &provider, "s", "127.0.1.3");
     assert_eq!(metric(&server, SNAPSHOTS), 2.0);
     server.kill();

@@ -24,16 +24,16 @@ fn submit(server: &Server, path: &str, config_type: &str, content: &str) -> Resp
 }
 
 pub fn zip(entries: &[(&str, &[u8])]) -> Vec<u8> {
-    let mut zip = ZipWriter::new(Cursor::new(Vec::new()));
+    let mut writer = ZipWriter::new(Cursor::new(Vec::new()));
     for (name, content) in entries {
-        zip.start_file(*name, SimpleFileOptions::default()).expect("start an entry");
-        zip.write_all(content).expect("write an entry");
+        writer.start_file(*name, SimpleFileOptions::default()).expect("start an entry");
+        writer.write_all(content).expect("write an entry");
     }
-    zip.finish().expect("finish the archive").into_inner()
+    writer.finish().expect("finish the archive").into_inner()
 }
 
 #[test]
-fn a_panic_fails_only_its_request() {
+fn panic_in_a_background_job_fails_only_its_request() {
     let archive = zip(&[("G/a", b"x")]);
     for component in ["review", "format", "search", "export", "import"] {
         let server = server_with_failpoint(component, &FORMAT_CHECK);
@@ -89,7 +89,7 @@ fn zip_bombs_are_rejected_without_being_unpacked() {
     let server = Server::start();
     publish_ok(&server, "", "a", "x", "");
     send_ok(&server, "GET", &format!("{ADMIN}/export"));
-    let peak_before = server.peak_bytes();
+    let peak_before = server.peak_rss_bytes();
     let honest = zip(&[("G/a", &vec![b'a'; 65 << 20])]);
     let mut understated = honest.clone();
     let header = honest.windows(4).rposition(|part| part == b"PK\x01\x02").expect("a header");
@@ -99,5 +99,5 @@ fn zip_bombs_are_rejected_without_being_unpacked() {
             code_and_data(&import(&server, "/nacos/v1/cs/configs?import=true", &bomb));
         assert!(code != 200 && data["succCount"] == 0, "{code} {data}");
     }
-    assert!(server.peak_bytes() < peak_before + (32 << 20));
+    assert!(server.peak_rss_bytes() < peak_before + (32 << 20));
 }

@@ -6,12 +6,12 @@ use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
 use nacre_shards::config::md5::Md5;
-use nacre_testkit::auth_checks::{self, Node};
+use nacre_testkit::auth_checks::{self, AuthNode};
 use nacre_testkit::http::{request, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
-fn typed_status(server: &Server, path: &str, message: &impl Message) -> String {
+fn call_typed_for_status(server: &Server, path: &str, message: &impl Message) -> String {
     let mut call = GrpcStream::<()>::open(server.grpc_address(), path, &[], WAIT).unwrap();
     call.send(message).unwrap();
     call.half_close().unwrap();
@@ -24,23 +24,23 @@ fn typed_registration(server: &Server, metadata: impl Iterator<Item = (String, S
     let instance = Instance { ip, port: 1, metadata, ..Default::default() };
     let request =
         RegisterInstanceRequest { service: Some(service), instance: Some(instance), lease_ms: 0 };
-    typed_status(server, "/nacre.naming.v1.NamingService/RegisterInstance", &request)
+    call_typed_for_status(server, "/nacre.naming.v1.NamingService/RegisterInstance", &request)
 }
 
 #[test]
 fn a_large_config_has_the_same_content_and_md5_in_every_api() {
-    let node = Node::start(&[]);
-    let (client, content) = (node.client("config"), "é: \"\\\u{1}中\"\n".repeat(30_000));
+    let node = AuthNode::start(&[]);
+    let (client, content) = (node.connect_client("config"), "é: \"\\\u{1}中\"\n".repeat(30_000));
     let body = json!({"dataId": "sdk", "group": "g", "content": content});
-    let published = auth_checks::call(&client, "ConfigPublishRequest", &body, &node.admin);
+    let published = auth_checks::call(&client, "ConfigPublishRequest", &body, &node.admin_token);
     assert_eq!(published["resultCode"], 200);
     let form = [("dataId", "http"), ("group", "g"), ("content", &*content)];
     let post = request(&node.server, "POST", "/nacos/v1/cs/configs");
-    post.header("accessToken", &node.admin).form(&form).send_ok();
+    post.header("accessToken", &node.admin_token).form(&form).send_ok();
     for data_id in ["sdk", "http"] {
         let get = |path: &str| {
             let target = format!("{path}dataId={data_id}&group=g&groupName=g");
-            let response = node.send("GET", &target, &node.admin);
+            let response = node.send("GET", &target, &node.admin_token);
             assert_eq!(response.header("content-length"), Some(&*response.body.len().to_string()));
             response
         };
@@ -56,7 +56,7 @@ fn a_large_config_has_the_same_content_and_md5_in_every_api() {
 }
 
 #[test]
-fn a_config_above_the_log_limit_is_rejected_as_too_large() {
+fn config_above_the_raft_entry_size_limit_gets_413() {
     let server = Server::start_with(&["-D", "nacre.shards=1"]);
     // The content is within `maxContent`, because that limit counts characters, not bytes.
     assert_eq!(publish(&server, "a", "c", &"中".repeat(9 * MB / 2)).status, 413);

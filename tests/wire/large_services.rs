@@ -9,9 +9,9 @@ use nacre_client::{Client, Push, ServiceName, instance};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
-const SENT: &str = r#"nacre_pushes_total{outcome="sent"}"#;
-const ACKNOWLEDGED: &str = r#"nacre_pushes_total{outcome="acknowledged"}"#;
-const FAILED: &str = r#"nacre_pushes_total{outcome="failed"}"#;
+const PUSHES_SENT: &str = r#"nacre_pushes_total{outcome="sent"}"#;
+const PUSHES_ACKED: &str = r#"nacre_pushes_total{outcome="acknowledged"}"#;
+const PUSHES_FAILED: &str = r#"nacre_pushes_total{outcome="failed"}"#;
 
 /// Starts a node with one shard, so that all clients share the same limits.
 fn single_shard_server(settings: &[&str]) -> Server {
@@ -32,7 +32,7 @@ fn paused_subscriber(server: &Server, services: &[ServiceName]) -> Client {
     for service in services {
         subscriber.subscribe(service, "").unwrap();
     }
-    until_metric(server, ACKNOWLEDGED, services.len() as f64);
+    until_metric(server, PUSHES_ACKED, services.len() as f64);
     subscriber.pause_reading();
     subscriber
 }
@@ -46,14 +46,14 @@ fn blocked_push_does_not_time_out_and_later_changes_are_coalesced() {
     let server = single_shard_server(&["nacos.naming.push.pushTaskTimeout=500"]);
     let (service, publisher, changer) = (service("large"), client(&server), client(&server));
     let subscriber = paused_subscriber(&server, std::slice::from_ref(&service));
-    let (sent, failed) = (metric(&server, SENT), metric(&server, FAILED));
+    let (sent, failed) = (metric(&server, PUSHES_SENT), metric(&server, PUSHES_FAILED));
     register_large_list(&publisher, &service);
-    until_metric(&server, SENT, sent + 1.0);
-    assert_eq!(stable_metric(&server, FAILED), failed);
+    until_metric(&server, PUSHES_SENT, sent + 1.0);
+    assert_eq!(stable_metric(&server, PUSHES_FAILED), failed);
     for port in 1..=5 {
         changer.register(&service, &instance("10.0.0.2", port, &[])).unwrap();
     }
-    assert_eq!(stable_metric(&server, SENT), sent + 1.0);
+    assert_eq!(stable_metric(&server, PUSHES_SENT), sent + 1.0);
     subscriber.resume_reading();
     let is_latest = |host: &nacre_proto::client::Instance| host.ip == "10.0.0.2" && host.port == 5;
     subscriber.wait_service(WAIT, |info| info.hosts.iter().any(is_latest)).unwrap();
@@ -87,7 +87,7 @@ fn a_subscriber_that_never_reads_is_disconnected() {
 
 /// If counted per connection, the responses would exceed a core's send backlog limit (512 MiB).
 #[test]
-fn config_queued_for_many_slow_readers_is_counted_once() {
+fn config_shared_by_slow_readers_counts_once_in_the_send_backlog() {
     const READERS: usize = 160;
     let server = single_shard_server(&[]);
     let content = "x".repeat(4 << 20);

@@ -119,12 +119,12 @@ fn subscriptions_of_one_connection_are_bounded() {
         });
         body.to_string()
     };
-    let last = caller.call_all("SubscribeServiceRequest", PER_CONNECTION_MAX, subscribe);
+    let last = caller.call_many("SubscribeServiceRequest", PER_CONNECTION_MAX, subscribe);
     assert_eq!(result_codes(&last), (200, 0));
-    let over = caller.call_all("SubscribeServiceRequest", 1, |_| subscribe(PER_CONNECTION_MAX));
+    let over = caller.call_many("SubscribeServiceRequest", 1, |_| subscribe(PER_CONNECTION_MAX));
     assert_eq!(result_codes(&over), (500, 503), "{over}");
     until_metric(&server, &limit_metric("subscriptions_per_connection"), 1.0);
-    let repeated = caller.call_all("SubscribeServiceRequest", 1, subscribe);
+    let repeated = caller.call_many("SubscribeServiceRequest", 1, subscribe);
     assert_eq!(result_codes(&repeated), (200, 0), "resubscribing does not count");
 }
 
@@ -140,9 +140,9 @@ fn registration_body(number: usize) -> String {
 fn publications_of_one_connection_are_bounded() {
     let server = Server::start();
     let mut caller = BatchCaller::new(&server);
-    let last = caller.call_all("InstanceRequest", PER_CONNECTION_MAX, registration_body);
+    let last = caller.call_many("InstanceRequest", PER_CONNECTION_MAX, registration_body);
     assert_eq!(result_codes(&last), (200, 0));
-    let over = caller.call_all("InstanceRequest", 1, |_| registration_body(PER_CONNECTION_MAX));
+    let over = caller.call_many("InstanceRequest", 1, |_| registration_body(PER_CONNECTION_MAX));
     assert_eq!(result_codes(&over), (500, 503), "{over}");
     until_metric(&server, &limit_metric("publications_per_connection"), 1.0);
     let gauge = stable_metric(&server, r#"nacos_monitor{module="naming",name="serviceCount"}"#);
@@ -176,7 +176,7 @@ impl BatchCaller {
     }
 
     /// Makes `calls` calls, whose bodies `body` builds from their index. Returns the last response.
-    fn call_all(
+    fn call_many(
         &mut self,
         kind: &str,
         calls: usize,
@@ -238,11 +238,11 @@ fn rejection_at_a_limit_is_delayed_by_a_second() {
     let error = client.fuzzy_watch("public>>*>>one-more", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(503), "{error}");
     // The server delays the rejection as backpressure (`grpc-protocol.md` 4).
-    assert_lasted(started_at.elapsed(), Duration::from_secs(1));
+    assert_elapsed(started_at.elapsed(), Duration::from_secs(1));
 }
 
 #[test]
-fn long_strings_are_rejected_or_dropped() {
+fn oversized_strings_are_rejected_in_requests_and_dropped_in_setup() {
     let server = shared_server();
     let client = client(&server);
     let clusters = vec!["cluster"; 2_000].join(",");
@@ -323,7 +323,7 @@ fn watch_queue_overflow_closes_the_client_as_too_slow() {
         "nacos.naming.fuzzy.watch.max.pattern.match.service.count=100000",
     ]);
     let mut caller = BatchCaller::new(&server);
-    let last = caller.call_all("InstanceRequest", NAMES_OVER_QUEUE_LIMIT, registration_body);
+    let last = caller.call_many("InstanceRequest", NAMES_OVER_QUEUE_LIMIT, registration_body);
     assert_eq!(result_codes(&last), (200, 0));
     let watcher = client(&server);
     let _ = watcher.fuzzy_watch("public>>*>>*", &[], true);
@@ -333,7 +333,7 @@ fn watch_queue_overflow_closes_the_client_as_too_slow() {
 
 /// Memory stays low because the queues between shards are allocated on demand.
 #[test]
-fn an_empty_node_with_64_shards_is_small_and_serves() {
+fn empty_node_with_64_shards_uses_under_200_mib_and_delivers_pushes() {
     let server = Server::start_with(&["-D", "nacre.shards=64"]);
     let resident = server.rss_bytes();
     assert!(resident < 200 << 20, "{resident} bytes resident");

@@ -34,7 +34,7 @@ fn write_point_rule(rules: &Directory, name: &str, max: i64, kind: &str) {
     write_rule(rules, &format!("tps/{name}"), &rule.to_string());
 }
 
-fn query(client: &Client) -> (String, i64, i64, String) {
+fn query_outcome(client: &Client) -> (String, i64, i64, String) {
     let body = json!({"dataId": "absent", "group": "G", "tenant": ""});
     outcome(&call(client, "ConfigQueryRequest", &body))
 }
@@ -45,12 +45,15 @@ const OVER_LIMIT: &str = "Tps Flow restricted:tps over limit :0";
 fn rate_limit_applies_to_grpc_and_http_until_its_rule_is_removed() {
     let (server, rules) = start_with_rules();
     let client = config_client(&server);
-    assert_eq!(query(&client).2, 300);
+    assert_eq!(query_outcome(&client).2, 300);
     write_point_rule(&rules, "ConfigQuery", 0, "intercept");
-    until("the rule is read", || query(&client).2 == 503);
+    until("the rule is read", || query_outcome(&client).2 == 503);
     let started_at = Instant::now();
-    assert_eq!(query(&client), expected_outcome("ConfigQueryResponse", 500, 503, OVER_LIMIT));
-    assert_lasted(started_at.elapsed(), Duration::from_secs(1));
+    assert_eq!(
+        query_outcome(&client),
+        expected_outcome("ConfigQueryResponse", 500, 503, OVER_LIMIT)
+    );
+    assert_elapsed(started_at.elapsed(), Duration::from_secs(1));
     let rejected = send(&server, "GET", "/nacos/v1/cs/configs?dataId=absent&group=G");
     assert_eq!((rejected.status, rejected.text()), (503, "tps over limit :0\n"));
     assert_eq!(send(&server, "POST", CONFIGS).status, 200, "other points are not limited");
@@ -60,15 +63,15 @@ fn rate_limit_applies_to_grpc_and_http_until_its_rule_is_removed() {
     // An unreadable rule changes nothing, and a monitoring rule rejects nothing.
     write_rule(&rules, "tps/ConfigQuery", "{");
     until("the parse error is logged", || server.log_tail().contains("keeping the previous one"));
-    assert_eq!(query(&client).2, 503);
+    assert_eq!(query_outcome(&client).2, 503);
     write_point_rule(&rules, "ConfigQuery", 0, "monitor");
-    until("monitoring", || query(&client).2 == 300);
+    until("monitoring", || query_outcome(&client).2 == 300);
     let monitored = "nacre_rule_requests_total{point=\"ConfigQuery\",outcome=\"over_monitored\"}";
     assert!(metric(&server, monitored) >= 1.0);
     write_point_rule(&rules, "ConfigQuery", 0, "intercept");
-    until("the rule is back", || query(&client).2 == 503);
+    until("the rule is back", || query_outcome(&client).2 == 503);
     fs::remove_file(rules.path().join("data/tps/ConfigQuery")).expect("remove the rule");
-    until("the rule is gone", || query(&client).2 == 300);
+    until("the rule is gone", || query_outcome(&client).2 == 300);
 }
 
 /// The writers use many connections, and thus all cores, and always exceed the limit.
@@ -83,7 +86,7 @@ fn rate_limit_holds_across_all_cores() {
         send(&server, "POST", CONFIGS);
         metric(&server, passed) > 0.0
     });
-    let share = || {
+    let measure_utilization = || {
         // Wait for the next period, so that earlier requests have been counted.
         until("a new second", || wall_clock().subsec_millis() < 100);
         let (first_second, started_at) = (wall_clock().as_secs(), Instant::now());
@@ -108,7 +111,7 @@ fn rate_limit_holds_across_all_cores() {
         count / (RATE_MAX * PERIODS as f64)
     };
     // Retry, because descheduled writers can miss a period.
-    until("throughput reaches the limit", || share() >= 0.95);
+    until("throughput reaches the limit", || measure_utilization() >= 0.95);
 }
 
 fn wall_clock() -> Duration {
@@ -140,7 +143,7 @@ const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 
 /// A rule set over HTTP is validated, stored as a rule file, and takes effect immediately.
 #[test]
-fn rules_are_read_and_changed_over_http() {
+fn rate_limit_rules_are_read_and_changed_over_http() {
     let (mut server, rules) = start_with_rules();
     let change = |server: &Server, method: &str, rest: &str| {
         let response = send(server, method, &format!("{LIMITS}{rest}"));

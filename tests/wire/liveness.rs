@@ -31,7 +31,7 @@ fn idle_client_is_kept_if_it_responds_to_detection() {
     let started_at = Instant::now();
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let at = wait_for_detection(&client);
-    assert_lasted(at.duration_since(started_at), Duration::from_millis(IDLE_MS));
+    assert_elapsed(at.duration_since(started_at), Duration::from_millis(IDLE_MS));
     // Each response resets the idle timer. Loop for longer than a dead client would be kept.
     while started_at.elapsed() < DETECTION_TIMEOUT + Duration::from_secs(3) {
         wait_for_detection(&client);
@@ -79,7 +79,7 @@ fn requests_keep_a_client_alive_but_server_checks_do_not() {
         let _ = checks.call_raw("ServerCheckRequest", b"{}", &[]);
         watcher.query(&service, "", false).unwrap().hosts.is_empty()
     });
-    assert_lasted(started_at.elapsed(), DETECTION_TIMEOUT);
+    assert_elapsed(started_at.elapsed(), DETECTION_TIMEOUT);
     let pushes = calls.drain_pushes();
     // Allow one detection for each idle period during which the test itself was descheduled.
     pauses += last_call.elapsed().as_millis() / u128::from(IDLE_MS);
@@ -88,13 +88,13 @@ fn requests_keep_a_client_alive_but_server_checks_do_not() {
 }
 
 #[test]
-fn detection_starts_after_twenty_seconds_by_default() {
+fn idle_client_detection_starts_after_twenty_seconds_by_default() {
     let server = shared_server();
     let client = client(&server);
     let last = Instant::now();
     client.health_check().unwrap();
     let after = wait_for_detection(&client).duration_since(last);
-    assert_lasted(after, DEFAULT_IDLE);
+    assert_elapsed(after, DEFAULT_IDLE);
     assert!(after < 2 * DEFAULT_IDLE, "{after:?}");
     client.health_check().unwrap();
 }

@@ -5,7 +5,7 @@ use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, ServiceName, instance};
 use nacre_proto::typed::events::{WatchEventsRequest, WatchEventsResponse};
-use nacre_testkit::auth_checks::{Node, call};
+use nacre_testkit::auth_checks::{AuthNode, call};
 use nacre_testkit::http::{get_json, request, send_ok};
 use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
 use nacre_testkit::wait::until;
@@ -27,7 +27,7 @@ fn publish_batch(server: &Server, token: &str, scope: (&str, &str), batch: usize
     request.header("content-type", "application/json").body(body).send().status
 }
 
-fn publish_many(server: &Server, token: &str, scope: (&str, &str), batches: usize) {
+fn publish_batches(server: &Server, token: &str, scope: (&str, &str), batches: usize) {
     for batch in 0..batches {
         assert_eq!(publish_batch(server, token, scope, batch), 200);
     }
@@ -69,7 +69,7 @@ fn the_history_index_stays_within_its_share_of_the_memory() {
     const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="history_index"}"#;
     let mut server = Server::start_with(&["-D", TWO_SHARDS]);
     let long = "x".repeat(128);
-    publish_many(&server, "", (&long[..64], &long), 34);
+    publish_batches(&server, "", (&long[..64], &long), 34);
     let scope = format!("tenant={}&group={long}", &long[..64]);
     send_ok(&server, "POST", &format!("/nacos/v1/cs/configs?{scope}&dataId=newest&content=x"));
     assert_eq!(metric(&server, LIMIT_METRIC), 0.0);
@@ -90,11 +90,11 @@ fn the_history_index_stays_within_its_share_of_the_memory() {
 }
 
 #[test]
-fn other_tenants_do_not_crowd_out_the_recent_changes_list() {
-    let node = Node::start(&[]);
+fn recent_changes_are_filtered_by_tenant_before_truncation() {
+    let node = AuthNode::start(&[]);
     node.admin_ok("POST", "/v1/cs/configs?tenant=prod&group=mine&dataId=d&content=x");
-    publish_many(&node.server, &node.admin, ("prod", "theirs"), 1);
-    publish_many(&node.server, &node.admin, ("dev", "g"), 9);
+    publish_batches(&node.server, &node.admin_token, ("prod", "theirs"), 1);
+    publish_batches(&node.server, &node.admin_token, ("dev", "g"), 9);
     let token = node.create_user("bob", "prod:mine:*", "r");
     let target = "/v3/console/cs/history/recent?namespaceId=prod&groupName=mine&pageSize=5";
     let recent = node.send("GET", target, &token);
@@ -104,51 +104,53 @@ fn other_tenants_do_not_crowd_out_the_recent_changes_list() {
 }
 
 #[test]
-fn other_tenants_do_not_displace_problems_or_search_results() {
-    let node = Node::start(&[]);
-    let client = node.client("naming");
+fn unhealthy_list_and_search_filter_by_tenant_before_truncating() {
+    let node = AuthNode::start(&[]);
+    let client = node.connect_client("naming");
     for number in 0..201 {
         let query = format!("namespaceId=n{number:03}&namespaceName=n{number}");
         node.admin_ok("POST", &format!("/v3/admin/core/namespace?{query}"));
     }
     for number in 0..1_100 {
         let scope = if number % 2 == 0 { ("n000", "a") } else { ("n200", "a") };
-        register_unhealthy(&client, &node.admin, scope, &format!("pay-{number:04}"));
+        register_unhealthy(&client, &node.admin_token, scope, &format!("pay-{number:04}"));
     }
-    register_unhealthy(&client, &node.admin, ("n200", "z"), "payments");
+    register_unhealthy(&client, &node.admin_token, ("n200", "z"), "payments");
     let token = node.create_user("bob", "n200:z:*", "r");
     let get =
         |target: &str, token| node.send("GET", &format!("/v3/console/{target}"), token).data();
 
     let visible = get("nacre/troubles?namespaceId=n200", &token);
     assert_eq!((&visible["count"], &visible["elsewhere"]), (&json!(1), &json!({})));
-    let all = get("nacre/troubles?namespaceId=n200", &node.admin);
+    let all = get("nacre/troubles?namespaceId=n200", &node.admin_token);
     assert_eq!((&all["count"], &all["elsewhere"]), (&json!(551), &json!({"n000": 550})));
     assert_eq!(all["rows"].as_array().map(Vec::len), Some(100));
 
     let visible = get("nacre/find?text=pay&pageSize=5", &token);
     assert_eq!(visible["services"][0]["serviceName"], "payments");
     assert_eq!(visible["servicesTruncated"], false);
-    assert_eq!(get("nacre/find?text=pay&pageSize=5", &node.admin)["servicesTruncated"], true);
-    assert_eq!(get("nacre/find?text=payments", &node.admin)["services"], visible["services"]);
+    assert_eq!(get("nacre/find?text=pay&pageSize=5", &node.admin_token)["servicesTruncated"], true);
+    assert_eq!(get("nacre/find?text=payments", &node.admin_token)["services"], visible["services"]);
 
     let page = "ns/service/list?namespaceId=n200&ignoreEmptyService=true&pageSize=100&pageNo=6";
-    let page = get(page, &node.admin);
+    let page = get(page, &node.admin_token);
     assert_eq!(
         (&page["totalCount"], &page["pageItems"][0]["name"]),
         (&json!(551), &json!("pay-1001"))
     );
     assert_eq!(page["pageItems"][50]["name"], "payments");
 
-    register_unhealthy(&client, &node.admin, ("never-created", "a"), "ledger");
+    register_unhealthy(&client, &node.admin_token, ("never-created", "a"), "ledger");
     for target in ["nacre/find?text=ledger", "nacre/find?text=ledger&namespaceId=never-created"] {
-        until(target, || get(target, &node.admin)["services"][0]["namespaceId"] == "never-created");
+        until(target, || {
+            get(target, &node.admin_token)["services"][0]["namespaceId"] == "never-created"
+        });
         assert_eq!(get(target, &token)["services"], json!([]));
     }
 }
 
 #[test]
-fn long_lists_of_one_client_are_complete() {
+fn lists_of_2500_publications_and_listens_are_not_truncated() {
     const COUNT: usize = 2_500;
     let server = Server::start_with(&["-D", TWO_SHARDS]);
     let client = client(&server);

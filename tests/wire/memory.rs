@@ -1,7 +1,7 @@
 //! The memory budget, under a limit that the kernel enforces.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, tool};
+use crate::wire::tool::{data_dir, run_tool};
 use nacre_client::{Client, ClientError, ServiceName, instance};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{Response, send_ok, send_with};
@@ -114,7 +114,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
         served.expect("the other tenant is served");
     });
     assert!(metric(&server, r#"nacre_memory_rejected_total{kind="state"}"#) >= 2.0);
-    tool(&data_dir(&server), &["status"]).assert_exit(1, EXHAUSTED);
+    run_tool(&data_dir(&server), &["status"]).assert_exit(1, EXHAUSTED);
 
     server.kill();
     server.start_again();
@@ -127,7 +127,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
 }
 
 #[test]
-fn instances_and_their_lists_stay_within_the_limit() {
+fn instances_and_their_lists_stay_within_the_memory_limit() {
     let server = memory_limited_server();
     let client = client(&server);
     let batches = fill_with_instances(&client);
@@ -167,7 +167,7 @@ fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
 }
 
 #[test]
-fn a_clone_copies_one_config_at_a_time() {
+fn cloning_many_large_configs_stays_within_the_memory_limit() {
     let server = memory_limited_server();
     assert_eq!(publish(&server, "public", "d", &"x".repeat(2 * MB)).status, 200);
     let detail = send_ok(&server, "GET", "/nacos/v3/admin/cs/config?groupName=g&dataId=d").json();
@@ -178,7 +178,7 @@ fn a_clone_copies_one_config_at_a_time() {
 }
 
 #[test]
-fn unread_responses_and_unfinished_requests_stay_within_the_limit() {
+fn unread_responses_and_partial_uploads_stay_within_the_memory_limit() {
     let server = memory_limited_server();
     // An encrypted config is decrypted for each response. Other configs are shared.
     let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=cipher-aes-d";
@@ -186,7 +186,7 @@ fn unread_responses_and_unfinished_requests_stay_within_the_limit() {
     let unread: Vec<_> = (0..60)
         .map(|_| {
             let mut http = RawConnection::connect(&server);
-            http.begin("GET", path, "", b"");
+            http.send_request("GET", path, "", b"");
             http
         })
         .collect();
@@ -220,7 +220,7 @@ fn a_panic_in_replicated_state_stops_the_node() {
     let environment = [("NACRE_FAILPOINT_PANIC", "state")];
     let mut server = Server::start_in(Directory::new("panic"), &[], &environment);
     let mut http = RawConnection::connect(&server);
-    http.begin("POST", &format!("{}&content=x", config_path("public", "d")), "", b"");
+    http.send_request("POST", &format!("{}&content=x", config_path("public", "d")), "", b"");
     let status = server.wait_exit(WAIT).expect("the node stops");
     assert_eq!(std::os::unix::process::ExitStatusExt::signal(&status), Some(libc::SIGABRT));
 }

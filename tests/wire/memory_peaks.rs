@@ -160,7 +160,7 @@ fn pushes_with_a_filter_per_subscriber_fit_in_memory() {
 }
 
 #[test]
-fn the_history_of_deleted_configs_leaves_room_for_other_namespaces() {
+fn history_of_deleted_configs_leaves_memory_for_other_namespaces() {
     let server = Server::start_with(&["-D", "nacre.memory.limit=64MiB"]);
     let (client, long) = (client(&server), "n".repeat(120));
     let all_succeed = |kind: &str, round: usize| {
@@ -214,7 +214,7 @@ fn pending_long_poll_frees_its_request_buffers() {
         let headers =
             "content-type: application/x-www-form-urlencoded\r\nlong-pulling-timeout: 600000\r\n";
         let body = b"Listening-Configs=absent%02G%02%01";
-        connection.begin("POST", "/nacos/v1/cs/configs/listener", headers, body);
+        connection.send_request("POST", "/nacos/v1/cs/configs/listener", headers, body);
         connection
     };
     let mut polls = Vec::new();

@@ -76,7 +76,7 @@ fn close_gracefully(client: Client) {
 }
 
 #[test]
-fn the_second_register_of_a_connection_replaces_the_first() {
+fn second_registration_on_a_connection_replaces_the_first() {
     let server = shared_server();
     let client = client(&server);
     let service = service("naming-replace");
@@ -260,7 +260,7 @@ fn empty_service_expires_even_with_subscribers() {
     publisher.deregister(&emptied, &instance("10.0.0.1", 1, &[])).unwrap();
     let listed = || subscriber.list_services("public", "DEFAULT_GROUP", 1, 10).unwrap().1;
     until("the empty service is gone", || listed() == ["kept"]);
-    assert_lasted(started_at.elapsed(), Duration::from_secs(2));
+    assert_elapsed(started_at.elapsed(), Duration::from_secs(2));
     // The next registration recreates the service, and the subscriber still gets pushes.
     publisher.register(&emptied, &instance("10.0.0.2", 2, &[])).unwrap();
     subscriber.wait_service(WAIT, |info| addresses(info) == ["10.0.0.2:2"]).unwrap();

@@ -13,7 +13,7 @@ fn send_json(server: &Server, method: &str, path: &str, body: &Value) -> Respons
 }
 
 #[test]
-fn servers_and_leader_are_reported_as_in_1_x() {
+fn servers_and_leader_routes_use_the_nacos_1_x_format() {
     let server = shared_server();
     for path in ["operator/servers", "operator/servers?healthy=true", "ops/servers"] {
         let body = send_ok(&server, "GET", &format!("/nacos/v1/ns/{path}")).json();
@@ -32,7 +32,7 @@ fn servers_and_leader_are_reported_as_in_1_x() {
 }
 
 #[test]
-fn standalone_node_is_a_cluster_of_one() {
+fn cluster_api_reports_a_standalone_node_as_the_only_member() {
     let server = shared_server();
     let member = get_data(&server, "/nacos/v3/admin/core/cluster/node/self");
     assert_eq!((&member["address"], &member["state"]), (&json!(server.address()), &json!("UP")));
@@ -213,7 +213,7 @@ fn push_counters_can_be_reset() {
 }
 
 #[test]
-fn nacos_store_routes_return_stub_responses() {
+fn derby_and_other_nacos_only_routes_return_stub_responses() {
     let server = shared_server();
     let v1 = send_ok(&server, "GET", "/nacos/v1/cs/ops/derby?sql=select%201").json();
     let text = "The current storage mode is not Derby";
@@ -273,7 +273,7 @@ fn single_node_rejects_most_raft_commands() {
 }
 
 #[test]
-fn naming_metrics_are_complete() {
+fn naming_metrics_include_client_counts_cpu_memory_and_load() {
     let server = shared_server();
     let persistent = "serviceName=numbers&ip=10.0.5.1&port=80&ephemeral=false";
     send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{persistent}"));

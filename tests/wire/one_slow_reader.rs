@@ -26,7 +26,7 @@ fn one_paused_subscriber_does_not_affect_the_others() {
     }
     let padding = "x".repeat(900);
     let (slow, others) = all.split_last().unwrap();
-    let round = |number: u16, subscribers: &[Arc<Client>]| {
+    let run_round = |number: u16, subscribers: &[Arc<Client>]| {
         let before = server.anonymous_bytes();
         let last = number * CHANGES_PER_ROUND;
         for port in last - CHANGES_PER_ROUND + 1..=last {
@@ -34,21 +34,21 @@ fn one_paused_subscriber_does_not_affect_the_others() {
             publisher.register(&service, &instance).unwrap();
         }
         let started_at = Instant::now();
-        wait_for_port(subscribers, last);
+        wait_for_push_with_port(subscribers, last);
         let growth = server.anonymous_bytes().saturating_sub(before);
         println!("{SUBSCRIBERS}: {:?} after the last change, {growth} bytes", started_at.elapsed());
         growth
     };
-    round(1, &all);
-    let without = round(2, &all);
+    run_round(1, &all);
+    let without = run_round(2, &all);
     slow.pause_reading();
     let paused = Instant::now();
-    let with = round(3, others);
+    let with = run_round(3, others);
     assert!(with <= without + GROWTH_BYTES_MAX, "{with} bytes, {without} without it");
     assert_caught_up_or_ejected(slow, paused, i64::from(3 * CHANGES_PER_ROUND));
 }
 
-fn wait_for_port(subscribers: &[Arc<Client>], port: u16) {
+fn wait_for_push_with_port(subscribers: &[Arc<Client>], port: u16) {
     for subscriber in subscribers {
         let has_port = |info: &nacre_proto::client::ServiceInfo| {
             info.hosts.first().is_some_and(|host| host.port == i64::from(port))

@@ -13,14 +13,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 
-fn status(data: &Path) -> Value {
-    let output = tool(data, &["status", "--json"]);
+fn get_status(data: &Path) -> Value {
+    let output = run_tool(data, &["status", "--json"]);
     assert_eq!(output.exit, 0, "{}", output.text);
     output.json()
 }
 
 #[test]
-fn running_node_reports_its_state() {
+fn status_and_inspect_report_the_state_of_a_running_node() {
     let server = Server::start();
     let data = data_dir(&server);
     let publisher = client(&server);
@@ -36,38 +36,38 @@ fn running_node_reports_its_state() {
         "ConfigBatchListenRequest",
         &json!({"listen": true, "configListenContexts": contexts}),
     );
-    until("the service is counted", || status(&data)["services"] == 1);
-    let report = status(&data);
+    until("the service is counted", || get_status(&data)["services"] == 1);
+    let report = get_status(&data);
     assert_eq!(report["state"], "up");
     assert_eq!((&report["instances"], &report["subscriptions"]), (&json!(1), &json!(1)));
     assert_eq!((&report["configs"], &report["listeners"]), (&json!(1), &json!(1)));
     assert_eq!((&report["store"]["role"], &report["store"]["lag"]), (&json!("leader"), &json!(0)));
     assert_eq!(report["pid"], server.pid());
-    let text = tool(&data, &["status"]).expect_ok();
+    let text = run_tool(&data, &["status"]).expect_ok();
     for part in ["nacre ", "up", "1 subscription,", "leader of term", "all limits are below"] {
         assert!(text.contains(part), "{part}: {text}");
     }
 
-    let services = rows(&data, "services", &[]);
+    let services = inspect_rows(&data, "services", &[]);
     assert_eq!(services.len(), 1);
     let row = &services[0];
     assert_eq!((&row["service"], &row["healthy"]), (&json!("operator-orders"), &json!(1)));
     assert_eq!((&row["publishers"], &row["subscribers"]), (&json!(1), &json!(1)));
-    assert!(rows(&data, "services", &["--namespace", "dev"]).is_empty());
-    assert!(rows(&data, "services", &["--name", "no such"]).is_empty());
-    let text = tool(&data, &["inspect", "services"]).expect_ok();
+    assert!(inspect_rows(&data, "services", &["--namespace", "dev"]).is_empty());
+    assert!(inspect_rows(&data, "services", &["--name", "no such"]).is_empty());
+    let text = run_tool(&data, &["inspect", "services"]).expect_ok();
     assert!(text.starts_with("NAMESPACE  GROUP"), "{text}");
 
     let id = subscriber.connection_id().expect("an id").to_owned();
-    let clients = rows(&data, "clients", &["--name", &id]);
+    let clients = inspect_rows(&data, "clients", &["--name", &id]);
     assert_eq!((clients.len(), &clients[0]["subscribes"]), (1, &json!(1)), "{clients:?}");
     assert_eq!(clients[0]["module"], "naming");
-    let configs = rows(&data, "configs", &[]);
+    let configs = inspect_rows(&data, "configs", &[]);
     assert_eq!((&configs[0]["data_id"], &configs[0]["bytes"]), (&json!("app.yaml"), &json!(4)));
     assert_eq!(configs[0]["listeners"], 1);
-    let store = tool(&data, &["inspect", "--json"]).json();
+    let store = run_tool(&data, &["inspect", "--json"]).json();
     assert_eq!(store["members"][0]["votes"], true, "{store}");
-    tool(&data, &["verify"]).assert_exit(2, "in use by process");
+    run_tool(&data, &["verify"]).assert_exit(2, "in use by process");
 }
 
 #[test]
@@ -79,19 +79,19 @@ fn status_counts_persistent_instances() {
         let query = format!("serviceName={service}&ip=10.0.0.1&port={port}&ephemeral={ephemeral}");
         send_ok(&server, "POST", &format!("/nacos/v1/ns/instance?{query}"));
     }
-    let report = status(&data);
+    let report = get_status(&data);
     assert_eq!((&report["instances"], &report["persistent"]), (&json!(3), &json!(2)), "{report}");
     let cores = report["cores"].as_array().expect("cores").iter();
     let sum: u64 = cores.map(|core| core["instances"].as_u64().expect("a number")).sum();
     assert_eq!(sum, 3, "{report}");
-    let text = tool(&data, &["status"]).expect_ok();
+    let text = run_tool(&data, &["status"]).expect_ok();
     assert!(text.contains("3 instances (2 persistent, 1 with heartbeats)"), "{text}");
-    let kept = rows(&data, "services", &["--name", "kept"]);
+    let kept = inspect_rows(&data, "services", &["--name", "kept"]);
     assert_eq!((&kept[0]["kind"], &kept[0]["instances"]), (&json!("persistent"), &json!(2)));
 }
 
 #[test]
-fn long_lists_are_paged_with_a_cursor() {
+fn inspect_pages_long_lists_with_a_cursor() {
     let server = Server::start_with(&["--cores", "0"]);
     let data = data_dir(&server);
     let publisher = client(&server);
@@ -103,7 +103,7 @@ fn long_lists_are_paged_with_a_cursor() {
     let mut from = "0.0".to_owned();
     loop {
         let page = ["inspect", "services", "--limit", "10", "--from", &from, "--json"];
-        let page = tool(&data, &page).json();
+        let page = run_tool(&data, &page).json();
         let services = page["services"].as_array().expect("rows").clone();
         assert!(services.len() <= 10);
         names.extend(services.iter().map(|row| row["service"].as_str().unwrap().to_owned()));
@@ -115,7 +115,7 @@ fn long_lists_are_paged_with_a_cursor() {
     names.sort();
     names.dedup();
     assert_eq!(names.len(), 25);
-    tool(&data, &["inspect", "services", "--from", "x"]).assert_exit(2, "invalid cursor");
+    run_tool(&data, &["inspect", "services", "--from", "x"]).assert_exit(2, "invalid cursor");
 }
 
 fn raw_socket_request(data: &Path, request: &[u8]) -> String {
@@ -151,19 +151,19 @@ fn admin_socket_is_private_and_tolerates_bad_clients() {
     until("a free slot", || raw_socket_request(&data, b"\"status\"\n").contains("\"done\""));
     client(&server).health_check().expect("the core still serves clients");
     server.kill();
-    tool(&data, &["status"]).assert_exit(2, "no node is running");
+    run_tool(&data, &["status"]).assert_exit(2, "no node is running");
     server.start_again();
-    assert_eq!(status(&data)["state"], "up", "a dead node's socket is replaced");
+    assert_eq!(get_status(&data)["state"], "up", "a dead node's socket is replaced");
     assert!(server.terminate().success());
     assert!(!path.exists(), "a graceful stop removes the socket");
 }
 
-fn login(server: &Server, user: &str, password: &str) -> u16 {
+fn login_status(server: &Server, user: &str, password: &str) -> u16 {
     let form = format!("username={user}&password={password}");
-    post(server, "/nacos/v3/auth/user/login", &form, "")
+    post_form(server, "/nacos/v3/auth/user/login", &form, "")
 }
 
-fn post(server: &Server, target: &str, form: &str, more: &str) -> u16 {
+fn post_form(server: &Server, target: &str, form: &str, more: &str) -> u16 {
     let lines = format!("content-type: application/x-www-form-urlencoded\r\n{more}");
     send_with(server, "POST", target, &lines, form.as_bytes()).status
 }
@@ -181,16 +181,16 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
     user(&["admin"], " \n").assert_exit(1, "blank");
     user(&["admin"], "first-secret\n").expect_ok();
     user(&["admin"], "second-secret\n").assert_exit(1, "an administrator already exists");
-    until("the first login succeeds", || login(&server, "nacos", "first-secret") == 200);
+    until("the first login succeeds", || login_status(&server, "nacos", "first-secret") == 200);
     let output = user(&["add", "dev", "--generate"], "").expect_ok();
     let password = output.lines().find_map(|line| line.strip_prefix("password: "));
     let encoded = |byte: u8| format!("%{byte:02x}");
     let password: String = password.expect("a printed password").bytes().map(encoded).collect();
-    assert_eq!(login(&server, "dev", &password), 200, "{output}");
+    assert_eq!(login_status(&server, "dev", &password), 200, "{output}");
     user(&["add", "dev"], "x\n").assert_exit(1, "user dev already exists");
     user(&["password", "dev"], "second\n").expect_ok();
-    assert_eq!(login(&server, "dev", "second"), 200, "the new password applies immediately");
-    assert_ne!(login(&server, "dev", &password), 200);
+    assert_eq!(login_status(&server, "dev", "second"), 200, "the new password applies immediately");
+    assert_ne!(login_status(&server, "dev", &password), 200);
     user(&["password", "nobody"], "x\n").assert_exit(1, "user nobody does not exist");
     user(&["remove", "nacos"], "").assert_exit(1, "cannot delete admin");
     user(&["add", "gone"], "x\n").expect_ok();
@@ -204,7 +204,7 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
     assert!(text.contains("dev") && text.contains("nacos  ROLE_ADMIN"), "{text}");
     user(&["password", "nacos"], "third-secret\n").expect_ok();
     server.start_again();
-    until("a login", || login(&server, "nacos", "third-secret") == 200);
+    until("a login", || login_status(&server, "nacos", "third-secret") == 200);
 }
 
 #[test]
@@ -220,15 +220,15 @@ fn one_time_token_creates_the_first_administrator_remotely() {
     assert_eq!(fs::read_to_string(&file).expect("a token").trim(), token, "it outlives a restart");
     // `X-Forwarded-For` makes the request count as remote, so it needs the token.
     let admin = |form: &str| {
-        post(&server, "/nacos/v3/auth/user/admin", form, "X-Forwarded-For: 192.0.2.7\r\n")
+        post_form(&server, "/nacos/v3/auth/user/admin", form, "X-Forwarded-For: 192.0.2.7\r\n")
     };
     let wrong = token.replace(|digit: char| digit.is_ascii_digit(), "x");
     assert_eq!(admin("password=one"), 403);
     assert_eq!(admin(&format!("password=one&token={wrong}")), 403);
     assert_eq!(admin(&format!("password=one-secret&token={token}")), 200);
-    until("a login", || login(&server, "nacos", "one-secret") == 200);
+    until("a login", || login_status(&server, "nacos", "one-secret") == 200);
     assert_eq!(admin(&format!("password=two&token={token}")), 200, "409 is in the body");
-    assert_ne!(login(&server, "nacos", "two"), 200);
+    assert_ne!(login_status(&server, "nacos", "two"), 200);
     until("the token file is deleted", || !file.exists());
 }
 
@@ -254,7 +254,7 @@ fn trace_shows_pushes_and_acknowledgements() {
     let (good_id, silent_id) = (good.connection_id().unwrap(), silent.connection_id().unwrap());
     let mut report = Value::Null;
     until("the acknowledgement is seen", || {
-        report = tool(&data, &trace).json();
+        report = run_tool(&data, &trace).json();
         subscriber_row(good_id, &report)["state"] == "settled"
     });
     assert_eq!((&report["subscribers"], &report["instances"]), (&json!(2), &json!(1)), "{report}");
@@ -268,14 +268,14 @@ fn trace_shows_pushes_and_acknowledgements() {
     assert!(is_open, "{other}");
     let deliveries = other["tellings"].as_array().expect("tellings");
     assert!(deliveries.iter().all(|delivery| delivery["outcome"] != "acknowledged"), "{other}");
-    let text = tool(&data, &["trace", "service", "traced"]).expect_ok();
+    let text = run_tool(&data, &["trace", "service", "traced"]).expect_ok();
     assert!(text.contains("has the latest"), "{text}");
     assert!(text.contains(", acknowledged after"), "{text}");
     drop(good);
     until("the trace lists the departed subscriber", || {
-        !tool(&data, &trace).json()["gone"].as_array().expect("a list").is_empty()
+        !run_tool(&data, &trace).json()["gone"].as_array().expect("a list").is_empty()
     });
-    tool(&data, &["trace", "service", "nobody"]).assert_exit(1, "not found; 0 subscribers");
+    run_tool(&data, &["trace", "service", "nobody"]).assert_exit(1, "not found; 0 subscribers");
 }
 
 #[test]
@@ -292,46 +292,49 @@ fn trace_shows_config_listeners_and_their_md5() {
     listener.next_push(WAIT).expect("a change notification");
     let trace = ["trace", "config", "traced.yaml", "--group", "G", "--json"];
     until("the listener's acknowledgement", || {
-        let report = tool(&data, &trace).json();
+        let report = run_tool(&data, &trace).json();
         let deliveries = &report["told"][0]["tellings"];
         deliveries[0]["outcome"] == "acknowledged" && report["told"][0]["md5"] != report["md5"]
     });
     // A 1.x client that waits for the next change with a long poll.
     let probe = "traced.yaml%02G%02c81e728d9d4c2f636f067f89cc14862c%01";
     let _poll = send_poll(&server, probe, LONG_POLL);
-    until("the long poll is held", || tool(&data, &trace).json()["long_polls"] == 1);
-    assert_eq!(rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);
-    tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
+    until("the long poll is held", || run_tool(&data, &trace).json()["long_polls"] == 1);
+    assert_eq!(inspect_rows(&data, "configs", &["--name", "traced.yaml"])[0]["listeners"], 2);
+    run_tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
 }
 
 /// The expected exit code and message for a missing, an empty, a corrupt and a stopped node's data
 /// directory, in that order.
-type Outcomes = [(i32, &'static str); 4];
+type ExpectedExits = [(i32, &'static str); 4];
 
-const NODE_REQUIRED_MESSAGE: Outcomes =
+const NEEDS_RUNNING_NODE: ExpectedExits =
     [(2, "not found"), (2, "start it"), (2, "start it"), (2, "start it")];
 
-const fn offline_outcomes(damaged: (i32, &'static str), stopped: (i32, &'static str)) -> Outcomes {
+const fn offline_command_exits(
+    damaged: (i32, &'static str),
+    stopped: (i32, &'static str),
+) -> ExpectedExits {
     [(2, "not found"), (2, "not been initialized"), damaged, stopped]
 }
 
 const CORRUPTION_REPORTED: (i32, &str) = (1, "WRONG");
 
-const COMMANDS: [(&[&str], &str, Outcomes); 10] = [
-    (&["status"], "", NODE_REQUIRED_MESSAGE),
-    (&["inspect", "services"], "", NODE_REQUIRED_MESSAGE),
-    (&["inspect", "clients"], "", NODE_REQUIRED_MESSAGE),
-    (&["trace", "service", "s"], "", NODE_REQUIRED_MESSAGE),
-    (&["trace", "config", "c"], "", NODE_REQUIRED_MESSAGE),
-    (&["inspect", "configs"], "", offline_outcomes(CORRUPTION_REPORTED, (0, "kept"))),
-    (&["user", "list"], "", offline_outcomes(CORRUPTION_REPORTED, (0, "no users"))),
-    (&["user", "add", "u"], "p\n", offline_outcomes(CORRUPTION_REPORTED, (0, "u: added"))),
+const COMMANDS: [(&[&str], &str, ExpectedExits); 10] = [
+    (&["status"], "", NEEDS_RUNNING_NODE),
+    (&["inspect", "services"], "", NEEDS_RUNNING_NODE),
+    (&["inspect", "clients"], "", NEEDS_RUNNING_NODE),
+    (&["trace", "service", "s"], "", NEEDS_RUNNING_NODE),
+    (&["trace", "config", "c"], "", NEEDS_RUNNING_NODE),
+    (&["inspect", "configs"], "", offline_command_exits(CORRUPTION_REPORTED, (0, "kept"))),
+    (&["user", "list"], "", offline_command_exits(CORRUPTION_REPORTED, (0, "no users"))),
+    (&["user", "add", "u"], "p\n", offline_command_exits(CORRUPTION_REPORTED, (0, "u: added"))),
     (&["inspect"], "", [(2, "not found"), (2, "neither"), (1, "log.wal"), (0, "commands: ")]),
     (&["verify"], "", [(2, "not found"), (2, "neither"), CORRUPTION_REPORTED, (0, "fine")]),
 ];
 
 #[test]
-fn commands_handle_every_kind_of_directory() {
+fn commands_handle_missing_empty_corrupt_and_stopped_data_directories() {
     let (missing, empty, damaged) =
         (scratch_dir("missing"), scratch_dir("empty"), scratch_dir("damaged"));
     let missing = missing.path().join("nowhere");
@@ -350,20 +353,20 @@ fn commands_handle_every_kind_of_directory() {
         }
     }
     let elsewhere = scratch_dir("backups");
-    let expected = offline_outcomes(CORRUPTION_REPORTED, (0, "1 config"));
+    let expected = offline_command_exits(CORRUPTION_REPORTED, (0, "1 config"));
     for (number, (directory, (exit, part))) in directories.iter().zip(expected).enumerate() {
         let to = elsewhere.path().join(number.to_string());
-        tool(directory, &["backup", to.to_str().expect("text")]).assert_exit(exit, part);
+        run_tool(directory, &["backup", to.to_str().expect("text")]).assert_exit(exit, part);
         assert_eq!(to.exists(), exit == 0, "{number}");
     }
     assert!(!missing.exists(), "no command creates the directory");
     // Another process has locked the directory, and nothing listens on the socket.
     let lock = nacre::startup::data::DataDirectory::open(&stopped).expect("lock the directory");
     for arguments in [&["inspect"][..], &["verify"], &["user", "list"], &["inspect", "configs"]] {
-        tool(&stopped, arguments).assert_exit(2, "in use by process");
+        run_tool(&stopped, arguments).assert_exit(2, "in use by process");
     }
     drop(lock);
-    tool(&stopped, &["user", "add"]).assert_exit(2, "NAME");
-    tool(&stopped, &["inspect", "everything"]).assert_exit(2, "everything");
-    assert!(tool(&stopped, &["--help"]).expect_ok().contains("Exit codes of the tools"));
+    run_tool(&stopped, &["user", "add"]).assert_exit(2, "NAME");
+    run_tool(&stopped, &["inspect", "everything"]).assert_exit(2, "everything");
+    assert!(run_tool(&stopped, &["--help"]).expect_ok().contains("Exit codes of the tools"));
 }

@@ -5,7 +5,7 @@ use nacre_client::{Client, ServiceName, addresses, instance};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-fn request(name: &ServiceName, operation: &str, ip: &str) -> Value {
+fn request_body(name: &ServiceName, operation: &str, ip: &str) -> Value {
     json!({
         "namespace": name.namespace, "serviceName": name.name, "groupName": name.group,
         "type": operation,
@@ -20,7 +20,7 @@ fn call_persistent(
     operation: &str,
     ip: &str,
 ) -> (String, i64, i64, String) {
-    outcome(&call(client, "PersistentInstanceRequest", &request(name, operation, ip)))
+    outcome(&call(client, "PersistentInstanceRequest", &request_body(name, operation, ip)))
 }
 
 fn success() -> (String, i64, i64, String) {
@@ -28,7 +28,7 @@ fn success() -> (String, i64, i64, String) {
 }
 
 #[test]
-fn instances_survive_a_disconnect_and_a_restart() {
+fn persistent_instances_survive_a_disconnect_and_a_restart() {
     let mut server = Server::start();
     let name = service("persistent");
     let (publisher, subscriber) = (client(&server), client(&server));
@@ -59,7 +59,7 @@ fn service_is_either_persistent_or_ephemeral() {
     let name = service("persistent_kind");
     assert_eq!(call_persistent(&client, &name, "registerInstance", "10.0.0.1"), success());
     let response =
-        outcome(&call(&client, "InstanceRequest", &request(&name, "registerInstance", "1")));
+        outcome(&call(&client, "InstanceRequest", &request_body(&name, "registerInstance", "1")));
     let text = "errCode: 400, errMsg: Current service DEFAULT_GROUP@@persistent_kind is persistent \
                 service, can't register ephemeral instance. ";
     assert_eq!(response, expected_outcome("ErrorResponse", 400, 400, text), "Nacos' text");
@@ -74,7 +74,7 @@ fn service_is_either_persistent_or_ephemeral() {
 }
 
 #[test]
-fn writes_are_visible_after_the_response() {
+fn acknowledged_persistent_writes_are_visible_to_other_clients() {
     let server = shared_server();
     let (writer, reader) = (client(&server), client(&server));
     for number in 0..50 {

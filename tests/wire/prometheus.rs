@@ -30,7 +30,7 @@ fn sorted_targets(response: &Response) -> Vec<String> {
 }
 
 #[test]
-fn discovery_lists_all_or_by_namespace_or_service() {
+fn discovery_lists_all_targets_or_filters_by_namespace_and_service() {
     let server = Server::start();
     assert_eq!(sorted_targets(&send(&server, "GET", "/nacos/prometheus")), [""; 0]);
     register(&server, "dev", "shop", "10.0.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
@@ -97,14 +97,14 @@ fn discovery_lists_only_readable_instances() {
     for namespace in ["dev", "prod"] {
         let target = format!("{INSTANCE}?namespaceId={namespace}&serviceName=s&ip=10.0.0.1");
         let port = if namespace == "dev" { 1 } else { 2 };
-        let created = auth.send("POST", &format!("{target}&port={port}"), "", &auth.admin);
+        let created = auth.send("POST", &format!("{target}&port={port}"), "", &auth.admin_token);
         assert_eq!(created.status, 200, "{}", created.text());
     }
     let dev = auth.create_user("dev", "dev:*:*", "r");
     let find =
         |path: &str, token: &str| auth.send("GET", &format!("/nacos/prometheus{path}"), "", token);
     assert_eq!(find("", "").status, 403);
-    assert_eq!(sorted_targets(&find("", &auth.admin)), ["10.0.0.1:1", "10.0.0.1:2"]);
+    assert_eq!(sorted_targets(&find("", &auth.admin_token)), ["10.0.0.1:1", "10.0.0.1:2"]);
     assert_eq!(sorted_targets(&find("", &dev)), ["10.0.0.1:1"]);
     assert_eq!(sorted_targets(&find("/namespaceId/dev/service/s", &dev)), ["10.0.0.1:1"]);
     assert_eq!(find("/namespaceId/prod", &dev).status, 403);

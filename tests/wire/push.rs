@@ -25,7 +25,7 @@ fn first_subscription_gets_a_response_and_one_push() {
     assert_eq!(addresses(&response), ["10.0.0.1:1"]);
     let (push, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
-    assert_lasted(push.at.duration_since(started_at), REPEAT_DELAY);
+    assert_elapsed(push.at.duration_since(started_at), REPEAT_DELAY);
     subscriber.subscribe(&service, "").unwrap();
     let more = subscriber.next_push(QUIET);
     assert!(more.is_err(), "resubscribing must not cause a push: {more:?}");
@@ -93,7 +93,7 @@ fn ids_of_pushes_are_unique_and_increase_on_a_connection() {
 }
 
 #[test]
-fn ack_must_match_connection_and_id() {
+fn push_ack_must_match_the_connection_and_request_id() {
     let server = Server::start_with(&[
         "-D",
         "nacos.naming.push.pushTaskTimeout=400",
@@ -142,7 +142,7 @@ fn only_unacknowledged_pushes_are_retried_after_six_seconds() {
     acking.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     silent.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
     let (second, info) = silent.wait_service(WAIT, |_| true).unwrap();
-    assert_lasted(second.at.duration_since(started_at), RETRY_AFTER);
+    assert_elapsed(second.at.duration_since(started_at), RETRY_AFTER);
     assert_eq!(addresses(&info), ["10.0.0.1:1"]);
     assert!(acking.drain_pushes().is_empty(), "an acknowledged push is not retried");
     assert!(!silent.is_closed(), "a missing ack does not close the connection");
@@ -221,7 +221,7 @@ fn configured_push_delay_applies_to_the_first_push() {
     let started_at = Instant::now();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let (push, _) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    assert_lasted(push.at.duration_since(started_at), Duration::from_millis(600));
+    assert_elapsed(push.at.duration_since(started_at), Duration::from_millis(600));
 }
 
 #[test]

@@ -7,11 +7,11 @@ use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
-fn assert_rejected(response: &Response, key: &str) {
+fn assert_http_over_quota(response: &Response, key: &str) {
     assert!(response.status == 503 && response.text().contains(key), "{response:?}");
 }
 
-fn assert_over_quota(result: Result<(), ClientError>) {
+fn assert_over_instance_quota(result: Result<(), ClientError>) {
     let Err(ClientError::Rejected { error_code: 503, message, .. }) = result else {
         panic!("{result:?}")
     };
@@ -30,10 +30,12 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     assert_eq!(register("a", "http", true).status, 200);
     assert_eq!(register("a", "persistent", false).status, 200);
 
-    assert_over_quota(first.register(&service_in("a", "more"), &one));
-    assert_over_quota(first.batch_register(&service_in("a", "grpc"), &[one.clone(), one.clone()]));
-    assert_rejected(&register("a", "more-http", true), "nacre.quota.instances");
-    assert_rejected(&register("a", "more-persistent", false), "nacre.quota.instances");
+    assert_over_instance_quota(first.register(&service_in("a", "more"), &one));
+    assert_over_instance_quota(
+        first.batch_register(&service_in("a", "grpc"), &[one.clone(), one.clone()]),
+    );
+    assert_http_over_quota(&register("a", "more-http", true), "nacre.quota.instances");
+    assert_http_over_quota(&register("a", "more-persistent", false), "nacre.quota.instances");
     assert_eq!(metric(&server, r#"nacre_quota_rejected_total{quota="instances"}"#), 4.0);
 
     assert_eq!(register("a", "http", true).status, 200, "a repeated registration");
@@ -44,18 +46,18 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     // A reconnecting client may exceed the quota while its old connection is open, but only once.
     let (second, third) = (client(&server), client(&server));
     second.register(&service_in("a", "grpc"), &one).unwrap();
-    assert_over_quota(third.register(&service_in("a", "grpc"), &one));
+    assert_over_instance_quota(third.register(&service_in("a", "grpc"), &one));
     drop((first, second));
     until("disconnecting frees quota", || register("a", "more-http", true).status == 200);
 }
 
 #[test]
-fn batch_with_one_known_address_gets_no_reconnect_exemption() {
+fn batch_with_new_addresses_gets_no_reconnect_exemption_from_the_quota() {
     let server = Server::start_with(&["-D", "nacre.quota.instances=3"]);
     let (first, second, service) = (client(&server), client(&server), service_in("a", "s"));
     let batch = |ports: [u16; 3]| ports.map(|port| instance("127.0.0.1", port, &[]));
     first.batch_register(&service, &batch([1, 2, 3])).unwrap();
-    assert_over_quota(second.batch_register(&service, &batch([1, 8, 9])));
+    assert_over_instance_quota(second.batch_register(&service, &batch([1, 8, 9])));
     second.batch_register(&service, &batch([1, 2, 3])).unwrap();
 }
 
@@ -93,12 +95,12 @@ fn the_storage_quota_covers_every_kind_of_content_and_survives_a_restart() {
     ] {
         let response = send(&server, method, &target);
         assert_eq!(response.status, 503, "{method} {}: {}", &target[..70], response.text());
-        assert_rejected(&response, "nacre.quota.stored-bytes");
+        assert_http_over_quota(&response, "nacre.quota.stored-bytes");
     }
     assert_eq!(publish(&server, "b", "new", &content.repeat(2)).status, 200);
     server.kill();
     server.start_again();
-    assert_rejected(&publish(&server, "a", "new", &text), "nacre.quota.stored-bytes");
+    assert_http_over_quota(&publish(&server, "a", "new", &text), "nacre.quota.stored-bytes");
     assert_eq!(publish(&server, "a", "full", &content.replace('x', "z")).status, 200);
     send_ok(&server, "DELETE", &format!("{config}&dataId=full"));
     assert_eq!(publish(&server, "a", "new", &content).status, 200);

@@ -52,7 +52,7 @@ fn backups_are_off_by_default() {
 }
 
 #[test]
-fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
+fn old_backups_are_pruned_but_a_wiped_node_keeps_earlier_backups() {
     let backups = scratch_dir("retention");
     let mut server = start_with_backups(backups.path(), 1, &[]);
     publish(&server, "lost");
@@ -70,8 +70,8 @@ fn old_backups_are_deleted_but_not_by_a_node_that_restarted_empty() {
     server.kill();
     for (number, backup) in before.iter().rev().take(KEEP_COUNT).enumerate() {
         let target = server.home().join(format!("restored-{number}"));
-        tool(&target, &["restore", backup.to_str().unwrap()]).expect_ok();
-        tool(&target, &["inspect", "configs"]).assert_exit(0, "saved");
+        run_tool(&target, &["restore", backup.to_str().unwrap()]).expect_ok();
+        run_tool(&target, &["inspect", "configs"]).assert_exit(0, "saved");
     }
 }
 
@@ -91,7 +91,7 @@ fn restarts_neither_repeat_nor_postpone_a_backup() {
 
     // Downtime counts toward the interval, so a backup is due immediately after this restart.
     let interval = format!("nacre.backup.interval-seconds={}", HOUR_S / 2);
-    backdate(&first[0], u64::from(HOUR_S) * 3 / 4);
+    backdate_backup(&first[0], u64::from(HOUR_S) * 3 / 4);
     server.add_arguments(&["-D", &interval]);
     server.start_again();
     until_metric(&server, SUCCESS_METRIC, 1.0);
@@ -101,7 +101,7 @@ fn restarts_neither_repeat_nor_postpone_a_backup() {
 const LAST_SUCCESS: &str = "nacre_backup_last_success_timestamp_seconds";
 
 /// Rewrites a backup as if the schedule had made it `seconds` earlier.
-fn backdate(backup: &Path, seconds: u64) {
+fn backdate_backup(backup: &Path, seconds: u64) {
     use nacre_api::local_admin::backup::{MANIFEST, Manifest};
     let file = backup.join(MANIFEST);
     let mut manifest = Manifest::parse(&fs::read_to_string(&file).unwrap()).unwrap();
@@ -123,23 +123,23 @@ fn failed_backup_raises_an_alert_and_deletes_no_old_backup() {
     let before = list_backups(backups.path());
     until_metric(&server, FAILURE_METRIC, metric(&server, FAILURE_METRIC) + 2.0);
     assert_eq!(metric(&server, "nacre_backup_failing"), 1.0);
-    tool(&data_dir(&server), &["status"]).assert_exit(1, "scheduled backup: failed to lock");
+    run_tool(&data_dir(&server), &["status"]).assert_exit(1, "scheduled backup: failed to lock");
     publish(&server, "writes-continue");
     assert_eq!(list_backups(backups.path()), before);
 
     lock.unlock().expect("unlock the series");
-    until("the alert clears", || tool(&data_dir(&server), &["status"]).exit == 0);
+    until("the alert clears", || run_tool(&data_dir(&server), &["status"]).exit == 0);
     assert_ne!(list_backups(backups.path()), before);
 }
 
 #[test]
-fn an_unusable_directory_is_reported_and_the_node_serves() {
+fn unusable_backup_directory_is_reported_and_the_node_keeps_serving() {
     let scratch = scratch_dir("unusable");
     let file = scratch.path().join("file");
     fs::write(&file, "").unwrap();
     let server = start_with_backups(&file, HOUR_S, &[]);
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data_dir(&server), &["status"]).assert_exit(1, "scheduled backup: failed to create");
+    run_tool(&data_dir(&server), &["status"]).assert_exit(1, "scheduled backup: failed to create");
     publish(&server, "served");
 }
 
@@ -152,7 +152,7 @@ fn backup_does_not_consume_the_reserved_disk_space() {
         &["-D", "nacre.store.reserve-bytes=1125899906842624"],
     );
     until_metric(&server, "nacre_backup_failing", 1.0);
-    tool(&data_dir(&server), &["status"])
+    run_tool(&data_dir(&server), &["status"])
         .assert_exit(1, "shares a file system with the data directory");
     assert_eq!(list_backups(backups.path()), [] as [PathBuf; 0]);
 }
@@ -166,7 +166,7 @@ fn runbook_blocks(heading: &str) -> Vec<&'static str> {
 }
 
 /// Runs a shell block from `docs/backup.md` with these environment variables. Returns its output.
-fn run_block(block: &str, variables: &[(&str, &Path)]) -> String {
+fn run_shell_block(block: &str, variables: &[(&str, &Path)]) -> String {
     let script = format!("nacre() {{ '{}' \"$@\"; }}\n{block}", binary().display());
     let mut shell = Command::new("sh");
     let output = shell.args(["-euc", &script]).envs(variables.iter().copied()).output().unwrap();
@@ -187,12 +187,12 @@ fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
     fs::create_dir_all(data.join("conf")).unwrap();
     fs::write(data.join("conf/application.properties"), "# mine\n").unwrap();
     publish(&server, "manual");
-    run_block(manual, &variables);
+    run_shell_block(manual, &variables);
     publish(&server, "scheduled");
     wait_for_backups(&server, 2);
     server.terminate();
 
-    let listed = run_block(choose, &variables);
+    let listed = run_shell_block(choose, &variables);
     let (manuals, scheduled): (Vec<_>, Vec<_>) = listed
         .lines()
         .skip(1)
@@ -201,12 +201,12 @@ fn the_runbooks_restore_a_scheduled_and_a_manual_backup() {
     for (backup, content) in [(scheduled.last(), "scheduled"), (manuals.last(), "manual")] {
         fs::write(data.join("raft/state.redb"), "damaged").unwrap();
         let backup = [("BACKUP", Path::new(backup.expect(&listed)))];
-        let report = run_block(restore, &[&variables[..], &backup].concat());
+        let report = run_shell_block(restore, &[&variables[..], &backup].concat());
         let previous = report.lines().find_map(|line| line.strip_prefix("previous data: "));
         let kept = fs::read(Path::new(previous.expect(&report)).join("raft/state.redb"));
         assert_eq!(kept.expect("the damaged store was kept"), b"damaged");
         server.start_again();
-        run_block(check, &variables);
+        run_shell_block(check, &variables);
         assert_eq!(send(&server, "GET", CONFIG).text(), content);
         assert!(data.join("conf/application.properties").exists());
         server.terminate();

@@ -17,7 +17,7 @@ fn connect_as_sdk(server: &Server, version: &str, module: &str) -> Client {
     client_as(server, profile.without_abilities())
 }
 
-fn parse(body: &[u8]) -> Value {
+fn parse_json(body: &[u8]) -> Value {
     serde_json::from_slice(body).expect("plain JSON")
 }
 
@@ -67,11 +67,12 @@ impl CSharpListener {
             let mut config = json!({"dataId": "csharp", "group": "G", "tenant": ""});
             config["md5"] = json!(self.md5);
             let listen = json!({"listen": true, "configListenContexts": [config]});
-            let response = parse(&call(&self.client, "ConfigBatchListenRequest", &listen).body);
+            let response =
+                parse_json(&call(&self.client, "ConfigBatchListenRequest", &listen).body);
             if response["changedConfigs"] == json!([]) {
                 return content;
             }
-            let found = parse(&call(&self.client, "ConfigQueryRequest", &config).body);
+            let found = parse_json(&call(&self.client, "ConfigQueryRequest", &config).body);
             self.md5 = found["md5"].as_str().expect("an MD5").to_owned();
             content = Some(found["content"].clone());
         }
@@ -133,7 +134,7 @@ fn a_push_that_overtakes_the_subscribe_response_is_repeated() {
 /// Hyperf passes the members of a `ServiceInfo` as named arguments, so it fails on a missing member
 /// and on an unknown one. The Rust SDK before 0.5.2 fails on a missing one.
 #[test]
-fn all_ips_is_spelled_as_each_client_requires() {
+fn all_ips_json_key_uses_the_spelling_that_each_sdk_expects() {
     let server = shared_server();
     let publisher = client(&server);
     publisher
@@ -161,19 +162,19 @@ fn all_ips_is_spelled_as_each_client_requires() {
                     "namespace": "", "groupName": "DEFAULT_GROUP", "serviceName": "spelling",
                     "clusters": clusters, "cluster": clusters, "subscribe": subscribe,
                 });
-                check(&parse(&call(&subscriber, kind, &body).body)["serviceInfo"]);
+                check(&parse_json(&call(&subscriber, kind, &body).body)["serviceInfo"]);
             };
             request("ServiceQueryRequest", false);
             request("SubscribeServiceRequest", true);
             let (push, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
-            check(&parse(&push.body)["serviceInfo"]);
+            check(&parse_json(&push.body)["serviceInfo"]);
             request("ServiceQueryRequest", false);
             request("SubscribeServiceRequest", false);
         }
         let list = |generation: &str| {
             let path = format!("/nacos/{generation}/ns/instance/list?serviceName=spelling");
             let agent = format!("user-agent: {version}\r\n");
-            parse(&send_with(&server, "GET", &path, &agent, b"").body)
+            parse_json(&send_with(&server, "GET", &path, &agent, b"").body)
         };
         check(&list("v1"));
         check(&list("v2")["data"]);

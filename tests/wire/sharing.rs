@@ -40,7 +40,7 @@ const CLIENT_READS: &[&str] = &[
     "SubscribeServiceRequest",
 ];
 
-fn send(server: &Server, token: &str, method: &str, target: &str, body: &Value) -> Response {
+fn send_admin(server: &Server, token: &str, method: &str, target: &str, body: &Value) -> Response {
     let request = http::request(server, method, &format!("/nacos/v3/admin/{target}"));
     let request = request.header("accessToken", token).header("Content-Type", "application/json");
     request.body(body.to_string()).send_ok()
@@ -50,7 +50,7 @@ fn send(server: &Server, token: &str, method: &str, target: &str, body: &Value) 
 pub fn export_and_link(server: &Server, token: &str, [from, to]: [&str; 2], pattern: &str) {
     for id in [from, to].into_iter().filter(|id| *id != "public") {
         let target = format!("core/namespace?namespaceId={id}&namespaceName={id}");
-        send(server, token, "POST", &target, &Value::Null);
+        send_admin(server, token, "POST", &target, &Value::Null);
     }
     for kind in ["service", "config"] {
         let export = json!({"kind": kind, "groupName": "*", "pattern": pattern, "consumers": [to]});
@@ -58,7 +58,7 @@ pub fn export_and_link(server: &Server, token: &str, [from, to]: [&str; 2], patt
         let link = json!({"kind": kind, "groupName": "*", "pattern": "*", "sources": sources});
         for (side, id, body) in [("export", from, export), ("link", to, link)] {
             let target = format!("core/sharing/{side}?namespaceId={id}&name={kind}");
-            send(server, token, "PUT", &target, &body);
+            send_admin(server, token, "PUT", &target, &body);
         }
     }
 }
@@ -100,14 +100,14 @@ impl SharingFixture {
             body["instance"] = json!({"ip": "127.0.0.1", "port": 1, "metadata": {"m": marker}});
             body["content"] = marker.into();
             for kind in ["InstanceRequest", "ConfigPublishRequest"] {
-                let response = grpc(&provider, kind, &body, &[("accessToken", &auth.admin)]);
+                let response = grpc(&provider, kind, &body, &[("accessToken", &auth.admin_token)]);
                 assert_eq!(response["resultCode"], 200, "{response}");
             }
         }
-        export_and_link(&auth.server, &auth.admin, ["base", "dev"], "lent*");
+        export_and_link(&auth.server, &auth.admin_token, ["base", "dev"], "lent*");
         until("the exported services", || {
             let target = "/nacos/v3/admin/ns/service/linked?namespaceId=dev";
-            auth.send("GET", target, "", &auth.admin).data()["totalCount"] == 2
+            auth.send("GET", target, "", &auth.admin_token).data()["totalCount"] == 2
         });
         Self { token: auth.create_user("dev", "dev:*:*", "rw"), auth, provider, consumer }
     }
@@ -161,11 +161,11 @@ fn only_client_reads_follow_links_and_only_to_exported_names() {
 }
 
 #[test]
-fn writes_never_change_the_source_namespace() {
+fn writes_to_a_linked_name_never_change_the_source_namespace() {
     let SharingFixture { auth, provider, token, .. } = &SharingFixture::start();
     let source = || {
         let read = |kind| {
-            grpc(provider, kind, &grpc_body("base", "lent"), &[("accessToken", &auth.admin)])
+            grpc(provider, kind, &grpc_body("base", "lent"), &[("accessToken", &auth.admin_token)])
         };
         ["ConfigQueryRequest", "ServiceQueryRequest"].map(read)
     };
@@ -182,7 +182,7 @@ fn writes_never_change_the_source_namespace() {
 }
 
 #[test]
-fn operators_see_the_source_of_each_instance() {
+fn sources_api_shows_the_source_namespace_of_each_instance() {
     let server = Server::start();
     export_and_link(&server, "", ["base", "public"], "*");
     let (own, caller) = (client(&server), client(&server));
@@ -237,7 +237,7 @@ fn xds_lists_linked_services() {
 }
 
 #[test]
-fn a_rollout_in_the_source_includes_linked_listeners() {
+fn rollout_in_the_source_namespace_reaches_linked_listeners() {
     let server = Server::start();
     export_and_link(&server, "", ["public", "dev"], "*");
     http::send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=c&group=DEFAULT_GROUP&content=old");
@@ -256,9 +256,9 @@ fn a_rollout_in_the_source_includes_linked_listeners() {
     });
     let stages = json!([{"clients": 1, "bakeSeconds": 600}, {"percent": 100, "bakeSeconds": 600}]);
     let draft = json!({"items": [item], "plan": {"stages": stages}});
-    let id = send(&server, "", "POST", "cs/change", &draft).data()["id"].to_string();
+    let id = send_admin(&server, "", "POST", "cs/change", &draft).data()["id"].to_string();
     for (action, content) in [("publish", "new"), ("rollback", "old")] {
-        send(
+        send_admin(
             &server,
             "",
             "POST",

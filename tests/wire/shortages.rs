@@ -2,7 +2,7 @@
 
 use crate::wire::memory::{MB, memory_limited_server, publish};
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, tool};
+use crate::wire::tool::{data_dir, run_tool};
 use nacre_client::{ServiceName, instance};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
@@ -22,7 +22,7 @@ fn node_reports_the_open_file_limit_and_keeps_serving() {
     let limit = ["--nofile=256:", &format!("--pid={}", server.pid())];
     assert!(Command::new("prlimit").args(limit).status().expect("run prlimit").success());
     let mut clients: Vec<_> = (0..256).map(|_| RawConnection::connect(&server)).collect();
-    clients.iter_mut().for_each(|client| client.begin("GET", LIVENESS, "", b""));
+    clients.iter_mut().for_each(|client| client.send_request("GET", LIVENESS, "", b""));
     let served = clients.iter_mut().filter_map(RawConnection::response).count();
     assert!((100..192).contains(&served), "{served}");
     // With epoll, gRPC connections use file descriptors too.
@@ -30,13 +30,13 @@ fn node_reports_the_open_file_limit_and_keeps_serving() {
     let grpc_clients: Vec<_> = (0..100).map(connect).collect();
 
     until("the warning", || server.log().contains("the limit of open files is reached"));
-    tool(&data_dir(&server), &["status"]).assert_exit(1, "ALERT open-files");
+    run_tool(&data_dir(&server), &["status"]).assert_exit(1, "ALERT open-files");
     let write = earlier.request("POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=x");
     assert_eq!(write.status, 200);
     drop((clients, grpc_clients));
     until("new connections are served", || {
         let mut client = RawConnection::connect(&server);
-        client.begin("GET", LIVENESS, "", b"");
+        client.send_request("GET", LIVENESS, "", b"");
         client.response().is_some()
     });
     until_metric(&server, OPEN_FILES_SERIES, (256 - served) as f64);

@@ -23,7 +23,7 @@ pub fn routes_with_ai() -> Vec<Route> {
     nacre_api::http_api::all_routes().iter().copied().chain(ai).collect()
 }
 
-pub fn assert_lasted(elapsed: Duration, min: Duration) {
+pub fn assert_elapsed(elapsed: Duration, min: Duration) {
     assert!(elapsed + TIMER_TOLERANCE >= min, "{elapsed:?}, not {min:?}");
 }
 

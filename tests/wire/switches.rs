@@ -18,7 +18,7 @@ pub fn set_switch(server: &Server, entry: &str, value: &str) {
 }
 
 #[test]
-fn switches_survive_a_kill_unless_node_local() {
+fn replicated_switches_survive_a_kill_but_node_local_ones_do_not() {
     let mut server = Server::start();
     assert_eq!(get_switches(&server)["checkTimes"], 3);
     set_switch(&server, "healthCheckTimes", "5");

@@ -99,7 +99,7 @@ fn push_latency_is_measured_from_change_to_ack() {
     for series in ["push.naming", "push.config"] {
         let (count, latency) = count_and_max(&run, series);
         assert_eq!(count, 1, "{series}");
-        assert_lasted(latency, ACK_DELAY);
+        assert_elapsed(latency, ACK_DELAY);
         assert!(latency < started_at.elapsed(), "{series}: {latency:?}");
     }
 }

@@ -30,7 +30,7 @@ fn https_serves_large_bodies_and_rejects_plain_http() {
         return;
     }
     let certificates = Certificates::generate();
-    let server = Server::spawn_on(free_port(), &as_strs(&certificates.http()));
+    let server = Server::spawn_on(free_port(), &as_strs(&certificates.http_arguments()));
     let ready = "/v3/console/health/readiness";
     until("HTTPS is ready", || curl(&certificates, &server, ready, &[]).is_some());
     let configs = "/nacos/v1/cs/configs?dataId=long&group=g";
@@ -54,7 +54,7 @@ fn a_changed_certificate_is_used_without_a_restart() {
         return;
     }
     let (old, new) = (Certificates::generate(), Certificates::generate());
-    let server = Server::spawn_on(free_port(), &as_strs(&old.http()));
+    let server = Server::spawn_on(free_port(), &as_strs(&old.http_arguments()));
     let is_trusted = |by| curl(by, &server, "/v3/console/health/liveness", &[]).is_some();
     until("the old certificate is served", || is_trusted(&old));
     assert!(!is_trusted(&new));
@@ -108,7 +108,7 @@ fn invalid_tls_settings_fail_startup() {
 #[test]
 fn production_load_is_served_with_authentication_and_tls() {
     let certificates = Certificates::generate();
-    let auth = AuthServer::start_with(&as_strs(&certificates.grpc()));
+    let auth = AuthServer::start_with(&as_strs(&certificates.grpc_arguments()));
     auth.create_user("app", "public:*:*", "rw");
     let grpc = auth.server.grpc_address();
     let http = (grpc.ip(), auth.server.http_port()).into();
@@ -142,7 +142,7 @@ fn production_load_is_served_with_authentication_and_tls() {
 #[test]
 fn many_clients_over_tls_are_served() {
     let certificates = Certificates::generate();
-    let server = Server::start_with(&as_strs(&certificates.grpc()));
+    let server = Server::start_with(&as_strs(&certificates.grpc_arguments()));
     let address = server.grpc_address();
     let hold = Duration::from_millis(1);
     let plan = Plan { clients: 300, warmup_clients: 1, settle: hold, hold };

@@ -10,18 +10,18 @@ pub struct ToolOutput {
     pub exit: i32,
     /// stdout, then stderr.
     pub text: String,
-    out: Vec<u8>,
+    stdout: Vec<u8>,
 }
 
 impl ToolOutput {
     fn new(output: Output) -> Self {
         let combined = [&output.stdout[..], &output.stderr[..]].concat();
         let text = String::from_utf8(combined).expect("text");
-        Self { exit: output.status.code().expect("an exit code"), text, out: output.stdout }
+        Self { exit: output.status.code().expect("an exit code"), text, stdout: output.stdout }
     }
 
     pub fn json(&self) -> Value {
-        let json = serde_json::from_slice(&self.out);
+        let json = serde_json::from_slice(&self.stdout);
         json.unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
 
@@ -55,13 +55,13 @@ pub fn run_tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput
     ToolOutput::new(child.wait_with_output().expect("the command ends"))
 }
 
-pub fn tool(data: &Path, arguments: &[&str]) -> ToolOutput {
+pub fn run_tool(data: &Path, arguments: &[&str]) -> ToolOutput {
     run_tool_with(data, arguments, "")
 }
 
-pub fn rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
+pub fn inspect_rows(data: &Path, resource: &str, more: &[&str]) -> Vec<Value> {
     let arguments = [&["inspect", resource, "--json"], more].concat();
-    let output = tool(data, &arguments);
+    let output = run_tool(data, &arguments);
     assert_eq!(output.exit, 0, "{}", output.text);
     output.json()[resource].as_array().expect("rows").clone()
 }

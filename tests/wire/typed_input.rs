@@ -42,7 +42,7 @@ fn beta_addresses_are_normalized_or_rejected() {
 }
 
 #[test]
-fn configs_are_found_without_a_name_and_exported_by_id() {
+fn configs_are_searched_by_content_or_tag_and_exported_by_id() {
     let server = Server::start();
     publish(&server, "app", &[("content", "url: jdbc:mysql://db"), ("config_tags", "x，y z")]);
     publish(&server, "other", &[("content", "other")]);
@@ -93,7 +93,7 @@ fn services_are_found_by_text_and_by_regular_expression() {
 }
 
 #[test]
-fn existence_checks_respond_as_nacos_does() {
+fn lookups_of_missing_objects_respond_as_nacos_does() {
     let server = Server::start();
     for target in [
         "users?username=alice&password=made-up-123",

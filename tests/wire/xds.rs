@@ -48,9 +48,9 @@ const ISTIOD_TYPES: [&str; 16] = [
     "networking.istio.io/v1/WorkloadGroup",
 ];
 
-struct Stream<R>(GrpcStream<R>);
+struct XdsStream<R>(GrpcStream<R>);
 
-impl<R: Message + Default> Stream<R> {
+impl<R: Message + Default> XdsStream<R> {
     fn open(server: &Server, path: &str) -> Self {
         Self::open_as(server, path, &[])
     }
@@ -76,12 +76,12 @@ impl<R: Message + Default> Stream<R> {
     }
 
     /// Waits for the server to end the stream, and returns the gRPC status.
-    fn status(&mut self) -> String {
+    fn final_status(&mut self) -> String {
         self.0.wait_status(WAIT).expect("trailers")
     }
 }
 
-impl Stream<DiscoveryResponse> {
+impl XdsStream<DiscoveryResponse> {
     /// Requests resources by name, or all of them if `names` is empty.
     fn subscribe(&mut self, type_url: &str, names: &[&str]) {
         self.send(&request(type_url, names));
@@ -127,7 +127,7 @@ fn cluster_name(service: &str, port: u16) -> String {
     format!("outbound|{port}||{service}.DEFAULT-GROUP.public.nacos")
 }
 
-fn clusters(response: &DiscoveryResponse) -> Vec<String> {
+fn cluster_names(response: &DiscoveryResponse) -> Vec<String> {
     let read = |any: &nacre_proto::xds::Any| Cluster::decode(&any.value[..]).expect("a cluster");
     let mut names: Vec<_> = response.resources.iter().map(|any| read(any).name).collect();
     names.sort();
@@ -162,10 +162,10 @@ fn proxy_gets_all_clusters_and_the_requested_endpoints() {
     register(&server, "orders", 8080, "&weight=2");
     register(&server, "users", 9090, "");
     let [orders, users] = [cluster_name("orders", 8080), cluster_name("users", 9090)];
-    let mut stream = Stream::open(&server, SOTW);
+    let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
     let first = stream.next();
-    assert_eq!(clusters(&first), [orders.clone(), users.clone()]);
+    assert_eq!(cluster_names(&first), [orders.clone(), users.clone()]);
     stream.ack(&first, &[]);
     stream.subscribe(ENDPOINTS, &[&orders]);
     let response = stream.next();
@@ -181,7 +181,7 @@ fn proxy_gets_all_clusters_and_the_requested_endpoints() {
     assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [users]);
     register(&server, "stock", 7070, "");
     let response = stream.next();
-    assert_eq!((response.type_url.as_str(), clusters(&response).len()), (CLUSTERS, 3));
+    assert_eq!((response.type_url.as_str(), cluster_names(&response).len()), (CLUSTERS, 3));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn sotw_and_delta_converge_to_the_same_state() {
     let server = start_server();
     let names = [cluster_name("a", 80), cluster_name("b", 80)];
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let (mut sotw, mut delta) = (Stream::open(&server, SOTW), Stream::open(&server, DELTA));
+    let (mut sotw, mut delta) = (XdsStream::open(&server, SOTW), XdsStream::open(&server, DELTA));
     register(&server, "a", 80, "");
     register(&server, "b", 80, "");
     sotw.subscribe(ENDPOINTS, &names);
@@ -225,7 +225,7 @@ fn sotw_and_delta_converge_to_the_same_state() {
 }
 
 #[test]
-fn delta_stream_gets_no_changes_after_a_server_restart() {
+fn delta_stream_resends_and_removes_nothing_after_a_server_restart() {
     let mut server = start_server();
     register(&server, "orders", 8080, "");
     let delta_request = |versions: BTreeMap<String, String>| DeltaDiscoveryRequest {
@@ -233,7 +233,7 @@ fn delta_stream_gets_no_changes_after_a_server_restart() {
         initial_resource_versions: versions.into_iter().collect(),
         ..DeltaDiscoveryRequest::default()
     };
-    let mut stream: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
+    let mut stream: XdsStream<DeltaDiscoveryResponse> = XdsStream::open(&server, DELTA);
     stream.send(&delta_request(BTreeMap::new()));
     let mut first = stream.next();
     while first.resources.is_empty() {
@@ -247,7 +247,7 @@ fn delta_stream_gets_no_changes_after_a_server_restart() {
     ];
     server.kill();
     server.start_again();
-    let mut stream: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
+    let mut stream: XdsStream<DeltaDiscoveryResponse> = XdsStream::open(&server, DELTA);
     stream.send(&delta_request(versions.into()));
     let again = stream.next();
     assert_eq!((again.resources.len(), again.removed_resources.len()), (0, 0), "{again:?}");
@@ -262,22 +262,22 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
     let mut server = start_server();
     register(&server, "orders", 8081, "");
     let name = cluster_name("orders", 8081);
-    let mut sotw = Stream::open(&server, SOTW);
+    let mut sotw = XdsStream::open(&server, SOTW);
     sotw.subscribe(CLUSTERS, &[]);
     let first = sotw.next();
-    assert_eq!(clusters(&first), [name.as_str()]);
+    assert_eq!(cluster_names(&first), [name.as_str()]);
     register(&server, "orders", 8080, "");
     server.kill();
     server.start_again();
-    let mut sotw: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
+    let mut sotw: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
     sotw.send(&DiscoveryRequest { version_info: first.version_info, ..request(CLUSTERS, &[]) });
     sotw.subscribe(ENDPOINTS, &[&name]);
     let response = std::iter::repeat_with(|| sotw.next()).find(|it| it.type_url == CLUSTERS);
-    assert_eq!(clusters(&response.expect("clusters")), [name.as_str()]);
+    assert_eq!(cluster_names(&response.expect("clusters")), [name.as_str()]);
     sotw.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
     let response = std::iter::repeat_with(|| sotw.next()).find(|it| it.type_url == ROUTES);
     assert_eq!(route_targets(&response.expect("routes")), [name.as_str()]);
-    let mut delta: Stream<DeltaDiscoveryResponse> = Stream::open(&server, DELTA);
+    let mut delta: XdsStream<DeltaDiscoveryResponse> = XdsStream::open(&server, DELTA);
     delta.send(&DeltaDiscoveryRequest {
         type_url: CLUSTERS.to_owned(),
         initial_resource_versions: [(name.clone(), "1".to_owned())].into(),
@@ -292,12 +292,12 @@ fn request_with_explicit_names_ends_a_wildcard_subscription() {
     let server = start_server();
     register(&server, "orders", 80, "");
     register(&server, "users", 80, "");
-    let mut stream = Stream::open(&server, SOTW);
+    let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
     let all = stream.next();
-    assert_eq!(clusters(&all).len(), 2);
+    assert_eq!(cluster_names(&all).len(), 2);
     stream.ack(&all, &["orders"]);
-    assert_eq!(clusters(&stream.next()), ["orders"]);
+    assert_eq!(cluster_names(&stream.next()), ["orders"]);
 }
 
 #[test]
@@ -307,7 +307,7 @@ fn similarly_named_services_get_distinct_xds_names() {
         register(&server, service, port, "");
     }
     register(&server, "orders", 5, "&groupName=DEFAULT-GROUP");
-    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
+    let mut stream: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
     stream.subscribe(ENTRIES, &[]);
     let mut ports = BTreeMap::new();
     for any in stream.next().resources {
@@ -319,7 +319,7 @@ fn similarly_named_services_get_distinct_xds_names() {
     assert_eq!((ports.len(), port("orders"), port("order-api")), (5, 1, 3));
     let name = "outbound|5||orders.DEFAULT%2DGROUP.public.nacos";
     stream.subscribe(CLUSTERS, &[]);
-    assert!(clusters(&stream.next()).iter().any(|it| it == name));
+    assert!(cluster_names(&stream.next()).iter().any(|it| it == name));
     stream.subscribe(ENDPOINTS, &[name]);
     assert_eq!(endpoints(&stream.next())[name], [(5, 1)]);
 }
@@ -328,7 +328,7 @@ fn similarly_named_services_get_distinct_xds_names() {
 fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
     let server = start_server();
     register(&server, "user_api", 8080, "&metadata=protocol%3Dgrpc%2Cversion%3Dv1");
-    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
+    let mut stream: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
     // Send all requests up front, each with an arbitrary nonce.
     for type_url in ISTIOD_TYPES {
         let first = DiscoveryRequest { response_nonce: "now".to_owned(), ..request(type_url, &[]) };
@@ -352,7 +352,7 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
     let response = stream.next();
     assert_eq!((&*response.type_url, response.resources.len()), (ENTRIES, 2), "full resend");
 
-    let mut older: Stream<Resources> = Stream::open(&server, MCP);
+    let mut older: XdsStream<Resources> = XdsStream::open(&server, MCP);
     let collection = "istio/networking/v1alpha3/serviceentries".to_owned();
     older.send(&RequestResources { collection, ..RequestResources::default() });
     let response = older.next();
@@ -382,7 +382,7 @@ fn assert_user_api_entry(content: &[u8]) {
 #[test]
 fn stream_requires_a_login_and_shows_only_readable_services() {
     let auth = AuthServer::start();
-    assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin).text(), "ok");
+    assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin_token).text(), "ok");
     for namespace in ["dev", "prod"] {
         let instance = format!("namespaceId={namespace}&serviceName=orders&ip=127.0.0.1&port=80");
         auth.admin_ok(
@@ -392,16 +392,16 @@ fn stream_requires_a_login_and_shows_only_readable_services() {
         );
     }
     let dev = auth.create_user("dev", "dev:*:*", "r");
-    let mut anonymous: Stream<DiscoveryResponse> = Stream::open(&auth.server, SOTW);
+    let mut anonymous: XdsStream<DiscoveryResponse> = XdsStream::open(&auth.server, SOTW);
     anonymous.subscribe(CLUSTERS, &[]);
-    let status = anonymous.status();
+    let status = anonymous.final_status();
     assert!(status.starts_with("16 "), "{status}");
-    let mut stream = Stream::open_as(&auth.server, SOTW, &[("accesstoken", &dev)]);
+    let mut stream = XdsStream::open_as(&auth.server, SOTW, &[("accesstoken", &dev)]);
     stream.subscribe(CLUSTERS, &[]);
     let response = stream.next();
     let cluster_in =
         |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
-    assert_eq!(clusters(&response), [cluster_in("dev")]);
+    assert_eq!(cluster_names(&response), [cluster_in("dev")]);
     stream.ack(&response, &[]);
     stream.subscribe(ENDPOINTS, &[&cluster_in("prod"), &cluster_in("dev")]);
     assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [cluster_in("dev")]);
@@ -411,7 +411,7 @@ fn stream_requires_a_login_and_shows_only_readable_services() {
     if responses.0.type_url != CLUSTERS {
         responses = (responses.1, responses.0);
     }
-    assert_eq!(clusters(&responses.0), [cluster_in("dev"), cluster_in("prod")]);
+    assert_eq!(cluster_names(&responses.0), [cluster_in("dev"), cluster_in("prod")]);
     assert_eq!(endpoints(&responses.1).into_keys().collect::<Vec<_>>(), [cluster_in("prod")]);
 }
 
@@ -422,12 +422,12 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
         AuthServer::start_with(&["-D", &networks, "-D", "nacre.xds.anonymous.namespaces=dev"])
     };
     let subscribe = |auth: &AuthServer, credentials: &[(&str, &str)]| {
-        let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
+        let mut stream = XdsStream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
         stream.subscribe(CLUSTERS, &[]);
         stream
     };
     let auth = start("127.0.0.0/8");
-    assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin).text(), "ok");
+    assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin_token).text(), "ok");
     for namespace in ["dev", "prod"] {
         let instance = format!("namespaceId={namespace}&serviceName=orders&ip=127.0.0.1&port=80");
         auth.admin_ok(
@@ -436,10 +436,10 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
             &format!("{instance}&ephemeral=false"),
         );
     }
-    create_private_endpoint(&auth);
+    create_private_mcp_endpoint(&auth);
     let name = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
     let mut anonymous = subscribe(&auth, &[]);
-    assert_eq!(clusters(&anonymous.next()), [name("dev")]);
+    assert_eq!(cluster_names(&anonymous.next()), [name("dev")]);
     anonymous.subscribe(ENDPOINTS, &[&name("prod"), &name("dev")]);
     assert_eq!(endpoints(&anonymous.next()).into_keys().collect::<Vec<_>>(), [name("dev")]);
 
@@ -455,15 +455,15 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
 
     // Credentials are still verified, and anonymous access applies only to xDS.
     let prod = auth.create_user("prod", "prod:*:*", "r");
-    assert_eq!(clusters(&subscribe(&auth, &[("accesstoken", &prod)]).next()), [name("prod")]);
-    assert!(subscribe(&auth, &[("accesstoken", "invalid")]).status().starts_with("16 "));
+    assert_eq!(cluster_names(&subscribe(&auth, &[("accesstoken", &prod)]).next()), [name("prod")]);
+    assert!(subscribe(&auth, &[("accesstoken", "invalid")]).final_status().starts_with("16 "));
     let list = "/nacos/v1/ns/instance/list?namespaceId=dev&serviceName=orders";
     assert_eq!(auth.send("GET", list, "", "").status, 403);
 
     assert_private_endpoints_are_hidden(&auth);
 
     let unlisted = start("192.0.2.0/24");
-    assert!(subscribe(&unlisted, &[]).status().starts_with("16 "));
+    assert!(subscribe(&unlisted, &[]).final_status().starts_with("16 "));
 }
 
 fn send_to_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
@@ -473,7 +473,7 @@ fn send_to_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
 /// Creates a private MCP server with one endpoint. Call it before the first stream opens: after
 /// that, each core caches the service names and sees new services late. Scope changes apply
 /// immediately.
-fn create_private_endpoint(auth: &AuthServer) {
+fn create_private_mcp_endpoint(auth: &AuthServer) {
     let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
     let server = nacre_shards::config::entry::url_encode(server);
     send_to_dev(auth, "POST", "admin/ai/mcp", &format!("serverSpecification={server}"));
@@ -488,27 +488,27 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
         send_to_dev(auth, "PUT", "admin/ai/mcp/scope", &format!("mcpName=m&scope={scope}"));
     };
     let open = |credentials: &[(&str, &str)]| {
-        let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
+        let mut stream = XdsStream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
         stream.subscribe(CLUSTERS, &[]);
         stream
     };
     let has_endpoint =
-        |response: &DiscoveryResponse| clusters(response).iter().any(|it| it.contains("|81|"));
-    assert!(has_endpoint(&open(&[("accesstoken", &auth.admin)]).next()));
+        |response: &DiscoveryResponse| cluster_names(response).iter().any(|it| it.contains("|81|"));
+    assert!(has_endpoint(&open(&[("accesstoken", &auth.admin_token)]).next()));
     let mut anonymous = open(&[]);
     let response = anonymous.next();
     assert!(!has_endpoint(&response));
     anonymous.ack(&response, &[]);
     set_scope("PUBLIC");
-    let name = clusters(&open(&[]).next()).into_iter().find(|it| it.contains("|81|")).unwrap();
+    let name = cluster_names(&open(&[]).next()).into_iter().find(|it| it.contains("|81|")).unwrap();
     assert!(has_endpoint(&anonymous.next()));
 
     let open_endpoints = |credentials: &[(&str, &str)]| {
-        let mut stream = Stream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
+        let mut stream = XdsStream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
         stream.subscribe(ENDPOINTS, &[&name]);
         stream
     };
-    let count = |stream: &mut Stream<DiscoveryResponse>| endpoints(&stream.next())[&name].len();
+    let count = |stream: &mut XdsStream<DiscoveryResponse>| endpoints(&stream.next())[&name].len();
     let reader = auth.create_user("reader", "dev:*:*", "r");
     let mut streams = [open_endpoints(&[]), open_endpoints(&[("accesstoken", &reader)])];
     assert_eq!(streams.each_mut().map(count), [1, 1]);
@@ -534,7 +534,7 @@ fn route_rules_load_from_configs_and_invalid_ones_are_ignored() {
     let server = start_server();
     register(&server, "orders", 80, "");
     register(&server, "next", 81, "");
-    let mut stream = Stream::open(&server, SOTW);
+    let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
     assert_eq!(route_targets(&stream.next()), [cluster_name("orders", 80)]);
     let publish = |text: &str| {
@@ -558,7 +558,7 @@ fn route_rules_load_from_configs_and_invalid_ones_are_ignored() {
     until("the regex is logged", || server.log_tail().contains("invalid regex"));
     // Open several streams, so that some are on another core.
     for _ in 0..8 {
-        let mut later = Stream::open(&server, SOTW);
+        let mut later = XdsStream::open(&server, SOTW);
         later.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
         assert_eq!(
             route_targets(&later.next()),
@@ -573,18 +573,18 @@ fn route_rules_load_from_configs_and_invalid_ones_are_ignored() {
 fn half_closed_stream_gets_a_response_and_ends() {
     let server = start_server();
     register(&server, "orders", 80, "");
-    let mut stream = Stream::open(&server, SOTW);
+    let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
     stream.0.half_close().expect("send");
-    assert_eq!(clusters(&stream.next()), [cluster_name("orders", 80)]);
-    assert_eq!(stream.status(), "0 ");
+    assert_eq!(cluster_names(&stream.next()), [cluster_name("orders", 80)]);
+    assert_eq!(stream.final_status(), "0 ");
 }
 
 #[test]
 fn nacks_are_counted_and_bad_requests_end_the_stream() {
     let server = start_server();
     register(&server, "orders", 80, "");
-    let mut stream = Stream::open(&server, SOTW);
+    let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
     let response = stream.next();
     let error_detail = Some(nacre_proto::xds::Status { code: 3, message: "no".to_owned() });
@@ -593,19 +593,19 @@ fn nacks_are_counted_and_bad_requests_end_the_stream() {
     until_metric(&server, "nacre_xds_refused_total", 1.0);
     assert_eq!(stream.next_within(QUIET), None, "a NACKed response is not resent");
     stream.subscribe("", &[]);
-    assert_eq!(stream.status(), "3 type_url is required");
+    assert_eq!(stream.final_status(), "3 type_url is required");
 }
 
 #[test]
 fn watched_resources_per_stream_are_limited() {
     const RESOURCES_MAX: usize = 65_536;
     let server = start_server();
-    let mut stream: Stream<DiscoveryResponse> = Stream::open(&server, SOTW);
+    let mut stream: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
     // All names refer to one service, so only this limit can reject them.
     let names: Vec<String> =
         (0..=RESOURCES_MAX).map(|port| format!("outbound|{port}||a")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     stream.subscribe(ENDPOINTS, &names);
-    assert_eq!(stream.status(), "8 a stream may watch at most 65536 resources");
+    assert_eq!(stream.final_status(), "8 a stream may watch at most 65536 resources");
     until_metric(&server, r#"nacre_limit_reached_total{limit="xds_resources"}"#, 1.0);
 }

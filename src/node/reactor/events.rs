@@ -49,7 +49,7 @@ pub struct EventBatch {
 }
 
 impl EventReader {
-    /// Starts after a token from [`EventReader::resume_token`], or from now if it is empty.
+    /// Starts after a token from [`EventReader::read_resume_token`], or from now if it is empty.
     /// `shard_client` belongs to the caller's core; `cores` is the number of cores.
     ///
     /// # Errors

@@ -55,9 +55,9 @@ fn skill_download_returns_uploaded_bytes() {
         ("repo-main\\real\\", "\\", utf_16),
         ("", "/", skill_md("real", "hint: [a] [b]\nwhen: Use it: often\nmetadata:\n  a: b\n")),
     ] {
-        let own = || files.iter().copied().chain([("SKILL.md", &main[..])]);
+        let skill_files = || files.iter().copied().chain([("SKILL.md", &main[..])]);
         let junk = [(".DS_Store", &b"\0"[..]), ("._SKILL.md", b"\0"), ("scripts/", b"")];
-        let mut entries: Vec<_> = own()
+        let mut entries: Vec<_> = skill_files()
             .chain(junk)
             .map(|(name, bytes)| (format!("{prefix}{}", name.replace('/', separator)), bytes))
             .collect();
@@ -66,7 +66,7 @@ fn skill_download_returns_uploaded_bytes() {
         assert_eq!(upload(&http, &[], &zip_archive(&entries)).data(), "real", "{prefix}");
         http.post(&path("submit"), &[("skillName", "real")]).data();
         let expected: BTreeMap<_, _> =
-            own().map(|(name, bytes)| (format!("real/{name}"), bytes.to_vec())).collect();
+            skill_files().map(|(name, bytes)| (format!("real/{name}"), bytes.to_vec())).collect();
         assert_eq!(unzip(&http.get(CLIENT, &[("name", "real")])), expected, "{prefix}");
         let card = http.get(&path("version"), &[("skillName", "real")]).data();
         assert_eq!(card["description"], "About real");
@@ -124,7 +124,8 @@ fn a_bad_archive_is_rejected_with_its_cause() {
 
 #[test]
 fn uploads_over_size_or_count_limits_are_rejected() {
-    let fixture = Fixture::node(&["nacos.ai.skill.zip.max-upload-size-mb=1", "maxContent=4000"]);
+    let fixture =
+        Fixture::start_node(&["nacos.ai.skill.zip.max-upload-size-mb=1", "maxContent=4000"]);
     let (http, main) = (fixture.admin(0), skill_md("large", ""));
     let with = |bytes: &[u8]| zip_archive(&[("SKILL.md", &main), ("data", bytes)]);
     let many = |count: usize, file: &str| {

@@ -15,12 +15,12 @@ const CLI: &str = "cli-1.1.4";
 const FILES: [(&str, &[u8]); 3] =
     [("Dockerfile", b"FROM scratch\r\n"), ("docs/说明.md", b"text"), ("a/b/logo", b"\x89\0\xff")];
 
-struct Cli {
+struct NacosCli {
     cluster: Fixture,
     home: Directory,
 }
 
-impl Cli {
+impl NacosCli {
     fn run(&self, node: usize, password: &str, arguments: &str) -> Result<String, String> {
         let port = self.cluster.servers[node].http_port().to_string();
         let output = Command::new("timeout")
@@ -43,12 +43,12 @@ impl Cli {
         self.run(node, PASSWORD, arguments).unwrap()
     }
 
-    fn json(&self, node: usize, arguments: &str) -> Value {
+    fn run_json(&self, node: usize, arguments: &str) -> Value {
         serde_json::from_str(&self.run_ok(node, &format!("{arguments} --output json"))).unwrap()
     }
 
     /// Uploads a directory, publishes it and downloads it from another node.
-    fn round_trip(&self, kind: &str, main: (&str, &[u8])) {
+    fn assert_round_trip(&self, kind: &str, main: (&str, &[u8])) {
         let files = || FILES.into_iter().chain([main]);
         for (name, bytes) in files() {
             let path = self.home.path().join(kind).join(name);
@@ -56,7 +56,7 @@ impl Cli {
             fs::write(path, bytes).unwrap();
         }
         self.run_ok(0, &format!("{kind}-upload {kind}"));
-        assert_eq!(self.json(0, &format!("{kind}-describe demo"))["editingVersion"], "0.0.1");
+        assert_eq!(self.run_json(0, &format!("{kind}-describe demo"))["editingVersion"], "0.0.1");
         self.run_ok(0, &format!("{kind}-review demo"));
         self.run_ok(0, &format!("{kind}-release demo --version 0.0.1"));
         for node in [1, 2] {
@@ -65,7 +65,7 @@ impl Cli {
                 http.get(&path, &[("name", "demo")]).status == 200
             });
         }
-        let list = self.json(1, &format!("{kind}-list --name demo"));
+        let list = self.run_json(1, &format!("{kind}-list --name demo"));
         assert_eq!(list["pageItems"][0]["labels"]["latest"], "0.0.1", "{list}");
         self.run_ok(2, &format!("{kind}-get demo -o {kind}-copy"));
         let copy = self.home.path().join(format!("{kind}-copy/demo"));
@@ -80,14 +80,14 @@ fn nacos_cli_manages_skills_and_agent_specs() {
     if !has_sdk(CLI) {
         return;
     }
-    let cli = Cli { cluster: Fixture::cluster(&[]), home: Directory::new(CLI) };
+    let cli = NacosCli { cluster: Fixture::start_cluster(&[]), home: Directory::new(CLI) };
     assert!(cli.run(0, "wrong", "skill-list").is_err());
-    cli.round_trip("skill", ("SKILL.md", &skill_md("demo", "")));
+    cli.assert_round_trip("skill", ("SKILL.md", &skill_md("demo", "")));
     let manifest = b"{\n  \"worker\": {\n    \"suggested_name\": \"demo\"\n  }\n}";
-    cli.round_trip("agentspec", ("manifest.json", manifest));
+    cli.assert_round_trip("agentspec", ("manifest.json", manifest));
 
     cli.run_ok(1, "skill-scope demo --scope PUBLIC");
     cli.run_ok(2, "skill-tags demo --tags retail,finance");
-    let skill = cli.json(2, "skill-describe demo");
+    let skill = cli.run_json(2, "skill-describe demo");
     assert_eq!([&skill["scope"], &skill["bizTags"]], ["PUBLIC", r#"["retail","finance"]"#]);
 }

@@ -163,7 +163,7 @@ impl NacosClient {
     }
 
     /// Sends an `ACQUIRE` with a wait time. Returns the queue position, or `None` if granted.
-    pub fn wait(&self, name: &str, is_retry: bool) -> Option<u64> {
+    pub fn acquire_or_queue(&self, name: &str, is_retry: bool) -> Option<u64> {
         let response =
             self.call("ACQUIRE", name, &json!({"waitTime": LONG_MS, "waiterRetry": is_retry}));
         let position = response["lockResult"]["waitPosition"].as_u64();

@@ -102,7 +102,7 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
 #[test]
 fn locks_are_rejected_below_their_cluster_version() {
     let server = Server::start_with(&["-D", "nacre.cluster.max-version=2"]);
-    super::assert_rejected_by_version(&typed_client(&server));
+    super::assert_rejected_by_cluster_version(&typed_client(&server));
 }
 
 #[test]
@@ -122,20 +122,20 @@ fn client_that_disconnects_during_a_server_stall_keeps_its_lock() {
     });
 }
 
-fn run(command: &str, backup: &Path, data: &Path) {
+fn run_backup_command(command: &str, backup: &Path, data: &Path) {
     let output = Command::new(binary()).arg(command).arg(backup).arg("--data").arg(data).output();
     let output = output.expect("run nacre");
     assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
-fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
+fn fencing_tokens_increase_after_crash_and_restore_waits_for_leases() {
     const LEASE_MS: u32 = 2_000;
     let mut server = Server::start();
     let first = typed_client(&server).acquire("k", "a", LEASE_MS, 0).expect("a free lock");
     let backups = Directory::new("lock-backup");
     let backup = backups.path().join("backup");
-    run("backup", &backup, &server.home().join("data"));
+    run_backup_command("backup", &backup, &server.home().join("data"));
     server.kill();
     server.start_again();
     let second = typed_client(&server).acquire("k", "b", LEASE_MS, LONG_MS).expect("a grant");
@@ -143,7 +143,7 @@ fn tokens_increase_across_a_crash_and_a_restore_waits_for_earlier_leases() {
     server.kill();
 
     let home = Directory::new("lock-restore");
-    run("restore", &backup, &home.path().join("data"));
+    run_backup_command("restore", &backup, &home.path().join("data"));
     let started = Instant::now();
     let restored = Server::start_in(home, &[], &[]);
     // This lock is not in the backup, but it could have been granted after the backup was taken.
@@ -163,7 +163,7 @@ fn run_admin_command(server: &Server, arguments: &[&str]) -> (Option<i32>, Strin
 
 /// Starts a node after `nacre cluster recover`. A lock with a lease of `lease_ms` was acquired and
 /// released before the recovery.
-fn recovered_server(lease_ms: u32) -> Server {
+fn start_recovered_server(lease_ms: u32) -> Server {
     let mut server = Server::start();
     typed_client(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
     typed_client(&server).release("k", "a", 0);
@@ -177,7 +177,7 @@ fn recovered_server(lease_ms: u32) -> Server {
 #[test]
 fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
     const UNBLOCK: &str = "`nacre cluster unblock-locks`";
-    let mut server = recovered_server(LONG_MS);
+    let mut server = start_recovered_server(LONG_MS);
     let error = typed_client(&server).try_acquire("other", "b", 1).unwrap_err();
     assert!(error.starts_with("14 ") && error.contains(UNBLOCK), "{error}");
     let (code, status) = run_admin_command(&server, &["status"]);
@@ -197,7 +197,7 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
 
 #[test]
 fn locks_are_not_blocked_again_after_a_restart() {
-    let mut server = recovered_server(1_000);
+    let mut server = start_recovered_server(1_000);
     wait_until("the waiting period ends", || server.log().contains("wait has ended"));
     server.kill();
     server.start_again();

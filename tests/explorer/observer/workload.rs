@@ -73,7 +73,7 @@ pub struct Progress {
 }
 
 #[derive(Clone)]
-pub struct Requests {
+pub struct WorkloadClient {
     name: String,
     pub servers: Vec<Endpoint>,
     progress: Arc<Mutex<Progress>>,
@@ -81,7 +81,7 @@ pub struct Requests {
 
 /// Handle to the observer's clients, which run until it is dropped.
 pub struct Workload {
-    pub requests: Requests,
+    pub requests: WorkloadClient,
     providers: Vec<Client>,
     pub fault_at: Instant,
     has_moved_twice: bool,
@@ -100,13 +100,13 @@ impl Workload {
             ..Progress::default()
         };
         let servers = servers.iter().map(|server| server.with_timeout(REQUEST_TIMEOUT)).collect();
-        let requests = Requests { name, servers, progress: Arc::new(Mutex::new(progress)) };
+        let requests = WorkloadClient { name, servers, progress: Arc::new(Mutex::new(progress)) };
         let workload =
             Self { requests, providers, fault_at: Instant::now(), has_moved_twice: false };
         for service in [Service::Live, Service::Moved, Service::Disabled] {
             workload.register(service, port)?;
         }
-        workload.spawn(Requests::send_heartbeats);
+        workload.spawn(WorkloadClient::run_heartbeats);
         Ok(workload)
     }
 
@@ -117,17 +117,17 @@ impl Workload {
             return Err("an HTTP provider cannot send heartbeats to every node".to_owned());
         }
         for (member, server) in requests.servers.iter().enumerate() {
-            if requests.ports(member, Service::Disabled)?.contains(&port(member)) {
-                requests.disable(member, Service::Disabled)?;
+            if requests.healthy_ports(member, Service::Disabled)?.contains(&port(member)) {
+                requests.disable_instance(member, Service::Disabled)?;
             }
-            if server.read(&changed)?.is_none() {
+            if server.read_config(&changed)?.is_none() {
                 server.publish(&changed, OLD_CONTENT)?;
             }
         }
         for member in 0..self.providers.len() {
             for service in Service::ALL {
                 let is_hidden = matches!(service, Service::Disabled | Service::DisabledLater);
-                let ports = requests.ports(member, service)?;
+                let ports = requests.healthy_ports(member, service)?;
                 if ports.len() != if is_hidden { 0 } else { self.providers.len() } {
                     return Err(format!("member {member} lists {ports:?} for {service:?}"));
                 }
@@ -136,12 +136,12 @@ impl Workload {
         Ok(())
     }
 
-    pub fn begin(&mut self) -> Result<(), String> {
+    pub fn begin_fault(&mut self) -> Result<(), String> {
         self.fault_at = Instant::now();
         self.requests.progress().has_fault = true;
         self.register(Service::Moved, moved_port)?;
         self.register(Service::DisabledLater, port)?;
-        self.spawn(Requests::run_writer);
+        self.spawn(WorkloadClient::run_writer);
         Ok(())
     }
 
@@ -167,7 +167,7 @@ impl Workload {
         })
     }
 
-    fn spawn(&self, client: fn(&Requests, usize)) {
+    fn spawn(&self, client: fn(&WorkloadClient, usize)) {
         for member in 0..self.providers.len() {
             let requests = self.requests.clone();
             thread::spawn(move || client(&requests, member));
@@ -181,7 +181,7 @@ impl Drop for Workload {
     }
 }
 
-impl Requests {
+impl WorkloadClient {
     pub fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock().expect("no client has panicked")
     }
@@ -200,13 +200,13 @@ impl Requests {
     }
 
     /// The ports of the healthy and enabled instances on a member.
-    pub fn ports(&self, member: usize, service: Service) -> Result<BTreeSet<u16>, String> {
+    pub fn healthy_ports(&self, member: usize, service: Service) -> Result<BTreeSet<u16>, String> {
         let list = self.servers[member].instance_list(&self.service_name(service))?;
         let hosts = list["hosts"].as_array().into_iter().flatten();
         Ok(hosts.filter_map(|host| Some(host["port"].as_u64()? as u16)).collect())
     }
 
-    fn disable(&self, member: usize, service: Service) -> Result<(), String> {
+    fn disable_instance(&self, member: usize, service: Service) -> Result<(), String> {
         let query = self.instance_query(member, service);
         let path = format!("/nacos/v1/ns/instance?{query}&enabled=false");
         self.servers[member].send_ok("PUT", &path).map(drop)
@@ -217,7 +217,7 @@ impl Requests {
             if self.servers[member].publish("probe", &member.to_string()).is_ok() {
                 self.progress().acknowledged_at[member] = Some(Instant::now());
                 let is_disabled = self.progress().disabled_at[member].is_some();
-                if !is_disabled && self.disable(member, Service::DisabledLater).is_ok() {
+                if !is_disabled && self.disable_instance(member, Service::DisabledLater).is_ok() {
                     self.progress().disabled_at[member] = Some(Instant::now());
                 }
                 let is_updated = self.progress().update.is_some();
@@ -236,14 +236,14 @@ impl Requests {
         Some(server.read_with_md5(&data_ids[1]).ok()??.1)
     }
 
-    fn send_heartbeats(&self, member: usize) {
+    fn run_heartbeats(&self, member: usize) {
         let count = self.servers.len();
         while !self.progress().has_fault && !self.progress().is_stopped {
             let is_accepted = |server| {
                 // A slow round must not keep the dead providers alive after the fault has begun.
                 let heartbeat = |service| {
                     let has_fault = self.progress().has_fault;
-                    !has_fault && self.heartbeat(server, member, service).is_ok()
+                    !has_fault && self.send_heartbeat(server, member, service).is_ok()
                 };
                 [Service::Dead, Service::Heartbeating].into_iter().all(heartbeat)
             };
@@ -253,7 +253,7 @@ impl Requests {
         }
         let mut server = member;
         while !self.progress().is_stopped {
-            if self.heartbeat(server, member, Service::Heartbeating).is_err() {
+            if self.send_heartbeat(server, member, Service::Heartbeating).is_err() {
                 server = (server + 1) % count;
             }
             thread::sleep(INTERVAL);
@@ -261,7 +261,7 @@ impl Requests {
     }
 
     /// Sends a heartbeat, and registers the instance if the node does not know it, as the SDK does.
-    fn heartbeat(&self, server: usize, member: usize, service: Service) -> Result<(), String> {
+    fn send_heartbeat(&self, server: usize, member: usize, service: Service) -> Result<(), String> {
         let (server, query) = (&self.servers[server], self.instance_query(member, service));
         let body = server.send_ok("PUT", &format!("/nacos/v1/ns/instance/beat?{query}"))?;
         if serde_json::from_str::<Value>(&body).unwrap_or_default()["code"] != INSTANCE_NOT_FOUND {

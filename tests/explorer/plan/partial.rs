@@ -1,6 +1,6 @@
 //! Operations used only by seeds from [`super::FIRST_PARTIAL_SEED`] on.
 
-use super::{Generator, Operation};
+use super::{Operation, PlanGenerator};
 use crate::explorer::action::Action::*;
 use crate::explorer::action::Fault::{self, Blocked, BlockedBothWays};
 use nacre_testkit::testbed::firewall::{ConnectionAge, ConnectionKind, Rule};
@@ -9,7 +9,7 @@ const SHARDS_MAX: usize = 3;
 /// The offset of a hardware clock that is set to local time. It exceeds the lifetime of a token.
 const WRONG_CLOCK_S: i64 = 8 * 3_600;
 
-impl Generator {
+impl PlanGenerator {
     pub(super) const NETWORK_FAULT: Operation = ("network fault", Self::network_fault);
     pub(super) const WRONG_CLOCK: Operation = ("wrong clock", Self::wrong_clock);
 
@@ -40,7 +40,7 @@ impl Generator {
     }
 
     fn network_fault(&mut self) {
-        let nodes = self.shuffled();
+        let nodes = self.shuffled_members();
         let (leader, faults) = (self.pick(&nodes[..3]), self.partial_fault(nodes[0], nodes[1]));
         self.push([TransferLeader(leader), Observe(faults)]);
     }

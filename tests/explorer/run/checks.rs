@@ -1,6 +1,6 @@
 //! Liveness and safety checks.
 
-use super::{Outcome, Run};
+use super::{ExplorerRun, Outcome};
 use crate::explorer::action::Fault;
 use crate::explorer::history::{DATA_ID, INITIAL_CONTENT};
 use crate::explorer::registry::{PROVIDERS, service};
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 /// Longer than the testbed's interval, because some conditions start a process on each node.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-impl Run {
+impl ExplorerRun {
     /// Fails if a client has observed a violation, or a node has exited unexpectedly.
-    pub(super) fn poll(&mut self) -> Outcome {
+    pub(super) fn check_violations(&mut self) -> Outcome {
         let history = self.writers.history().violation.clone();
         let locks = self.contenders.history().violation.clone();
         if let Some(violation) = history.or(locks).or(self.clients.registry().violation.clone()) {
@@ -52,21 +52,21 @@ impl Run {
         let end = Instant::now() + period;
         while let Some(left) = end.checked_duration_since(Instant::now()) {
             std::thread::sleep(left.min(POLL_INTERVAL));
-            self.poll()?;
+            self.check_violations()?;
         }
         Ok(())
     }
 
     /// Retries `attempt` until it succeeds. A timeout violates `invariant`.
-    pub(super) fn wait<T>(
+    pub(super) fn retry<T>(
         &mut self,
         invariant: Invariant,
         attempt: impl FnMut(&mut Self) -> Result<T, String>,
     ) -> Outcome<T> {
-        self.wait_at_most(DEADLINE, invariant, attempt)
+        self.retry_within(DEADLINE, invariant, attempt)
     }
 
-    pub(super) fn wait_at_most<T>(
+    pub(super) fn retry_within<T>(
         &mut self,
         timeout: Duration,
         invariant: Invariant,
@@ -77,7 +77,7 @@ impl Run {
             match attempt(self) {
                 Ok(value) => return Ok(value),
                 Err(error) if started_at.elapsed() > timeout => {
-                    self.journal_statuses();
+                    self.record_node_statuses();
                     return Err(invariant.violated(format!("after {timeout:?}, {error}")));
                 }
                 Err(_) => self.sleep(RETRY_INTERVAL)?,
@@ -85,7 +85,7 @@ impl Run {
         }
     }
 
-    fn journal_statuses(&mut self) {
+    fn record_node_statuses(&mut self) {
         for node in 0..self.bed.nodes.len() {
             if self.bed[node].is_started() && !self.faults.contains(&Fault::Paused(node)) {
                 let store = &self.bed[node].status().json["store"];
@@ -96,21 +96,21 @@ impl Run {
 
     pub(super) fn await_readiness(&mut self, node: usize, is_ready: bool) -> Outcome {
         let invariant = if is_ready { Invariant::Availability } else { Invariant::HealthSignals };
-        self.wait(invariant, |run| {
+        self.retry(invariant, |run| {
             let (status, _) = run.bed[node].endpoint().get("/nacos/v3/console/health/readiness")?;
             ((status == 200) == is_ready).then_some(()).ok_or(format!("readiness is {status}"))
         })
     }
 
     pub(super) fn await_alert(&mut self, node: usize) -> Outcome {
-        self.wait(Invariant::HealthSignals, |run| match run.bed[node].status().code {
+        self.retry(Invariant::HealthSignals, |run| match run.bed[node].status().code {
             Some(1) => Ok(()),
             code => Err(format!("`nacre status` on node {node} exits with {code:?}")),
         })
     }
 
     pub(super) fn await_exit(&mut self, node: usize) -> Outcome {
-        self.wait(Invariant::OneHistory, |run| match run.bed[node].is_started() {
+        self.retry(Invariant::OneHistory, |run| match run.bed[node].is_started() {
             true => Err(format!("node {node} is not a member, but still runs")),
             false => Ok(()),
         })
@@ -122,13 +122,14 @@ impl Run {
         let committed = self.writers.history().committed().to_owned();
         for &node in nodes {
             // A node applies a write, and so all earlier ones, before acknowledging it.
-            let content = self.wait(invariant, |run| {
+            let content = self.retry(invariant, |run| {
                 let endpoint = run.bed[node].endpoint();
-                let read = endpoint.publish("probe", "x").and_then(|()| endpoint.read(DATA_ID));
+                let read =
+                    endpoint.publish("probe", "x").and_then(|()| endpoint.read_config(DATA_ID));
                 read.map_err(|error| format!("node {node} fails a write: {error}"))
             })?;
             let content = content.unwrap_or_default();
-            self.writers.history().observe(node, &content)?;
+            self.writers.history().record_content(node, &content)?;
             if content.len() < committed.len() {
                 let lost = &committed[content.len()..];
                 let detail = format!("node {node} accepts writes, but lacks the writes {lost:.60}");
@@ -140,7 +141,7 @@ impl Run {
 
     /// Waits until the lock has been granted more than `before` times. Returns the count.
     pub(super) fn await_grant(&mut self, before: u64) -> Outcome<u64> {
-        self.wait(Invariant::Availability, |run| {
+        self.retry(Invariant::Availability, |run| {
             let history = run.contenders.history();
             let error = || format!("the lock is not granted; last error: {}", history.last_error);
             (history.granted > before).then_some(history.granted).ok_or_else(error)
@@ -156,7 +157,7 @@ impl Run {
     }
 
     pub(super) fn await_new_version(&mut self, node: usize) -> Outcome {
-        self.wait(Invariant::Versions, |run| {
+        self.retry(Invariant::Versions, |run| {
             let [version, supported] = ["nacre_cluster_version", "nacre_cluster_version_supported"]
                 .map(|name| run.bed[node].endpoint().metric(name));
             let is_raised = version.is_some() && version == supported;
@@ -167,8 +168,8 @@ impl Run {
     pub(super) fn converge(&mut self, members: &[usize]) -> Outcome {
         let is_first = self.members.is_empty();
         self.members = members.to_vec();
-        self.publish_server_list();
-        let id = self.wait(Invariant::Availability, |run| run.bed.health(members))?;
+        self.update_server_lists();
+        let id = self.retry(Invariant::Availability, |run| run.bed.check_health(members))?;
         if self.earlier_cluster_ids.contains(&id)
             || *self.cluster_id.get_or_insert(id.clone()) != id
         {
@@ -186,7 +187,7 @@ impl Run {
                 let detail = format!("node {node} reports a state hash mismatch");
                 return Err(Invariant::OneHistory.violated(detail));
             }
-            self.wait(Invariant::LiveProviders, |run| run.lists_all_instances(node))?;
+            self.retry(Invariant::LiveProviders, |run| run.lists_all_instances(node))?;
             if self.has_partial_faults {
                 self.check_revision(node)?;
             }
@@ -200,15 +201,15 @@ impl Run {
         self.clients.start();
         self.contenders.start();
         // The probe write flushes earlier attempts, so a retry cannot overwrite the history.
-        self.wait(Invariant::Availability, |run| {
+        self.retry(Invariant::Availability, |run| {
             let endpoint = run.bed[0].endpoint();
             endpoint.publish("probe", "x")?;
-            match endpoint.read(DATA_ID)? {
+            match endpoint.read_config(DATA_ID)? {
                 Some(_) => Ok(()),
                 None => endpoint.publish(DATA_ID, INITIAL_CONTENT),
             }
         })?;
-        self.writers.history().observe(0, INITIAL_CONTENT)
+        self.writers.history().record_content(0, INITIAL_CONTENT)
     }
 
     fn lists_all_instances(&self, node: usize) -> Result<(), String> {

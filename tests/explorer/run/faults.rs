@@ -1,12 +1,12 @@
 //! Injects and ends faults.
 
-use super::{Outcome, Run};
+use super::{ExplorerRun, Outcome};
 use crate::explorer::action::{Fault, Stop, Victim};
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::network::Link;
 use rustix::process::Signal;
 
-impl Run {
+impl ExplorerRun {
     pub(super) fn inject(&mut self, fault: Fault) -> Outcome {
         let all: Vec<usize> = (0..self.bed.nodes.len()).collect();
         let network = self.bed.network.clone();

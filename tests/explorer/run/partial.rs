@@ -1,6 +1,6 @@
 //! Checks for the seeds with partial network faults and wrong clocks.
 
-use super::{Outcome, Run};
+use super::{ExplorerRun, Outcome};
 use crate::explorer::action::Fault;
 use crate::explorer::observer::{FAULT_DURATION, Observer};
 use crate::explorer::registry::service;
@@ -17,20 +17,20 @@ const PASSWORD: &str = "explorer-1";
 const CLOCK_RECOVERY_MAX: Duration = Duration::from_secs(20);
 const CHECK_INTERVAL: Duration = Duration::from_millis(700);
 
-impl Run {
+impl ExplorerRun {
     fn servers(&self) -> Vec<Endpoint> {
         self.members.iter().map(|&node| self.bed[node].endpoint().clone()).collect()
     }
 
-    pub(super) fn observe(&mut self, faults: &[Fault]) -> Outcome {
+    pub(super) fn observe_under_faults(&mut self, faults: &[Fault]) -> Outcome {
         self.observations += 1;
-        let mut observer = self.wait(Invariant::Availability, |run| {
+        let mut observer = self.retry(Invariant::Availability, |run| {
             Observer::new(format!("observer-{}", run.observations), &run.members, run.servers())
         })?;
-        self.wait(Invariant::Availability, |_| observer.prepare())?;
+        self.retry(Invariant::Availability, |_| observer.prepare())?;
         self.record_journal("  the fault begins");
         faults.iter().try_for_each(|&fault| self.inject(fault))?;
-        observer.begin().map_err(|error| Invariant::Availability.violated(error))?;
+        observer.begin_fault().map_err(|error| Invariant::Availability.violated(error))?;
         for fault in faults {
             if let Fault::Blocked(Rule { from, to, age: Some(ConnectionAge::Established), .. }) =
                 fault
@@ -44,7 +44,7 @@ impl Run {
         let started_at = Instant::now();
         while started_at.elapsed() < FAULT_DURATION {
             let reported = observer.violations.len();
-            observer.check(!faults.iter().any(is_total));
+            observer.run_checks(!faults.iter().any(is_total));
             for violation in &observer.violations[reported..] {
                 self.record_journal(&format!("  violation of {violation}"));
             }
@@ -58,12 +58,12 @@ impl Run {
             return Err(violation.clone());
         }
         self.heal()?;
-        self.wait(Invariant::ReadyMeansCorrect, |_| observer.is_repaired())
+        self.retry(Invariant::ReadyMeansCorrect, |_| observer.check_repaired())
     }
 
     /// Waits until every member accepts a new token from every member.
     pub(super) fn await_tokens(&mut self) -> Outcome {
-        self.wait_at_most(CLOCK_RECOVERY_MAX, Invariant::CorrectedClock, |run| {
+        self.retry_within(CLOCK_RECOVERY_MAX, Invariant::CorrectedClock, |run| {
             let endpoint = |node: usize| run.bed[node].endpoint();
             // Create the administrator. The response is an error code if it already exists.
             let create = format!("/nacos/v3/auth/user/admin?password={PASSWORD}");
@@ -88,7 +88,7 @@ impl Run {
 
     /// Checks that a member's `lastRefTime` has not decreased since the previous convergence.
     pub(super) fn check_revision(&mut self, node: usize) -> Outcome {
-        let revision = self.wait(Invariant::Availability, |run| {
+        let revision = self.retry(Invariant::Availability, |run| {
             let list = run.bed[node].endpoint().instance_list(&service(0))?;
             list["lastRefTime"].as_u64().ok_or(format!("a list has no lastRefTime: {list}"))
         })?;

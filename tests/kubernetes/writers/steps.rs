@@ -23,10 +23,10 @@ pub const ALL: [Step; 11] = [
     ("SDK behind the bridge", |run| run.write_randomly("old", Store::Old)),
     ("kubectl", |run| run.write_randomly("kubectl", Store::ConfigMap)),
     ("console", Scenario::edit_in_console),
-    ("gray release", Scenario::gray_release),
+    ("gray release", Scenario::advance_gray_release),
     ("clone", Scenario::clone_from_staging),
-    ("apply", Scenario::commit),
-    ("import", Scenario::import),
+    ("apply", Scenario::commit_and_apply),
+    ("import", Scenario::import_outdated_export),
     ("AI registry", Scenario::publish_prompt),
     ("explicit overwrite", Scenario::sometimes_overwrite),
     ("resolve conflicts", |run| _ = SHARED_IDS.map(|id| run.merge_versions(id))),
@@ -56,8 +56,7 @@ impl Scenario {
     /// Randomly decides whether the writer deletes one of its configs, and returns that config's
     /// ID.
     fn pick_for_deletion(&mut self, writer: &str) -> Option<String> {
-        let deleted =
-            self.private.values().filter(|(.., wants_registration)| !wants_registration).count();
+        let deleted = self.private.values().filter(|(.., must_exist)| !must_exist).count();
         let own = self.private.iter().find(|(_, it)| it.0 == writer && it.2);
         let is_due = self.random.below(3) == 0 && deleted < DELETIONS_MAX;
         own.filter(|_| is_due).map(|(id, _)| id.clone())
@@ -66,7 +65,7 @@ impl Scenario {
     pub(super) fn edit(&mut self, store: Store, id: &'static str) {
         let (base, line) =
             (self.read(store, id).expect("a shared config"), self.unique_line("edit"));
-        if self.replace(store, id, Some(&base), &format!("{base}{line}\n")) {
+        if self.compare_and_swap(store, id, Some(&base), &format!("{base}{line}\n")) {
             self.edits.push((store, id, line));
         }
     }
@@ -79,7 +78,7 @@ impl Scenario {
             self.private.insert(id, (writer, store, false));
         } else {
             let id = self.unique_line(writer);
-            if self.replace(store, &id, None, &id) {
+            if self.compare_and_swap(store, &id, None, &id) {
                 self.private.insert(id, (writer, store, true));
             }
         }
@@ -123,7 +122,7 @@ impl Scenario {
     }
 
     /// Starts a gray release, or promotes the one that was started.
-    fn gray_release(&mut self) {
+    fn advance_gray_release(&mut self) {
         let gray = |run: &Self, method, id| {
             console_request(&run.node, method, "cs/config/gray", ["prod", id])
                 .query(&[("grayName", "next")])
@@ -177,7 +176,7 @@ impl Scenario {
     }
 
     /// Runs the documented diff-and-apply pipeline in a fresh checkout. False on a conflict.
-    pub(super) fn apply(&self, files: &BTreeMap<String, String>) -> bool {
+    pub(super) fn apply_files(&self, files: &BTreeMap<String, String>) -> bool {
         let checkout = Directory::new("checkout");
         let group = checkout.path().join("configs").join(GROUP);
         std::fs::create_dir_all(&group).expect("create the directory");
@@ -190,20 +189,20 @@ impl Scenario {
     }
 
     /// Applies a commit. After a conflict, adopts the server's versions and tries once more.
-    fn commit(&mut self) {
+    fn commit_and_apply(&mut self) {
         let (id, line, deleted) =
             (self.random_shared_id(), self.unique_line("git"), self.pick_for_deletion("git"));
         for is_retry in [false, true] {
             if is_retry {
                 self.repository
                     .extend(SHARED_IDS.map(|id| (id.to_owned(), self.current_content(id))));
-                self.apply(&self.repository);
+                self.apply_files(&self.repository);
             }
             let mut files = self.repository.clone();
             files.get_mut(id).expect("a shared config").push_str(&format!("{line}\n"));
             files.insert(line.clone(), line.clone());
             files.retain(|name, _| Some(name) != deleted.as_ref());
-            if self.apply(&files) {
+            if self.apply_files(&files) {
                 self.repository = files;
                 self.edits.push((Store::Node, id, line.clone()));
                 self.private.insert(line, ("git", Store::Node, true));
@@ -214,7 +213,7 @@ impl Scenario {
     }
 
     /// Imports an outdated export that also has a new config.
-    fn import(&mut self) {
+    fn import_outdated_export(&mut self) {
         let Some((id, outdated)) = self.swap_last_read("import") else { return };
         let (directory, new) = (Directory::new("import"), self.unique_line("import"));
         let file = std::fs::File::create(directory.path().join("export.zip"));

@@ -1,7 +1,7 @@
 //! Reads and conditional writes in the three config stores.
 
 use super::Scenario;
-use crate::kubernetes::support::MAPS;
+use crate::kubernetes::support::CONFIG_MAPS;
 use nacre_client::{Client, Profile};
 use nacre_shards::config::md5::Md5;
 use nacre_testkit::http::{self, Request};
@@ -61,7 +61,7 @@ impl Scenario {
 
     pub(super) fn read(&self, store: Store, id: &str) -> Option<String> {
         if store == Store::ConfigMap {
-            return self.kube.get(MAPS, "app")["data"][id].as_str().map(str::to_owned);
+            return self.kube.get(CONFIG_MAPS, "app")["data"][id].as_str().map(str::to_owned);
         }
         let response = console_request(self.server(store), "GET", "cs/config", ["prod", id]).send();
         assert!(matches!(response.status, 200 | 404), "{}", response.text());
@@ -69,7 +69,7 @@ impl Scenario {
     }
 
     /// Writes a config if it still has the content `base`. Returns false for a conflict.
-    pub(super) fn replace(
+    pub(super) fn compare_and_swap(
         &self,
         store: Store,
         id: &str,
@@ -80,7 +80,7 @@ impl Scenario {
             let request = json!({"content": content, "casMd5": md5(base.unwrap_or_default())});
             return sdk_call(self.server(store), "ConfigPublishRequest", id, request);
         }
-        let map = self.kube.get(MAPS, "app");
+        let map = self.kube.get(CONFIG_MAPS, "app");
         if map["data"][id].as_str() != base {
             return false;
         }
@@ -98,13 +98,13 @@ impl Scenario {
 
     pub(super) fn delete(&self, store: Store, id: &str) {
         match store {
-            Store::ConfigMap => self.kube.patch(MAPS, "app", &json!({"data": {id: null}})),
+            Store::ConfigMap => self.kube.patch(CONFIG_MAPS, "app", &json!({"data": {id: null}})),
             _ => assert!(sdk_call(self.server(store), "ConfigRemoveRequest", id, json!({}))),
         }
     }
 
     /// Every content that a config has had on the node, oldest first.
-    pub(super) fn versions(&self, id: &str) -> Vec<String> {
+    pub(super) fn content_history(&self, id: &str) -> Vec<String> {
         let get = |path, query: &[(&str, &str)]| {
             console_request(&self.node, "GET", path, ["prod", id]).query(query).send_ok().data()
         };

@@ -22,7 +22,7 @@ enum Mutation {
     Splice(usize, usize, usize),
 }
 
-fn mutation() -> impl Strategy<Value = Mutation> {
+fn mutation_strategy() -> impl Strategy<Value = Mutation> {
     use Mutation::*;
     let at = any::<usize>;
     prop_oneof![
@@ -36,7 +36,7 @@ fn mutation() -> impl Strategy<Value = Mutation> {
     ]
 }
 
-fn apply(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&str]) {
+fn apply_mutation(bytes: &mut Vec<u8>, change: &Mutation, corpus: &[Vec<u8>], tokens: &[&str]) {
     let length = bytes.len();
     let wrap = |position: usize| position % (length + 1);
     match *change {
@@ -78,7 +78,7 @@ pub fn fuzz(corpus: Vec<Vec<u8>>, tokens: &[&str], target: fn(&[u8])) {
     #[expect(clippy::disallowed_methods, reason = "the budget of a test is real time")]
     let now = std::time::Instant::now;
     let start = now();
-    let strategy = (any::<prop::sample::Index>(), prop::collection::vec(mutation(), 0..8));
+    let strategy = (any::<prop::sample::Index>(), prop::collection::vec(mutation_strategy(), 0..8));
     let mut rounds = 0;
     while rounds == 0 || replay.is_none() && start.elapsed() < budget {
         let seed = replay.unwrap_or_else(|| RandomState::new().hash_one(rounds));
@@ -89,7 +89,7 @@ pub fn fuzz(corpus: Vec<Vec<u8>>, tokens: &[&str], target: fn(&[u8])) {
         let outcome = TestRunner::new_with_rng(config, rng).run(&strategy, |(index, changes)| {
             let mut message = corpus[index.index(corpus.len())].clone();
             for change in &changes {
-                apply(&mut message, change, &corpus, tokens);
+                apply_mutation(&mut message, change, &corpus, tokens);
             }
             target(&message);
             Ok(())

@@ -8,8 +8,8 @@ use crate::sdk::driver::SdkDriver;
 /// Creates a draft and submits it. `resource` is the form field that names the resource.
 fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str, more: Fields<'_>) {
     let draft = [&[resource, ("targetVersion", version)], more].concat();
-    cluster.write("POST", &format!("admin/ai/{kind}/draft"), &draft);
-    cluster.write("POST", &format!("admin/ai/{kind}/submit"), &[resource, ("version", version)]);
+    cluster.send("POST", &format!("admin/ai/{kind}/draft"), &draft);
+    cluster.send("POST", &format!("admin/ai/{kind}/submit"), &[resource, ("version", version)]);
 }
 
 pub fn check_prompts(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
@@ -19,7 +19,7 @@ pub fn check_prompts(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
     let variables = r#"[{"name":"who","defaultValue":"world"}]"#;
     let content = [("template", "Hello {{who}}"), ("variables", variables)];
     publish(cluster, "prompt", prompt, "1.0.0", &content);
-    cluster.write("PUT", "admin/ai/prompt/labels", &[prompt, ("labels", r#"{"stable":"1.0.0"}"#)]);
+    cluster.send("PUT", "admin/ai/prompt/labels", &[prompt, ("labels", r#"{"stable":"1.0.0"}"#)]);
     let first = client.call_ai_until("getPrompt", json!([key]), Value::is_object);
     assert_eq!(first["template"], "Hello {{who}}");
     assert_eq!(first["variables"][0]["defaultValue"], "world");
@@ -50,7 +50,7 @@ pub fn check_skills(cluster: &Cluster, client: &mut SdkDriver, sdk: &str) {
         });
         publish(cluster, "skills", skill, version, &[("skillCard", &card.to_string())]);
     }
-    cluster.write("PUT", "admin/ai/skills/scope", &[skill, ("scope", "PUBLIC")]);
+    cluster.send("PUT", "admin/ai/skills/scope", &[skill, ("scope", "PUBLIC")]);
     let script = format!("{name}/scripts/run.sh");
     let files = client.call_ai_until("downloadSkillZip", json!([name]), Value::is_object);
     assert_eq!(files[&script], "1.1.0", "{files}");
@@ -70,7 +70,7 @@ pub fn check_agent_specs(cluster: &Cluster, client: &mut SdkDriver) {
         "resource": {"soul": file},
     });
     publish(cluster, "agentspecs", spec, "1.0.0", &[("agentSpecCard", &card.to_string())]);
-    cluster.write("PUT", "admin/ai/agentspecs/scope", &[spec, ("scope", "PUBLIC")]);
+    cluster.send("PUT", "admin/ai/agentspecs/scope", &[spec, ("scope", "PUBLIC")]);
     let has_file = |loaded: &Value| {
         let mut files = loaded["resource"].as_object().into_iter().flatten();
         files.any(|(_, file)| file["content"] == "Be exact.")

@@ -11,7 +11,7 @@ use nacre_testkit::server::free_port;
 use nacre_testkit::wait::until;
 
 pub fn check_maintainer_and_wrapper(cluster: &Cluster) {
-    let mut client = cluster.client(PYTHON, CONSUMER_NODE, "reader");
+    let mut client = cluster.connect_client(PYTHON, CONSUMER_NODE, "reader");
     client.call_ok("connect_maintainer", cluster.connect_fields(ADMIN_NODE, "nacos"));
     let mut maintain =
         |method: &str, args| client.call_ok("maintain", json!({"method": method, "args": args}));

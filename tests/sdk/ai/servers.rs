@@ -52,8 +52,8 @@ pub struct Clients<'a> {
 
 impl<'a> Clients<'a> {
     pub fn connect(cluster: &Cluster, sdk: &'a str) -> Self {
-        let provider = cluster.client(sdk, PROVIDER_NODE, "writer");
-        let consumer = cluster.client(sdk, CONSUMER_NODE, "reader");
+        let provider = cluster.connect_client(sdk, PROVIDER_NODE, "writer");
+        let consumer = cluster.connect_client(sdk, CONSUMER_NODE, "reader");
         Self { sdk, name: sdk.replace('.', "-"), provider, consumer }
     }
 

@@ -25,7 +25,7 @@ impl SdkDriver {
     }
 
     /// Returns the client IP address that the SDK reports to the server.
-    pub fn address(&mut self) -> String {
+    pub fn client_ip(&mut self) -> String {
         self.call_ok("address", json!({})).as_str().expect("an address").to_owned()
     }
 
@@ -82,7 +82,7 @@ impl SdkDriver {
         self.call_until("get", key_request(data_id), &json!(content));
     }
 
-    pub fn remove(&mut self, data_id: &str) {
+    pub fn remove_config(&mut self, data_id: &str) {
         assert_eq!(self.call_ok("remove", key_request(data_id)), true, "{} removes", self.sdk);
     }
 
@@ -114,7 +114,7 @@ impl SdkDriver {
         self.wait_event(&what, read, &content.map(str::to_owned));
     }
 
-    pub fn wait_change(&mut self, data_id: &str, change: &str) {
+    pub fn wait_fuzzy_change(&mut self, data_id: &str, change: &str) {
         let what = format!("{change} of {data_id}");
         let read = |line: &Value| {
             let is_match = line["event"] == "fuzzy" && line["data_id"] == data_id;

@@ -73,7 +73,7 @@ impl AgentEnv {
         fs::read_to_string(self.path(name)).unwrap_or_default()
     }
 
-    pub fn wait_for(&self, name: &str, content: &str) {
+    pub fn wait_for_file(&self, name: &str, content: &str) {
         until(&format!("{name} contains {content:.80}"), || self.read(name) == content);
     }
 
@@ -85,7 +85,7 @@ impl AgentEnv {
     }
 
     /// Starts `nacre lock`, which has no status port.
-    pub fn lock(&self, line: &str) -> Agent {
+    pub fn start_lock(&self, line: &str) -> Agent {
         self.spawn(&format!("lock {line}"))
     }
 
@@ -189,7 +189,7 @@ impl Agent {
         value.expect(series).trim().parse().expect("a number")
     }
 
-    pub fn events(&self, event: &str) -> u64 {
+    pub fn event_count(&self, event: &str) -> u64 {
         self.metric(&format!("nacre_agent_events_total{{event=\"{event}\"}}"))
     }
 

@@ -20,24 +20,24 @@ const KEY: &[u8] = b"the token key of the store tests";
 pub const PASSWORD: &str = "first-secret";
 
 /// A node with authentication and a known token key.
-pub struct Node {
+pub struct AuthNode {
     pub server: Server,
-    pub admin: String,
+    pub admin_token: String,
 }
 
-impl Node {
-    pub fn arguments() -> Vec<String> {
+impl AuthNode {
+    pub fn auth_arguments() -> Vec<String> {
         let key = format!("nacos.core.auth.plugin.nacos.token.secret.key={}", STANDARD.encode(KEY));
         ["-D", "nacos.core.auth.enabled=true", "-D", &key].map(str::to_owned).into()
     }
 
     /// Starts the node with the extra arguments `more`, and logs in as the administrator.
     pub fn start(more: &[String]) -> Self {
-        let arguments = [&Self::arguments(), more].concat();
+        let arguments = [&Self::auth_arguments(), more].concat();
         let server = Server::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
-        let mut node = Self { server, admin: String::new() };
+        let mut node = Self { server, admin_token: String::new() };
         node.admin_ok("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
-        node.admin = node.login("nacos", PASSWORD);
+        node.admin_token = node.login("nacos", PASSWORD);
         node
     }
 
@@ -47,7 +47,7 @@ impl Node {
     }
 
     pub fn admin_ok(&self, method: &str, target: &str) -> Response {
-        let response = self.send(method, target, &self.admin);
+        let response = self.send(method, target, &self.admin_token);
         assert_eq!(response.status, 200, "{method} {target}: {}", response.text());
         response
     }
@@ -67,7 +67,7 @@ impl Node {
         self.login(name, PASSWORD)
     }
 
-    pub fn client(&self, module: &str) -> Client {
+    pub fn connect_client(&self, module: &str) -> Client {
         let address = self.server.grpc_address();
         let mut client = Client::connect(address, Profile::module(module)).expect("connect");
         client.set_call_timeout(WAIT);

@@ -23,7 +23,7 @@ impl Certificates {
         self.0.path().join("made").join(format!("{name}.pem")).display().to_string()
     }
 
-    pub fn grpc(&self) -> Vec<String> {
+    pub fn grpc_arguments(&self) -> Vec<String> {
         as_arguments(&[
             (format!("{GRPC}.enableTls"), "true".to_owned()),
             (format!("{GRPC}.certChainFile"), self.path("server")),
@@ -31,15 +31,15 @@ impl Certificates {
         ])
     }
 
-    pub fn mutual_grpc(&self) -> Vec<String> {
+    pub fn mutual_grpc_arguments(&self) -> Vec<String> {
         let more = as_arguments(&[
             (format!("{GRPC}.mutualAuthEnable"), "true".to_owned()),
             (format!("{GRPC}.trustCollectionCertFile"), self.path("authority")),
         ]);
-        [self.grpc(), more].concat()
+        [self.grpc_arguments(), more].concat()
     }
 
-    pub fn http(&self) -> Vec<String> {
+    pub fn http_arguments(&self) -> Vec<String> {
         as_arguments(&[
             ("server.ssl.certificate".to_owned(), self.path("server")),
             ("server.ssl.certificate-private-key".to_owned(), self.path("server-key")),

@@ -18,10 +18,10 @@ const NOBODY: u32 = 65_534;
 pub const OTHER_ADDRESS: &str = "127.0.0.2";
 
 /// Debian's directory for PostgreSQL programs, with one subdirectory per version.
-const POSTGRESQL: &str = "/usr/lib/postgresql";
+const POSTGRESQL_DIR: &str = "/usr/lib/postgresql";
 
 /// Environment variable that names a directory with MySQL programs to use instead of MariaDB.
-const MYSQL: &str = "NACRE_MYSQL";
+const MYSQL_DIR_VARIABLE: &str = "NACRE_MYSQL";
 
 /// MySQL options that disable the X Protocol (its fixed port would collide), durable writes
 /// (initialization is write-heavy) and certificate generation (tests supply their own).
@@ -34,7 +34,7 @@ const MYSQL_OPTIONS: [&str; 5] = [
 ];
 
 fn is_mysql() -> bool {
-    std::env::var_os(MYSQL).is_some()
+    std::env::var_os(MYSQL_DIR_VARIABLE).is_some()
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,7 +44,7 @@ pub enum Kind {
 }
 
 /// A MariaDB, MySQL or PostgreSQL process; killed when dropped.
-pub struct Engine {
+pub struct DatabaseServer {
     kind: Kind,
     home: PathBuf,
     port: u16,
@@ -52,7 +52,7 @@ pub struct Engine {
     extra_args: Vec<String>,
 }
 
-impl Engine {
+impl DatabaseServer {
     /// Starts a server with an empty database `nacos`. If the server is not installed, reports a
     /// skip (a failure in CI) and returns `None`.
     pub fn start(kind: Kind) -> Option<Self> {
@@ -172,7 +172,7 @@ impl Engine {
                 command.stdout(log.try_clone().expect("share the log")).stderr(log);
                 self.child = Some(command.spawn().expect("start the database"));
             }
-            self.try_sql("SELECT 1").is_ok()
+            self.try_admin_sql("SELECT 1").is_ok()
         });
     }
 
@@ -214,16 +214,16 @@ impl Engine {
             }
         };
         for statement in statements {
-            self.try_sql(statement).expect("make the database");
+            self.try_admin_sql(statement).expect("make the database");
         }
     }
 
     pub fn create_tables(&self) {
-        self.run_file("");
+        self.run_schema_file("");
     }
 
     /// Runs a schema file shipped for this kind of database; `""` selects the full schema.
-    pub fn run_file(&self, version: &str) {
+    pub fn run_schema_file(&self, version: &str) {
         let dir = crate::paths::repository().join("src/sql/schema");
         let file = dir.join(format!("{}{version}.sql", self.platform()));
         self.sql(&fs::read_to_string(file).expect("read the schema"));
@@ -237,17 +237,19 @@ impl Engine {
 
     /// Runs statements on the `nacos` database. Returns the rows, with tab-separated columns.
     pub fn sql(&self, statements: &str) -> Vec<String> {
-        self.statements("nacos", statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
+        self.run_statements("nacos", statements)
+            .unwrap_or_else(|error| panic!("{statements}: {error}"))
     }
 
     /// Runs statements as the database's administrator, without selecting the `nacos` database.
-    pub fn try_sql(&self, statements: &str) -> Result<Vec<String>, String> {
-        self.statements("", statements)
+    pub fn try_admin_sql(&self, statements: &str) -> Result<Vec<String>, String> {
+        self.run_statements("", statements)
     }
 
     /// Runs statements in a session that stays open, with its locks, until the result is dropped.
     pub fn open_session(&self, statements: &str) -> OpenSession {
-        let mut session = OpenSession(self.client("nacos").spawn().expect("run the command line"));
+        let mut session =
+            OpenSession(self.client_command("nacos").spawn().expect("run the command line"));
         let input = session.0.stdin.as_mut().expect("its input");
         writeln!(input, "{statements}; SELECT 'held';").expect("send the statements");
         let output = BufReader::new(session.0.stdout.as_mut().expect("its output"));
@@ -275,7 +277,7 @@ impl Engine {
         String::from_utf8_lossy(&output.stdout).split_inclusive('\n').filter(is_stable).collect()
     }
 
-    fn client(&self, database: &str) -> Command {
+    fn client_command(&self, database: &str) -> Command {
         let home = self.home.display().to_string();
         let socket = format!("--socket={home}/socket");
         let port = self.port.to_string();
@@ -307,8 +309,8 @@ impl Engine {
         command
     }
 
-    fn statements(&self, database: &str, statements: &str) -> Result<Vec<String>, String> {
-        let mut child = self.client(database).spawn().expect("run the command line");
+    fn run_statements(&self, database: &str, statements: &str) -> Result<Vec<String>, String> {
+        let mut child = self.client_command(database).spawn().expect("run the command line");
         let mut input = child.stdin.take().expect("its input");
         // The client may exit before reading all input.
         let _ = input.write_all(statements.as_bytes());
@@ -384,7 +386,7 @@ impl Drop for OpenSession {
     }
 }
 
-impl Drop for Engine {
+impl Drop for DatabaseServer {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let log = fs::read_to_string(self.home.join("log")).unwrap_or_default();
@@ -416,10 +418,11 @@ fn is_root() -> bool {
 
 fn find_program(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut dirs: Vec<PathBuf> = std::env::var_os(MYSQL).into_iter().map(Into::into).collect();
+    let mut dirs: Vec<PathBuf> =
+        std::env::var_os(MYSQL_DIR_VARIABLE).into_iter().map(Into::into).collect();
     dirs.extend(std::env::split_paths(&path));
     dirs.extend(["/usr/sbin", "/usr/bin"].map(PathBuf::from));
-    let versions = fs::read_dir(POSTGRESQL).into_iter().flatten().flatten();
+    let versions = fs::read_dir(POSTGRESQL_DIR).into_iter().flatten().flatten();
     dirs.extend(versions.map(|version| version.path().join("bin")));
     dirs.into_iter().map(|dir| dir.join(program)).find(|path| path.is_file())
 }

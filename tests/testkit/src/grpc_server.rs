@@ -38,13 +38,13 @@ impl GrpcServer {
             let listener = listener.expect("the port is free");
             accepted.0.send(()).expect("somebody waits");
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::task::spawn_local(serve(stream, accepted.1.clone()));
+                tokio::task::spawn_local(serve_connection(stream, accepted.1.clone()));
             }
         })
     }
 
     /// Listens on a Unix socket, replacing a stale one.
-    pub fn on_socket(
+    pub fn listen_on_socket(
         path: &Path,
         handler: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,
     ) -> Self {
@@ -54,7 +54,7 @@ impl GrpcServer {
             let listener = UnixListener::bind(path).expect("the path is short and free");
             accepted.0.send(()).expect("somebody waits");
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::task::spawn_local(serve(stream, accepted.1.clone()));
+                tokio::task::spawn_local(serve_connection(stream, accepted.1.clone()));
             }
         })
     }
@@ -87,14 +87,14 @@ impl Drop for GrpcServer {
     }
 }
 
-async fn serve(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Arc<Handler>) {
+async fn serve_connection(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Arc<Handler>) {
     let Ok(mut connection) = h2::server::handshake(stream).await else { return };
     while let Some(Ok((request, respond))) = connection.accept().await {
-        tokio::task::spawn_local(call(request, respond, handler.clone()));
+        tokio::task::spawn_local(handle_call(request, respond, handler.clone()));
     }
 }
 
-async fn call(
+async fn handle_call(
     request: Request<h2::RecvStream>,
     mut respond: SendResponse<Bytes>,
     handler: Arc<Handler>,

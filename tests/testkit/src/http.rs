@@ -125,7 +125,7 @@ impl Client {
     /// Creates a client whose `timeout` applies separately to each phase of a request.
     pub fn new(to: impl Address, timeout: Duration) -> Self {
         let origin = format!("http://{}", to.socket_address());
-        Self { agent: config(timeout).build().into(), origin }
+        Self { agent: agent_config(timeout).build().into(), origin }
     }
 
     /// An HTTPS client that trusts the certificates in a PEM file.
@@ -141,7 +141,7 @@ impl Client {
             .root_certs(RootCerts::new_with_certs(&roots))
             .unversioned_rustls_crypto_provider(provider);
         let origin = format!("https://{}", to.socket_address());
-        Self { agent: config(WAIT).tls_config(tls.build()).build().into(), origin }
+        Self { agent: agent_config(WAIT).tls_config(tls.build()).build().into(), origin }
     }
 
     /// Builds a request. `target` is the percent-encoded path and query.
@@ -156,7 +156,7 @@ impl Client {
     }
 }
 
-fn config(timeout: Duration) -> ConfigBuilder<AgentScope> {
+fn agent_config(timeout: Duration) -> ConfigBuilder<AgentScope> {
     // Per-phase timeouts: with a global one, ureq starts a resolver thread for each request.
     let timeout = Some(timeout);
     Agent::config_builder()
@@ -197,13 +197,13 @@ impl Request {
     pub fn query(mut self, fields: &[(&str, &str)]) -> Self {
         if !fields.is_empty() {
             self.url.push(if self.url.contains('?') { '&' } else { '?' });
-            self.url.push_str(&encode(fields));
+            self.url.push_str(&encode_fields(fields));
         }
         self
     }
 
     pub fn form(self, fields: &[(&str, &str)]) -> Self {
-        self.header("content-type", "application/x-www-form-urlencoded").body(encode(fields))
+        self.header("content-type", "application/x-www-form-urlencoded").body(encode_fields(fields))
     }
 
     pub fn body(mut self, body: impl Into<Vec<u8>>) -> Self {
@@ -246,7 +246,7 @@ impl Request {
     }
 }
 
-fn encode(fields: &[(&str, &str)]) -> String {
+fn encode_fields(fields: &[(&str, &str)]) -> String {
     let escape = |text| utf8_percent_encode(text, ESCAPED);
     let pairs = fields.iter().map(|(name, value)| format!("{}={}", escape(name), escape(value)));
     pairs.collect::<Vec<_>>().join("&")

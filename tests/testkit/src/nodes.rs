@@ -20,7 +20,7 @@ impl Nodes {
     /// Starts a new cluster, and waits until each node serves.
     pub fn start(count: usize) -> Self {
         let mut nodes = Self::spawn(count);
-        nodes.nodes.iter_mut().for_each(Server::wait);
+        nodes.nodes.iter_mut().for_each(Server::wait_ready);
         nodes
     }
 
@@ -28,13 +28,13 @@ impl Nodes {
     pub fn start_with(count: usize, settings: &[&str]) -> Self {
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
         let mut nodes = Self::spawn_with(count, settings);
-        nodes.nodes.iter_mut().for_each(Server::wait);
+        nodes.nodes.iter_mut().for_each(Server::wait_ready);
         nodes
     }
 
     pub fn start_with_binary(binary: PathBuf, count: usize) -> Self {
         let mut nodes = Self::spawn_all(binary, count, Vec::new());
-        nodes.nodes.iter_mut().for_each(Server::wait);
+        nodes.nodes.iter_mut().for_each(Server::wait_ready);
         nodes
     }
 
@@ -74,7 +74,7 @@ impl Nodes {
         let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", *setting]).collect();
         let mut nodes: Vec<Server> =
             ports.iter().map(|port| Server::spawn_on(*port, &arguments)).collect();
-        nodes.iter_mut().for_each(Server::wait);
+        nodes.iter_mut().for_each(Server::wait_ready);
         Self { nodes, home, settings: Vec::new(), binary: binary() }
     }
 

@@ -15,7 +15,7 @@ pub struct Port {
 
 impl Port {
     pub fn closed() -> Self {
-        let reservation = shared_socket();
+        let reservation = reuseport_socket();
         bind(&reservation, &SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
         let address = getsockname(&reservation).expect("its address");
         let address = SocketAddr::try_from(address).expect("an address of IPv4");
@@ -39,7 +39,7 @@ impl Port {
 
     pub fn set_open(&mut self, open: bool) {
         self.listener = open.then(|| {
-            let listener = shared_socket();
+            let listener = reuseport_socket();
             bind(&listener, &self.address).expect("the port is ours");
             listen(&listener, 1_024).expect("listen");
             TcpListener::from(listener)
@@ -47,7 +47,7 @@ impl Port {
     }
 }
 
-fn shared_socket() -> OwnedFd {
+fn reuseport_socket() -> OwnedFd {
     // CLOEXEC, or a server spawned by another test would inherit the socket and keep it open.
     let (family, kind) = (AddressFamily::INET, SocketType::STREAM);
     let socket = socket_with(family, kind, SocketFlags::CLOEXEC, None).expect("a socket");

@@ -60,9 +60,9 @@ impl Server {
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let environment: Vec<_> = environment.iter().map(owned).collect();
         let (http_port, binary) = (free_port(), binary());
-        let child = spawn(&binary, http_port, &home, &arguments, &environment);
+        let child = spawn_process(&binary, http_port, &home, &arguments, &environment);
         let mut server = Self { child, http_port, home, arguments, environment, binary };
-        server.wait();
+        server.wait_ready();
         server
     }
 
@@ -74,7 +74,7 @@ impl Server {
     pub fn spawn_with_binary(binary: PathBuf, http_port: u16, arguments: &[&str]) -> Self {
         let (home, environment) = (Directory::new("server"), Vec::new());
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
-        let child = spawn(&binary, http_port, &home, &arguments, &environment);
+        let child = spawn_process(&binary, http_port, &home, &arguments, &environment);
         Self { child, http_port, home, arguments, environment, binary }
     }
 
@@ -92,7 +92,7 @@ impl Server {
         self.binary = binary;
     }
 
-    pub fn wait(&mut self) {
+    pub fn wait_ready(&mut self) {
         if let Err(reason) = self.wait_until_serving() {
             panic!("{reason}\n{}", self.log_tail());
         }
@@ -107,10 +107,10 @@ impl Server {
     /// Restarts the server on the same ports and data after [`Server::kill`].
     pub fn start_again(&mut self) {
         self.respawn();
-        self.wait();
+        self.wait_ready();
     }
 
-    pub fn add_variable(&mut self, name: &str, value: &str) {
+    pub fn add_env_var(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
@@ -121,7 +121,8 @@ impl Server {
     /// Restarts the server without waiting until it is ready.
     pub fn respawn(&mut self) {
         let (home, arguments) = (&self.home, &self.arguments);
-        self.child = spawn(&self.binary, self.http_port, home, arguments, &self.environment);
+        self.child =
+            spawn_process(&self.binary, self.http_port, home, arguments, &self.environment);
     }
 
     /// Sends SIGTERM, which begins a graceful shutdown, without waiting for the exit.
@@ -167,7 +168,7 @@ impl Server {
         self.memory_bytes("RssAnon:")
     }
 
-    pub fn peak_bytes(&self) -> u64 {
+    pub fn peak_rss_bytes(&self) -> u64 {
         self.memory_bytes("VmHWM:")
     }
 
@@ -270,7 +271,7 @@ pub fn binary() -> PathBuf {
     }
 }
 
-fn spawn(
+fn spawn_process(
     binary: &Path,
     http_port: u16,
     home: &Directory,

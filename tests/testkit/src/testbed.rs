@@ -48,7 +48,7 @@ impl Testbed {
     }
 
     /// Starts three nodes and waits until all are voters. Also returns them, the leader first.
-    pub fn running(settings: &[&str]) -> (Self, [usize; 3]) {
+    pub fn start_cluster(settings: &[&str]) -> (Self, [usize; 3]) {
         let mut bed = Self::new(3, settings);
         let nodes = bed.start_three();
         (bed, nodes)
@@ -58,7 +58,7 @@ impl Testbed {
     pub fn start_three(&mut self) -> [usize; 3] {
         self.nodes.iter_mut().for_each(Node::start);
         self.wait_healthy(&[0, 1, 2]);
-        let leader = self.leader(&[0, 1, 2]);
+        let leader = self.wait_leader(&[0, 1, 2]);
         [leader, (leader + 1) % 3, (leader + 2) % 3]
     }
 
@@ -86,7 +86,7 @@ impl Testbed {
         self.home.path().join(name)
     }
 
-    pub fn leader(&self, nodes: &[usize]) -> usize {
+    pub fn wait_leader(&self, nodes: &[usize]) -> usize {
         wait_for("a leader", || {
             nodes.iter().copied().find(|&node| self[node].endpoint().is_leader()).ok_or("none")
         })
@@ -94,7 +94,7 @@ impl Testbed {
 
     /// Checks that `members` are exactly the voters of one cluster, that each is ready, and that
     /// `nacre status` succeeds on each. Returns the cluster ID, or the first problem.
-    pub fn health(&self, members: &[usize]) -> Result<String, String> {
+    pub fn check_health(&self, members: &[usize]) -> Result<String, String> {
         if let Some(node) = members.iter().find(|&&node| !self[node].endpoint().is_ready()) {
             return Err(format!("node {node} is not ready"));
         }
@@ -119,7 +119,7 @@ impl Testbed {
 
     /// Waits until [`Testbed::check_health`] succeeds, and returns the cluster ID.
     pub fn wait_healthy(&self, members: &[usize]) -> String {
-        wait_for("a healthy cluster", || self.health(members))
+        wait_for("a healthy cluster", || self.check_health(members))
     }
 
     /// Publishes a config through `node`. Retries, because writes fail during an election.
@@ -132,7 +132,7 @@ impl Testbed {
     pub fn wait_content(&self, nodes: &[usize], data_id: &str, content: &str) {
         for &node in nodes {
             wait_for(&format!("node {node} to serve {data_id}"), || {
-                match self[node].endpoint().read(data_id)? {
+                match self[node].endpoint().read_config(data_id)? {
                     Some(served) if served == content => Ok(()),
                     served => Err(format!("it serves {:.60}", format!("{served:?}"))),
                 }

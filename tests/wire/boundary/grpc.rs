@@ -1,6 +1,6 @@
 //! Boundary values for every field of the typed API, of Nacos' gRPC requests and of xDS requests.
 
-use super::{BoundaryValues, IP, NAME, abbreviate, run_with_checks_on_and_off};
+use super::{BoundaryValues, IP, NAME, abbreviate, run_with_validation_on_and_off};
 use crate::wire::support::{WAIT, client, client_as};
 use nacre_client::http2::frame::{self, flag, kind};
 use nacre_client::raw::{RawPeer, header_block_with};
@@ -21,10 +21,10 @@ const ELEMENTS_MAX: usize = 70_000;
 
 /// Sends one message and waits for the first response frame. Idle streams end at their deadline.
 fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
-    call_with(server, path, &message.encode_to_vec(), "", what);
+    call_encoded(server, path, &message.encode_to_vec(), "", what);
 }
 
-pub fn call_with(server: &Server, path: &str, message: &[u8], token: &str, what: &str) {
+pub fn call_encoded(server: &Server, path: &str, message: &[u8], token: &str, what: &str) {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).expect(what);
     let timeout = if token.is_empty() { "100m" } else { "2S" };
     let block = header_block_with(path, &[("grpc-timeout", timeout), ("accesstoken", token)]);
@@ -130,7 +130,7 @@ fn every_proto_field_handles_boundary_values() {
         }
         requests
     };
-    run_with_checks_on_and_off(send, 400);
+    run_with_validation_on_and_off(send, 400);
 }
 
 #[test]
@@ -158,7 +158,7 @@ fn xds_resource_names_handle_boundary_values() {
         }
         requests
     };
-    run_with_checks_on_and_off(send, 20);
+    run_with_validation_on_and_off(send, 20);
 }
 
 /// For each type and operation, the recorded request with the most fields.
@@ -256,5 +256,5 @@ fn every_nacos_request_field_handles_boundary_values() {
         }
         requests
     };
-    run_with_checks_on_and_off(send, 700);
+    run_with_validation_on_and_off(send, 700);
 }

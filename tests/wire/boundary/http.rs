@@ -1,6 +1,6 @@
 //! Boundary values for every parameter of every HTTP route.
 
-use super::{BoundaryValues, IP, NAME, abbreviate, run_with_checks_on_and_off};
+use super::{BoundaryValues, IP, NAME, abbreviate, run_with_validation_on_and_off};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::server::Server;
@@ -122,7 +122,7 @@ fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
                     let others = all.iter().filter(|it| it.is_required && it.name != tested.name);
                     let sent: Vec<_> = others.chain([&tested]).collect();
                     let (target, lines, body) = build_request(path, &sent);
-                    http.begin(&method, &target, &lines, body.as_bytes());
+                    http.send_request(&method, &target, &lines, body.as_bytes());
                     let Some(response) = http.response() else {
                         let value = abbreviate(&tested.value);
                         panic!("no response to {method} {path} with {}={value}", tested.name);
@@ -141,5 +141,5 @@ fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
 
 #[test]
 fn every_http_parameter_handles_boundary_values() {
-    run_with_checks_on_and_off(send_all_requests, 5_000);
+    run_with_validation_on_and_off(send_all_requests, 5_000);
 }

@@ -1,13 +1,13 @@
 //! Sends each route and gRPC method its largest allowed request, made of many small elements, with
 //! and without permission, to a node with 256 MiB. The node must respond and stay up.
 
-use super::grpc::{call_with, json_pointers, recorded_requests, valid_message};
+use super::grpc::{call_encoded, json_pointers, recorded_requests, valid_message};
 use super::http::{Parameter, build_request, create_objects, parameters};
 use crate::wire::memory::memory_limited_server_with;
 use crate::wire::support::*;
 use nacre_api::http_api::consul;
 use nacre_proto::standard::reflection::DESCRIPTORS;
-use nacre_testkit::auth_checks::{Node, PASSWORD};
+use nacre_testkit::auth_checks::{AuthNode, PASSWORD};
 use nacre_testkit::http::raw::RawConnection;
 use prost::Message;
 use protox::prost_reflect::{
@@ -20,7 +20,7 @@ const MESSAGE_BYTES: usize = (10 << 20) - 4_096;
 const LIST_ITEMS: usize = 65_536;
 
 /// Templates for large values: prefix, repeated element and suffix.
-const SHAPES: [[&str; 3]; 3] =
+const TEMPLATES: [[&str; 3]; 3] =
     [["[", "{},", "{}]"], [r#"{"items":["#, "0,", "0]}"], ["", "a=b,", "a=b"]];
 
 /// Parameters that are parsed into lists or trees. Only these are tested with all `TEMPLATES`.
@@ -28,32 +28,32 @@ const STRUCTURED_PARAMS: [&str; 6] =
     ["body", "instances", "metadata", "beat", "selector", "healthChecker"];
 
 /// Returns the node, and the tokens of an unprivileged user and of an administrator.
-fn memory_limited_node() -> (Node, [String; 2]) {
-    let arguments = Node::arguments();
+fn start_memory_limited_node() -> (AuthNode, [String; 2]) {
+    let arguments = AuthNode::auth_arguments();
     let arguments = arguments.iter().map(String::as_str).chain(crate::wire::consul::ENABLED);
     let server = memory_limited_server_with(&arguments.collect::<Vec<_>>());
-    let mut node = Node { server, admin: String::new() };
+    let mut node = AuthNode { server, admin_token: String::new() };
     node.admin_ok("POST", &format!("/v3/auth/user/admin?password={PASSWORD}"));
-    node.admin = node.login("nacos", PASSWORD);
-    let tokens = [node.create_user("guest", "other:*:*", "r"), node.admin.clone()];
+    node.admin_token = node.login("nacos", PASSWORD);
+    let tokens = [node.create_user("guest", "other:*:*", "r"), node.admin_token.clone()];
     (node, tokens)
 }
 
-fn assert_alive(node: &Node) {
+fn assert_alive(node: &AuthNode) {
     node.admin_ok("POST", "/v1/cs/configs?dataId=after&group=g&content=x");
     assert_eq!(metric(&node.server, "nacre_panics_recovered_total"), 0.0);
 }
 
-fn expand_shape([start, element, end]: [&str; 3], bytes: usize) -> String {
+fn expand_template([start, element, end]: [&str; 3], bytes: usize) -> String {
     [start, &element.repeat((bytes - start.len() - end.len()) / element.len()), end].concat()
 }
 
 /// Sends one request in which the parameter `tested` fills the body to `bytes`.
-fn send_http(
-    (node, token): (&Node, &str),
+fn send_largest(
+    (node, token): (&AuthNode, &str),
     (method, path): (&str, &str),
     (all, tested): (&[Parameter], &Parameter),
-    (shape, bytes): ([&str; 3], usize),
+    (template, bytes): ([&str; 3], usize),
 ) {
     let is_other = |it: &&Parameter| it.is_required && it.name != tested.name;
     let others: Vec<_> = all.iter().filter(is_other).filter(|it| it.location != "json").collect();
@@ -63,16 +63,21 @@ fn send_http(
         lines += "content-type: application/x-www-form-urlencoded\r\n";
         body = format!("{}=", tested.name);
     }
-    body += &expand_shape(shape, bytes - body.len());
+    body += &expand_template(template, bytes - body.len());
     let mut http = RawConnection::connect(&node.server);
-    http.begin(method, &target, &format!("{lines}accessToken: {token}\r\n"), body.as_bytes());
-    let what = format!("{method} {path} with {}={}", tested.name, shape.concat());
+    http.send_request(
+        method,
+        &target,
+        &format!("{lines}accessToken: {token}\r\n"),
+        body.as_bytes(),
+    );
+    let what = format!("{method} {path} with {}={}", tested.name, template.concat());
     assert!(http.response().is_some(), "no response to {what}\n{}", node.server.log_tail());
 }
 
 #[test]
 fn every_http_route_survives_its_largest_request() {
-    let (node, [guest, admin]) = memory_limited_node();
+    let (node, [guest, admin]) = start_memory_limited_node();
     let is_complete = std::env::var_os("NACRE_BOUNDARY_ALL").is_some();
     let document = node.admin_ok("GET", "/openapi.json").json();
     let (mut handlers, mut requests) = (Vec::new(), 0);
@@ -94,14 +99,14 @@ fn every_http_route_survives_its_largest_request() {
             tested.push(super::http::parameter("unknown", "query", &Value::Null, false));
             create_objects(&mut RawConnection::connect(&node.server), &admin);
             let route = (*method, route.path);
-            send_http((&node, &guest), route, (&all, &tested[0]), (SHAPES[0], bytes));
+            send_largest((&node, &guest), route, (&all, &tested[0]), (TEMPLATES[0], bytes));
             for (index, parameter) in tested.iter().enumerate() {
                 let is_structured = STRUCTURED_PARAMS.contains(&&*parameter.name);
                 // By default, only a sample of the unstructured parameters is tested.
                 let is_sampled = (index + handlers.len()) % tested.len() == 0;
-                for (number, shape) in SHAPES.into_iter().enumerate() {
+                for (number, template) in TEMPLATES.into_iter().enumerate() {
                     if is_complete || is_structured || is_sampled && number == requests % 3 {
-                        send_http((&node, &admin), route, (&all, parameter), (shape, bytes));
+                        send_largest((&node, &admin), route, (&all, parameter), (template, bytes));
                     }
                 }
             }
@@ -116,11 +121,11 @@ fn every_http_route_survives_its_largest_request() {
 fn every_consul_route_survives_its_largest_request() {
     /// The longest request target that hyper accepts, less space for the path.
     const QUERY_BYTES: usize = 65_000;
-    let (node, tokens) = memory_limited_node();
+    let (node, tokens) = start_memory_limited_node();
     for route in consul::routes() {
         let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
         let body = match method {
-            "PUT" => expand_shape(
+            "PUT" => expand_template(
                 [r#"{"Tags":["#, r#""a","#, r#""a"]}"#],
                 route.operation.body_bytes_max,
             ),
@@ -129,12 +134,12 @@ fn every_consul_route_survives_its_largest_request() {
         let names = route.operation.parameters.iter().flat_map(|names| names.split(' '));
         for name in names.map(|name| name.trim_end_matches(":b")).filter(|name| *name != "{}") {
             let (start, repeated) = (format!("{name}="), format!("{name}=a&"));
-            for shape in [["", &*repeated, ""], [&*start, "a,", "a"]] {
-                let target = format!("{path}?{}", expand_shape(shape, QUERY_BYTES));
+            for template in [["", &*repeated, ""], [&*start, "a,", "a"]] {
+                let target = format!("{path}?{}", expand_template(template, QUERY_BYTES));
                 for token in &tokens {
                     let mut http = RawConnection::connect(&node.server);
                     let lines = format!("x-consul-token: {token}\r\n");
-                    http.begin(method, &target, &lines, body.as_bytes());
+                    http.send_request(method, &target, &lines, body.as_bytes());
                     assert!(http.response().is_some(), "no response to {path} with {name}");
                 }
             }
@@ -171,7 +176,7 @@ fn single_element_messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage
 
 #[test]
 fn every_typed_method_survives_its_largest_request() {
-    let (node, tokens) = memory_limited_node();
+    let (node, tokens) = start_memory_limited_node();
     let pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
     let mut requests = 0;
     for service in pool.services().filter(|service| !service.package_name().is_empty()) {
@@ -192,7 +197,7 @@ fn every_typed_method_survives_its_largest_request() {
                 }
                 let message = [valid_message(&method.input()).encode_to_vec(), repeated].concat();
                 for token in &tokens {
-                    call_with(&node.server, &path, &message, token, &format!("{path} {index}"));
+                    call_encoded(&node.server, &path, &message, token, &format!("{path} {index}"));
                     requests += 1;
                 }
             }
@@ -219,7 +224,7 @@ fn large_values(pointer: &str, recorded: &Value) -> Vec<String> {
 
 #[test]
 fn server_survives_the_largest_request_of_every_nacos_type() {
-    let (node, [guest, admin]) = memory_limited_node();
+    let (node, [guest, admin]) = start_memory_limited_node();
     let mut requests = 0;
     for ((kind, _), body) in recorded_requests() {
         for pointer in json_pointers(&body) {
@@ -227,7 +232,7 @@ fn server_survives_the_largest_request_of_every_nacos_type() {
                 let mut body = body.clone();
                 *body.pointer_mut(&pointer).unwrap() = "PLACEHOLDER".into();
                 let body = body.to_string().replace(r#""PLACEHOLDER""#, &value);
-                let client = node.client("naming");
+                let client = node.connect_client("naming");
                 for token in ["", &guest, &admin] {
                     let response =
                         client.call_raw(&kind, body.as_bytes(), &[("accessToken", token)]);

@@ -1,6 +1,6 @@
 //! Delta pushes of the typed API's `Subscribe`.
 
-use super::streams::Streams;
+use super::streams::GrpcConnection;
 use crate::wire::support::*;
 use nacre_client::instance;
 use nacre_proto::client::Instance as Published;
@@ -22,24 +22,24 @@ fn request(name: &str) -> SubscribeRequest {
     SubscribeRequest { service, deltas: true, ..SubscribeRequest::default() }
 }
 
-fn address(instance: &Instance) -> Address {
+fn instance_address(instance: &Instance) -> Address {
     Address { ip: instance.ip.clone(), port: instance.port, cluster: instance.cluster.clone() }
 }
 
 /// A client that applies responses as `naming.proto` describes.
-struct Subscriber {
+struct DeltaSubscriber {
     request: SubscribeRequest,
-    connection: Streams,
+    connection: GrpcConnection,
     is_first_response: bool,
     revision: u64,
     instances: Vec<Instance>,
     delta_count: usize,
 }
 
-impl Subscriber {
+impl DeltaSubscriber {
     fn new(server: &Server, request: SubscribeRequest) -> Self {
-        let (mut connection, instances) = (Streams::connect(server), Vec::new());
-        connection.open(SUBSCRIBE, &request);
+        let (mut connection, instances) = (GrpcConnection::connect(server), Vec::new());
+        connection.open_stream(SUBSCRIBE, &request);
         Self {
             request,
             connection,
@@ -51,9 +51,9 @@ impl Subscriber {
     }
 
     fn reconnect(&mut self, server: &Server) {
-        (self.connection, self.is_first_response) = (Streams::connect(server), true);
+        (self.connection, self.is_first_response) = (GrpcConnection::connect(server), true);
         self.request.after_revision = self.revision;
-        self.connection.open(SUBSCRIBE, &self.request);
+        self.connection.open_stream(SUBSCRIBE, &self.request);
     }
 
     fn apply(&mut self, response: SubscribeResponse) {
@@ -61,8 +61,9 @@ impl Subscriber {
         if let Some(delta) = response.delta {
             assert!(self.request.deltas && !self.is_first_response);
             assert_eq!((delta.base_revision, response.instances.len()), (self.revision, 0));
-            let changed: Vec<_> = delta.updated.iter().map(address).chain(delta.removed).collect();
-            self.instances.retain(|instance| !changed.contains(&address(instance)));
+            let changed: Vec<_> =
+                delta.updated.iter().map(instance_address).chain(delta.removed).collect();
+            self.instances.retain(|instance| !changed.contains(&instance_address(instance)));
             self.instances.extend(delta.updated);
             self.delta_count += 1;
         } else {
@@ -87,9 +88,9 @@ impl Subscriber {
             encoded
         };
         until("the subscriber has the current list", || {
-            let mut connection = Streams::connect(server);
-            connection.open("/nacre.naming.v1.NamingService/QueryInstances", &query);
-            let (_, full) = connection.next::<QueryInstancesResponse>();
+            let mut connection = GrpcConnection::connect(server);
+            connection.open_stream("/nacre.naming.v1.NamingService/QueryInstances", &query);
+            let (_, full) = connection.next_message::<QueryInstancesResponse>();
             self.read_available();
             let is_equal = sorted(&self.instances) == sorted(&full.instances);
             assert!(is_equal || self.revision != full.revision, "{:?}", self.request);
@@ -106,9 +107,9 @@ fn the_size_of_a_delta_does_not_depend_on_the_size_of_the_service() {
         let service = service(&format!("s{count}"));
         let instances: Vec<_> = (1..=count).map(|port| instance("10.0.0.1", port, &[])).collect();
         provider.batch_register(&service, &instances).unwrap();
-        let mut connection = Streams::connect(&server);
-        connection.open(SUBSCRIBE, &request(&service.name));
-        let mut next = || connection.next::<SubscribeResponse>().1;
+        let mut connection = GrpcConnection::connect(&server);
+        connection.open_stream(SUBSCRIBE, &request(&service.name));
+        let mut next = || connection.next_message::<SubscribeResponse>().1;
         assert_eq!(next().instances.len(), usize::from(count));
 
         changer.register(&service, &instance("10.0.0.2", 80, &[])).unwrap();
@@ -116,7 +117,7 @@ fn the_size_of_a_delta_does_not_depend_on_the_size_of_the_service() {
         changer.deregister(&service, &instance("10.0.0.2", 80, &[])).unwrap();
         let removed = next();
         let sizes = [added.encoded_len(), removed.encoded_len()];
-        let updated: Vec<_> = added.delta.unwrap().updated.iter().map(address).collect();
+        let updated: Vec<_> = added.delta.unwrap().updated.iter().map(instance_address).collect();
         assert_eq!(
             updated,
             [Address { ip: "10.0.0.2".into(), port: 80, cluster: "DEFAULT".into() }]
@@ -133,7 +134,7 @@ fn delta_log_overflow_sends_a_full_list_then_deltas_resume() {
     let (provider, service) = (client(&server), service("s"));
     let at = |ip| (1..=100).map(|port| instance(ip, port, &[])).collect::<Vec<_>>();
     provider.batch_register(&service, &at("10.0.0.1")).unwrap();
-    let mut subscriber = Subscriber::new(&server, request("s"));
+    let mut subscriber = DeltaSubscriber::new(&server, request("s"));
     subscriber.assert_converges(&server);
     provider.batch_register(&service, &at("10.0.0.2")).unwrap();
     subscriber.assert_converges(&server);
@@ -169,7 +170,7 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
         SubscribeRequest { clusters: vec!["east".into()], ..request("s") },
         SubscribeRequest { deltas: false, ..request("s") },
     ];
-    let mut subscribers = requests.map(|request| Subscriber::new(&server, request));
+    let mut subscribers = requests.map(|request| DeltaSubscriber::new(&server, request));
     let path = "/nacos/v1/ns/service?serviceName=s";
     for round in 0..5 {
         let paused = round % subscribers.len();
@@ -203,7 +204,7 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
             // an empty list only to streams without it.
             for subscriber in &mut subscribers {
                 let request = SubscribeRequest { after_revision: 0, ..subscriber.request.clone() };
-                *subscriber = Subscriber::new(&server, request);
+                *subscriber = DeltaSubscriber::new(&server, request);
                 subscriber.assert_converges(&server);
             }
             providers.fill_with(|| client(&server));

@@ -14,7 +14,7 @@ const GRPC_PREFIX_BYTES: usize = 5;
 /// the window into ever smaller frames, which the server treats as a flood.
 const CREDIT_BYTES: u32 = 16 << 10;
 
-pub struct Streams {
+pub struct GrpcConnection {
     peer: RawPeer,
     /// Partially received messages, one buffer per stream (IDs 1, 3, 5, …).
     buffers: Vec<Vec<u8>>,
@@ -23,13 +23,13 @@ pub struct Streams {
     has_unlimited_credit: bool,
 }
 
-impl Streams {
+impl GrpcConnection {
     pub fn connect(server: &Server) -> Self {
         let peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
         Self { peer, buffers: Vec::new(), uncredited: HashMap::new(), has_unlimited_credit: false }
     }
 
-    pub fn open(&mut self, path: &str, request: &impl Message) {
+    pub fn open_stream(&mut self, path: &str, request: &impl Message) {
         let (stream, body) = (2 * self.buffers.len() as u32 + 1, request.encode_to_vec());
         let message = [&[0][..], &(body.len() as u32).to_be_bytes(), &body].concat();
         let mut frames = Vec::new();
@@ -64,7 +64,7 @@ impl Streams {
     }
 
     /// The next message of any stream, with the index of that stream.
-    pub fn next<R: Message + Default>(&mut self) -> (usize, R) {
+    pub fn next_message<R: Message + Default>(&mut self) -> (usize, R) {
         self.try_next(WAIT).expect("a message")
     }
 

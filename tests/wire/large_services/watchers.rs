@@ -1,6 +1,6 @@
 //! Typed watchers and HTTP readers of large bodies, under a memory limit.
 
-use super::streams::Streams;
+use super::streams::GrpcConnection;
 use crate::wire::memory::{MB, memory_limited_server, publish};
 use crate::wire::support::*;
 use nacre_client::instance;
@@ -9,20 +9,20 @@ use nacre_proto::typed::naming::{Service, SubscribeRequest, SubscribeResponse};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
 
-const REJECTED: &str = r#"nacre_memory_rejected_total{kind="buffer"}"#;
+const BUFFER_REJECTIONS: &str = r#"nacre_memory_rejected_total{kind="buffer"}"#;
 
-fn watch(connection: &mut Streams, data_id: &str) {
+fn watch_config(connection: &mut GrpcConnection, data_id: &str) {
     let key = Some(Key { namespace: "a".into(), group: "g".into(), data_id: data_id.into() });
     let request = WatchConfigRequest { key, ..WatchConfigRequest::default() };
-    connection.open("/nacre.config.v1.ConfigService/WatchConfig", &request);
+    connection.open_stream("/nacre.config.v1.ConfigService/WatchConfig", &request);
 }
 
 /// Opens a connection with `streams` streams that each watch the absent config `c`.
-fn open_watchers(server: &Server, streams: usize) -> Streams {
-    let mut connection = Streams::connect(server);
+fn open_watchers(server: &Server, streams: usize) -> GrpcConnection {
+    let mut connection = GrpcConnection::connect(server);
     for _ in 0..streams {
-        watch(&mut connection, "c");
-        assert!(connection.next::<WatchConfigResponse>().1.absent);
+        watch_config(&mut connection, "c");
+        assert!(connection.next_message::<WatchConfigResponse>().1.absent);
     }
     connection
 }
@@ -50,10 +50,10 @@ fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
     let latest = content(5, MB);
     read_concurrently(connections, |mut connection| {
         connection.grant_unlimited_credit();
-        let is_latest = |_| connection.next::<WatchConfigResponse>().1.content == latest;
+        let is_latest = |_| connection.next_message::<WatchConfigResponse>().1.content == latest;
         assert!((0..2).any(is_latest), "more than one update was queued");
     });
-    assert_eq!(metric(&server, REJECTED), 0.0);
+    assert_eq!(metric(&server, BUFFER_REJECTIONS), 0.0);
 }
 
 /// The updates for all 40 streams together exceed the connection's send backlog limit.
@@ -66,7 +66,7 @@ fn watchers_on_one_connection_all_get_large_updates() {
     }
     let mut is_current = [false; 40];
     while is_current.contains(&false) {
-        let (stream, response) = connection.next::<WatchConfigResponse>();
+        let (stream, response) = connection.next_message::<WatchConfigResponse>();
         is_current[stream] = response.content == latest;
     }
 }
@@ -79,19 +79,19 @@ fn subscribers_with_different_filters_wait_for_memory() {
     let batch: Vec<_> =
         (1..=1_000).map(|port| instance("10.0.0.1", port, &[("p", &padding)])).collect();
     provider.batch_register(&service("s"), &batch).unwrap();
-    let mut connections: Vec<_> = (0..60).map(|_| Streams::connect(&server)).collect();
+    let mut connections: Vec<_> = (0..60).map(|_| GrpcConnection::connect(&server)).collect();
     for (number, connection) in connections.iter_mut().enumerate() {
         let request = SubscribeRequest {
             service: Some(Service { name: "s".into(), ..Service::default() }),
             clusters: vec!["DEFAULT".into(), format!("c{number}")],
             ..SubscribeRequest::default()
         };
-        connection.open("/nacre.naming.v1.NamingService/Subscribe", &request);
+        connection.open_stream("/nacre.naming.v1.NamingService/Subscribe", &request);
     }
-    until_metric(&server, REJECTED, 1.0);
+    until_metric(&server, BUFFER_REJECTIONS, 1.0);
     read_concurrently(connections, |mut connection| {
         connection.grant_unlimited_credit();
-        assert_eq!(connection.next::<SubscribeResponse>().1.instances.len(), batch.len());
+        assert_eq!(connection.next_message::<SubscribeResponse>().1.instances.len(), batch.len());
     });
 }
 
@@ -102,7 +102,7 @@ fn http_readers_share_a_large_config() {
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let mut readers: Vec<_> = (0..30).map(|_| RawConnection::connect(&server)).collect();
     for reader in &mut readers {
-        reader.begin("GET", "/nacos/v1/cs/configs?tenant=a&group=g&dataId=c", "", b"");
+        reader.send_request("GET", "/nacos/v1/cs/configs?tenant=a&group=g&dataId=c", "", b"");
     }
     let served = concat!(
         r#"http_server_requests_seconds_count{exception="None",method="GET",outcome="SUCCESS","#,

@@ -3,7 +3,7 @@
 //!
 //! No response may leak a secret string that was not in its request; no request may change data.
 
-use super::{Node, call};
+use super::{AuthNode, call};
 use crate::http::raw::RawConnection;
 use crate::wait::WAIT;
 use nacre_api::http_api::all_routes;
@@ -32,13 +32,13 @@ const TARGETS: [(&str, &str); 8] = [
 /// Parameters that select other operations on the same route.
 const VARIANTS: [&str; 4] = ["", "search=blur&all=true", "exportV2=true&opType=D", "contents=true"];
 
-pub fn a_reader_of_one_group_sees_no_other(node: &Node) {
+pub fn check_group_isolation(node: &AuthNode) {
     node.admin_ok("POST", "/v1/console/namespaces?customNamespaceId=dev&namespaceName=dev");
     let reader = node.create_user("reader", "dev:g:*", "r");
     let revoked = node.create_user("revoked", "*:*:*", "rw");
     node.admin_ok("DELETE", "/v3/auth/user?username=revoked");
     let mut events = watch_events(node, &reader);
-    let _client = populate(node);
+    let _client = populate_groups(node);
     loop {
         let response = events.next(WAIT).expect("events");
         assert_no_leak("the event stream", "", &format!("{response:?}"));
@@ -46,11 +46,11 @@ pub fn a_reader_of_one_group_sees_no_other(node: &Node) {
             break;
         }
     }
-    let before = snapshot(node);
-    http_routes(node, &reader, &revoked);
-    grpc_requests(node, &reader, &revoked);
-    typed_methods(node, &reader, &revoked);
-    assert_eq!(snapshot(node), before);
+    let before = snapshot_data(node);
+    check_http_routes(node, &reader, &revoked);
+    check_grpc_requests(node, &reader, &revoked);
+    check_typed_methods(node, &reader, &revoked);
+    assert_eq!(snapshot_data(node), before);
 
     let data = |target: &str| node.send("GET", target, &reader).json()["data"].clone();
     let own = data("/v3/console/cs/history/configs?namespaceId=dev&groupName=g");
@@ -59,7 +59,7 @@ pub fn a_reader_of_one_group_sees_no_other(node: &Node) {
     assert_eq!(data("/v3/console/core/namespace/list")[0]["configCount"], 0);
 }
 
-fn watch_events(node: &Node, token: &str) -> GrpcStream<WatchEventsResponse> {
+fn watch_events(node: &AuthNode, token: &str) -> GrpcStream<WatchEventsResponse> {
     let path = "/nacre.events.v1.EventService/WatchEvents";
     let (address, fields) = (node.server.grpc_address(), [("accesstoken", token)]);
     let mut events = GrpcStream::open(address, path, &fields, WAIT).expect("a stream");
@@ -69,8 +69,8 @@ fn watch_events(node: &Node, token: &str) -> GrpcStream<WatchEventsResponse> {
 }
 
 /// Fills the permitted and the forbidden group. Returns the client that keeps their state alive.
-fn populate(node: &Node) -> Client {
-    let client = node.client("naming");
+fn populate_groups(node: &AuthNode) -> Client {
+    let client = node.connect_client("naming");
     for (group, name, content, ip) in [
         ("g", "own", "own", "127.0.0.9"),
         ("zgroup", "zname", "zcontent", "127.0.0.77"),
@@ -84,7 +84,7 @@ fn populate(node: &Node) -> Client {
             "configListenContexts": [{"tenant": "dev", "group": group, "dataId": name, "md5": ""}],
         });
         for kind in ["Instance", "SubscribeService", "ConfigPublish", "ConfigBatchListen"] {
-            let response = call(&client, &format!("{kind}Request"), &body, &node.admin);
+            let response = call(&client, &format!("{kind}Request"), &body, &node.admin_token);
             assert_eq!(response["resultCode"], 200, "{kind}: {response}");
         }
     }
@@ -92,7 +92,7 @@ fn populate(node: &Node) -> Client {
     client
 }
 
-fn snapshot(node: &Node) -> [String; 3] {
+fn snapshot_data(node: &AuthNode) -> [String; 3] {
     [
         "/v1/cs/configs?search=blur&tenant=dev&group=&dataId=&pageNo=1&pageSize=9",
         "/v1/ns/catalog/services?namespaceId=dev&pageNo=1&pageSize=9",
@@ -108,7 +108,7 @@ fn assert_no_leak(what: &str, request: &str, response: &str) {
     assert_eq!(leaked, None, "{what} {request}: {response}");
 }
 
-fn http_routes(node: &Node, reader: &str, revoked: &str) {
+fn check_http_routes(node: &AuthNode, reader: &str, revoked: &str) {
     let mut http = RawConnection::connect(&node.server);
     let mut send = |method: &str, target: &str, token: &str| {
         http.request_with(method, target, &format!("accessToken: {token}\r\n"), b"")
@@ -144,8 +144,8 @@ fn http_routes(node: &Node, reader: &str, revoked: &str) {
     assert!(allowed > 500, "{allowed}");
 }
 
-fn grpc_requests(node: &Node, reader: &str, revoked: &str) {
-    let client = node.client("naming");
+fn check_grpc_requests(node: &AuthNode, reader: &str, revoked: &str) {
+    let client = node.connect_client("naming");
     let kinds =
         Kind::ALL.into_iter().filter(|kind| kind.has_handler() && *kind != Kind::HealthCheck);
     for kind in kinds {
@@ -170,7 +170,7 @@ fn grpc_requests(node: &Node, reader: &str, revoked: &str) {
     }
 }
 
-fn typed_methods(node: &Node, reader: &str, revoked: &str) {
+fn check_typed_methods(node: &AuthNode, reader: &str, revoked: &str) {
     for path in nacre_api::typed_api::paths() {
         let status = |target, token| {
             node.call_typed(path, target, token).wait_status(WAIT).expect("a status")

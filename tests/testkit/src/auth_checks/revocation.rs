@@ -1,6 +1,6 @@
 //! A password reset or a user deletion ends all of the user's authenticated sessions.
 
-use super::{Node, PASSWORD, call, unbound_token};
+use super::{AuthNode, PASSWORD, call, unbound_token};
 use crate::http::raw::RawConnection;
 use crate::wait::{WAIT, until};
 use nacre_client::Client;
@@ -13,18 +13,18 @@ const STREAMS: [&str; 4] = ["HoldInstance", "Subscribe", "WatchConfig", "WatchEv
 const XDS: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 
-pub fn is_accepted(node: &Node, token: &str) -> bool {
+pub fn is_accepted(node: &AuthNode, token: &str) -> bool {
     node.send("GET", READ, token).status == 200
 }
 
 /// Returns true if the token is rejected for reading, for renewal and for setting a password.
-pub fn is_revoked(node: &Node, name: &str, token: &str) -> bool {
+pub fn is_revoked(node: &AuthNode, name: &str, token: &str) -> bool {
     let set_password = format!("/v3/auth/user?username={name}&newPassword=stolen-secret");
     let requests = [("GET", READ), ("POST", "/v1/auth/login"), ("PUT", &set_password)];
     requests.iter().all(|(method, target)| node.send(method, target, token).status == 403)
 }
 
-pub fn metric(node: &Node, name: &str) -> f64 {
+pub fn metric(node: &AuthNode, name: &str) -> f64 {
     let page = node.send("GET", "/metrics", "");
     let value = page.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.map_or(0.0, |value| value.parse().expect("a number"))
@@ -38,7 +38,7 @@ pub struct Sessions {
 }
 
 impl Sessions {
-    pub fn open(node: &Node, token: &str) -> Self {
+    pub fn open(node: &AuthNode, token: &str) -> Self {
         let body = json!({
             "namespace": "dev", "groupName": "g", "serviceName": "held", "subscribe": true,
             "type": "registerInstance", "instance": {"ip": "127.0.0.9", "port": 8},
@@ -46,7 +46,7 @@ impl Sessions {
             "configListenContexts": [{"tenant": "dev", "group": "g", "dataId": "d", "md5": ""}],
         });
         let connect = |(module, kind)| {
-            let client = node.client(module);
+            let client = node.connect_client(module);
             assert_eq!(call(&client, kind, &body, token)["resultCode"], 200, "{kind}");
             client
         };
@@ -57,7 +57,7 @@ impl Sessions {
             ("config", "ConfigBatchListenRequest"),
             ("config", "ConfigFuzzyWatchRequest"),
         ];
-        let mut streams = typed_streams(node, &STREAMS, token);
+        let mut streams = open_typed_streams(node, &STREAMS, token);
         let (address, fields) = (node.server.grpc_address(), [("accesstoken", token)]);
         let mut xds = GrpcStream::open(address, XDS, &fields, WAIT).expect("a stream");
         let type_url = "type.googleapis.com/envoy.config.cluster.v3.Cluster".to_owned();
@@ -68,14 +68,14 @@ impl Sessions {
         let target = "/nacos/v1/cs/configs/listener?Listening-Configs=d%02g%02%02dev%01";
         let lines = format!("long-pulling-timeout: 300000\r\naccessToken: {token}\r\n");
         until("no long poll is held", || metric(node, "nacre_config_long_polls") <= 1.0);
-        poll.begin("POST", target, &lines, b"");
+        poll.send_request("POST", target, &lines, b"");
         // Expect two long polls, because `WatchConfig` also holds one.
         until("the poll is held", || metric(node, "nacre_config_long_polls") >= 2.0);
         Self { connections: connections.map(connect).into(), streams, poll }
     }
 
     /// Waits until the server has closed all sessions and removed their instances.
-    pub fn assert_ended(mut self, node: &Node) {
+    pub fn assert_ended(mut self, node: &AuthNode) {
         for client in &self.connections {
             client.wait_closed(WAIT).expect("the server closes the connection");
         }
@@ -92,7 +92,7 @@ impl Sessions {
 }
 
 /// Opens a stream for each typed API method, and reads its first message.
-fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<GrpcStream<()>> {
+fn open_typed_streams(node: &AuthNode, methods: &[&str], token: &str) -> Vec<GrpcStream<()>> {
     let open = |method: &&str| {
         let path =
             nacre_api::typed_api::paths().find(|path| path.ends_with(method)).expect("a method");
@@ -103,12 +103,12 @@ fn typed_streams(node: &Node, methods: &[&str], token: &str) -> Vec<GrpcStream<(
     methods.iter().map(open).collect()
 }
 
-pub fn resets_and_deletions_revoke(node: &mut Node) {
+pub fn check_password_reset_and_deletion_revoke_tokens(node: &mut AuthNode) {
     let other_user = [node.create_user("other", "dev:*:*", "r"), unbound_token("other")];
     let reset = [node.create_user("reset", "dev:*:*", "rw"), unbound_token("reset")];
     let deleted = [node.create_user("deleted", "dev:*:*", "rw"), unbound_token("deleted")];
     assert!(reset.iter().chain(&deleted).all(|token| is_accepted(node, token)));
-    let mut unaffected = typed_streams(node, &["Subscribe"], &other_user[0]).remove(0);
+    let mut unaffected = open_typed_streams(node, &["Subscribe"], &other_user[0]).remove(0);
 
     let sessions = Sessions::open(node, &reset[0]);
     node.admin_ok("PUT", "/v3/auth/user?username=reset&newPassword=second-secret");
@@ -140,12 +140,13 @@ pub fn resets_and_deletions_revoke(node: &mut Node) {
     }
 }
 
-pub fn a_lost_permission_ends_typed_streams(node: &Node) {
+pub fn check_lost_permission_ends_typed_streams(node: &AuthNode) {
     for (name, revocation) in [
         ("one", "/v3/auth/role?role=one"),
         ("two", "/v3/auth/permission?role=two&resource=dev:*:*&action=rw"),
     ] {
-        let streams = typed_streams(node, &STREAMS[..3], &node.create_user(name, "dev:*:*", "rw"));
+        let streams =
+            open_typed_streams(node, &STREAMS[..3], &node.create_user(name, "dev:*:*", "rw"));
         node.admin_ok("DELETE", revocation);
         for mut stream in streams {
             let status = stream.wait_status(WAIT).expect("the stream ends");
@@ -154,25 +155,28 @@ pub fn a_lost_permission_ends_typed_streams(node: &Node) {
     }
 }
 
-pub fn well_known_passwords_are_reported(node: &mut Node) {
+pub fn check_well_known_passwords_are_reported(node: &mut AuthNode) {
     const METRIC: &str = "nacre_known_passwords";
-    let status = |node: &Node| {
+    let status = |node: &AuthNode| {
         let output = node.server.run_command(&["status"]);
         assert!(output.status.success(), "a warning must not change the exit code");
         String::from_utf8_lossy(&output.stdout).contains("user nacos has a well-known password")
     };
-    let console = |node: &Node, token: &str| {
+    let console = |node: &AuthNode, token: &str| {
         node.send("GET", "/v3/console/nacre/me", token).json()["data"]["knownPasswords"].clone()
     };
     let user = node.create_user("plain", "dev:*:*", "r");
     node.admin_ok("PUT", "/v3/auth/user?username=nacos&newPassword=nacos");
-    node.admin = node.login("nacos", "nacos");
+    node.admin_token = node.login("nacos", "nacos");
     until("the metric is set", || metric(node, METRIC) == 1.0);
     assert!(status(node) && node.server.log_tail().contains("well-known password"));
-    assert_eq!((console(node, &node.admin), console(node, &user)), (json!(["nacos"]), json!([])));
+    assert_eq!(
+        (console(node, &node.admin_token), console(node, &user)),
+        (json!(["nacos"]), json!([]))
+    );
 
     node.admin_ok("PUT", &format!("/v3/auth/user?username=nacos&newPassword={PASSWORD}"));
-    node.admin = node.login("nacos", PASSWORD);
-    assert!(!status(node) && console(node, &node.admin) == json!([]));
+    node.admin_token = node.login("nacos", PASSWORD);
+    assert!(!status(node) && console(node, &node.admin_token) == json!([]));
     until("the metric is cleared", || metric(node, METRIC) == 0.0);
 }

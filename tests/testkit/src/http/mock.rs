@@ -75,7 +75,7 @@ pub const CLOSE: (&str, &str) = ("connection", "close");
 /// A server that runs until the test process exits.
 pub struct MockServer {
     port: u16,
-    connections: Arc<AtomicUsize>,
+    connection_count: Arc<AtomicUsize>,
 }
 
 impl MockServer {
@@ -85,7 +85,7 @@ impl MockServer {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port = listener.local_addr().expect("its address").port();
         let (handler, connections) = (Arc::new(Mutex::new(handler)), Arc::new(AtomicUsize::new(0)));
-        let server = Self { port, connections: connections.clone() };
+        let server = Self { port, connection_count: connections.clone() };
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 connections.fetch_add(1, SeqCst);
@@ -100,8 +100,8 @@ impl MockServer {
         self.port
     }
 
-    pub fn connections(&self) -> usize {
-        self.connections.load(SeqCst)
+    pub fn connection_count(&self) -> usize {
+        self.connection_count.load(SeqCst)
     }
 }
 

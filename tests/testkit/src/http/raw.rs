@@ -26,7 +26,7 @@ impl RawConnection {
         let _ = self.0.get_mut().write_all(bytes);
     }
 
-    pub fn end(&mut self) {
+    pub fn shutdown_write(&mut self) {
         let _ = self.0.get_ref().shutdown(Shutdown::Write);
     }
 
@@ -42,12 +42,12 @@ impl RawConnection {
         lines: &str,
         body: &[u8],
     ) -> Response {
-        self.begin(method, target, lines, body);
-        self.response_to(method).unwrap_or_else(|| panic!("no response to {method} {target}"))
+        self.send_request(method, target, lines, body);
+        self.read_response_to(method).unwrap_or_else(|| panic!("no response to {method} {target}"))
     }
 
     /// Sends a request without reading the response.
-    pub fn begin(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) {
+    pub fn send_request(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) {
         let length = match body.is_empty() && method == "GET" {
             true => String::new(),
             false => format!("content-length: {}\r\n", body.len()),
@@ -59,10 +59,10 @@ impl RawConnection {
 
     /// The next response; `None` if the server closed the connection.
     pub fn response(&mut self) -> Option<Response> {
-        self.response_to("GET")
+        self.read_response_to("GET")
     }
 
-    fn response_to(&mut self, method: &str) -> Option<Response> {
+    fn read_response_to(&mut self, method: &str) -> Option<Response> {
         let head = read_head(&mut self.0)?;
         let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut parsed = httparse::Response::new(&mut headers);

@@ -96,9 +96,9 @@ impl Service for TestService {
         let is_compressed = std::mem::take(&mut self.is_compressed);
         let replies = match method.id {
             EMPTY => Ok(vec![last_message(&())]),
-            UNARY => self.unary(stream, message, is_compressed),
-            INPUT => self.streaming_input(stream, message, is_compressed),
-            _ => streaming_output(message),
+            UNARY => self.handle_unary(stream, message, is_compressed),
+            INPUT => self.handle_streaming_input(stream, message, is_compressed),
+            _ => handle_streaming_output(message),
         };
         let malformed =
             |error: DecodeError| vec![Reply::Fail(Status::Internal, format!("malformed: {error}"))];
@@ -164,7 +164,7 @@ fn check_compression(expected: Option<BoolValue>, is_compressed: bool) -> Option
     is_wrong.then_some(Reply::Fail(Status::InvalidArgument, text))
 }
 
-fn streaming_output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
+fn handle_streaming_output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
     let request = StreamingOutputCallRequest::decode(message)?;
     let parameters = request.response_parameters.into_iter();
     let mut replies: Vec<_> =
@@ -174,7 +174,7 @@ fn streaming_output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
 }
 
 impl TestService {
-    fn unary(
+    fn handle_unary(
         &mut self,
         stream: u32,
         message: &[u8],
@@ -192,7 +192,7 @@ impl TestService {
         Ok(vec![payload(request.response_size, request.response_compressed, true)])
     }
 
-    fn streaming_input(
+    fn handle_streaming_input(
         &mut self,
         stream: u32,
         message: &[u8],

@@ -16,7 +16,7 @@ impl Clock {
         Self { control }
     }
 
-    pub fn attach(&self, command: &mut Command) {
+    pub fn preload_into(&self, command: &mut Command) {
         static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
         if self.control.exists() {
             preload(command, LIBRARY.get_or_init(|| build_library("crash/clock_shift.c")));

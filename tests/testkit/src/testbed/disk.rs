@@ -31,7 +31,7 @@ impl Disk {
         Self { control, fault: None }
     }
 
-    pub fn attach(&self, command: &mut Command) {
+    pub fn preload_into(&self, command: &mut Command) {
         static LIBRARY: OnceLock<PathBuf> = OnceLock::new();
         preload(command, LIBRARY.get_or_init(|| build_library("testkit/src/testbed/disk.c")));
         command.env("TESTBED_DISK_FAULTS", &self.control);

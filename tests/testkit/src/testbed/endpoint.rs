@@ -30,7 +30,7 @@ impl Endpoint {
         self.ip
     }
 
-    pub fn http(&self) -> SocketAddr {
+    pub fn http_address(&self) -> SocketAddr {
         (self.ip, HTTP_PORT).into()
     }
 
@@ -87,7 +87,7 @@ impl Endpoint {
     }
 
     /// The content of a config, or `None` if the node responds that it does not exist.
-    pub fn read(&self, data_id: &str) -> Result<Option<String>, String> {
+    pub fn read_config(&self, data_id: &str) -> Result<Option<String>, String> {
         Ok(self.read_with_md5(data_id)?.map(|(content, _)| content))
     }
 

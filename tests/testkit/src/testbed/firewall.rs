@@ -91,7 +91,7 @@ impl Firewall {
         self.rules.clear();
     }
 
-    pub fn accept(&mut self) -> u64 {
+    pub fn next_connection_number(&mut self) -> u64 {
         self.accepted += 1;
         self.accepted - 1
     }
@@ -135,7 +135,7 @@ const LINK_REQUEST_BYTES: usize = 8 + 1 + 4;
 /// The traffic is encrypted, but record lengths are visible. The first request is the third
 /// encrypted record, after the end of the TLS handshake and the hello. A core link request is
 /// recognized by its unique length.
-pub(super) fn classify(mut sent: &[u8]) -> Option<ConnectionKind> {
+pub(super) fn classify_connection(mut sent: &[u8]) -> Option<ConnectionKind> {
     let records = std::iter::from_fn(|| {
         let [content_type, _, _, high, low] = *sent.first_chunk::<TLS_HEADER_BYTES>()?;
         let length = usize::from(u16::from_be_bytes([high, low]));

@@ -5,7 +5,7 @@
 //! advertises host `n + 128`, where the proxy listens on the peer port while the node runs.
 
 use super::endpoint::HTTP_PORT;
-use super::firewall::{Connection, ConnectionAge, Firewall, Rule, RuleAction, classify};
+use super::firewall::{Connection, ConnectionAge, Firewall, Rule, RuleAction, classify_connection};
 use super::socket_owner::{owns_socket, socket_inode};
 use futures_lite::future;
 use rustix::net::sockopt::set_socket_linger;
@@ -119,10 +119,10 @@ impl Network {
         let reservation = (0..1_000).find_map(reserve).expect("a free loopback subnet");
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
         let (handle, task) = (runtime.handle().clone(), runtime.spawn(future::pending::<()>()));
-        let lifetime = task.abort_handle();
+        let abort = task.abort_handle();
         std::thread::spawn(move || runtime.block_on(task));
         let (state, listeners) = Default::default();
-        Arc::new(Self { reservation, state, runtime: handle, keep_alive_task: lifetime, listeners })
+        Arc::new(Self { reservation, state, runtime: handle, keep_alive_task: abort, listeners })
     }
 
     pub fn allocate_ip(&self) -> Ipv4Addr {
@@ -227,13 +227,13 @@ impl Drop for Network {
 }
 
 /// The advertised address of the node that listens on `ip`.
-pub fn advertised(ip: Ipv4Addr) -> Ipv4Addr {
+pub fn advertised_ip(ip: Ipv4Addr) -> Ipv4Addr {
     Ipv4Addr::from_bits(ip.to_bits() | ADVERTISED_BIT)
 }
 
 /// The address that peers connect to for the node that listens on `ip`.
 pub fn peer_address(ip: Ipv4Addr) -> SocketAddr {
-    (advertised(ip), PEER_PORT).into()
+    (advertised_ip(ip), PEER_PORT).into()
 }
 
 /// Forwards one connection to the node `to` until either side closes it.
@@ -248,7 +248,7 @@ async fn forward(
     else {
         unreachable!("the proxy listens on IPv4")
     };
-    let number = state.lock().firewall.accept();
+    let number = state.lock().firewall.next_connection_number();
     let running = state.lock().running.clone();
     // Find the source node on another thread, so that new connections do not delay others.
     let owner = tokio::task::spawn_blocking(move || {
@@ -257,10 +257,10 @@ async fn forward(
     });
     let Some((from, _)) = owner.await? else { return Ok(()) };
     let connection = Mutex::new(Connection { number, from, to, kind: None });
-    let flow = Flow { state, connection };
+    let flow = ProxiedConnection { state, connection };
     let mut server = None;
     let relays = async {
-        flow.wait_passable((from, to)).await?;
+        flow.wait_until_unblocked((from, to)).await?;
         let socket = TcpSocket::new_v4()?;
         socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES)?;
         let server = server.insert(socket.connect((ip, PEER_PORT).into()).await?);
@@ -271,7 +271,7 @@ async fn forward(
         future::or(requests, relay(&flow, (to, from), from_server, to_client)).await
     };
     let outcome = future::or(flow.fail_when_rejected(), relays).await;
-    if flow.action() == Some(RuleAction::Reject) {
+    if flow.firewall_action() == Some(RuleAction::Reject) {
         for stream in server.iter().chain([&client]) {
             set_socket_linger(stream, Some(Duration::ZERO))?;
         }
@@ -280,17 +280,17 @@ async fn forward(
 }
 
 /// A connection, and the faults that apply to it.
-struct Flow {
+struct ProxiedConnection {
     state: NetworkState,
     connection: Mutex<Connection>,
 }
 
-impl Flow {
+impl ProxiedConnection {
     fn connection(&self) -> MutexGuard<'_, Connection> {
         self.connection.lock().expect("the proxy has not panicked")
     }
 
-    fn action(&self) -> Option<RuleAction> {
+    fn firewall_action(&self) -> Option<RuleAction> {
         let connection = *self.connection();
         self.state.lock().firewall.action(connection)
     }
@@ -298,17 +298,17 @@ impl Flow {
     /// Fails as soon as a rule rejects the connection, even if it is idle.
     async fn fail_when_rejected(&self) -> io::Result<()> {
         let mut rule_added = self.state.lock().rule_added.subscribe();
-        while self.action() != Some(RuleAction::Reject) {
+        while self.firewall_action() != Some(RuleAction::Reject) {
             rule_added.changed().await.expect("the state holds the sender");
         }
         Err(io::ErrorKind::ConnectionReset.into())
     }
 
     /// Waits while the traffic in `direction` is dropped. Fails after [`CUT_TIMEOUT`].
-    async fn wait_passable(&self, direction: Direction) -> io::Result<()> {
+    async fn wait_until_unblocked(&self, direction: Direction) -> io::Result<()> {
         let deadline = Instant::now() + CUT_TIMEOUT;
         loop {
-            match self.action() {
+            match self.firewall_action() {
                 Some(RuleAction::Reject) => return Err(io::ErrorKind::ConnectionReset.into()),
                 None if !self.state.link(direction).is_cut => return Ok(()),
                 _ if Instant::now() > deadline => return Err(io::ErrorKind::TimedOut.into()),
@@ -320,7 +320,7 @@ impl Flow {
 
 /// Relays one direction of a connection until EOF has been delivered.
 async fn relay(
-    flow: &Flow,
+    flow: &ProxiedConnection,
     direction: Direction,
     mut reader: ReadHalf<'_>,
     mut writer: WriteHalf<'_>,
@@ -334,7 +334,7 @@ async fn relay(
     let mut buffer = vec![0; CHUNK_BYTES];
     loop {
         while let Some((_, chunk)) = in_flight.front().filter(|(at, _)| *at <= Instant::now()) {
-            flow.wait_passable(direction).await?;
+            flow.wait_until_unblocked(direction).await?;
             if chunk.is_empty() {
                 return Ok(());
             }
@@ -353,7 +353,7 @@ async fn relay(
             count = read, if !has_ended => {
                 if let Some(bytes) = &mut opening {
                     bytes.extend_from_slice(&buffer[..count]);
-                    let kind = classify(bytes);
+                    let kind = classify_connection(bytes);
                     flow.connection().kind = kind;
                     opening.take_if(|_| kind.is_some());
                 }

@@ -3,7 +3,7 @@
 use super::clock::Clock;
 use super::disk::{Disk, remove_directory};
 use super::endpoint::{Endpoint, HTTP_PORT};
-use super::network::{Network, advertised};
+use super::network::{Network, advertised_ip};
 use super::wait_for;
 use crate::server::binary;
 use rustix::process::{Pid, Signal, kill_process};
@@ -32,12 +32,12 @@ pub struct Node {
 }
 
 /// The result of `nacre status --json`.
-pub struct Status {
+pub struct NodeStatus {
     pub code: Option<i32>,
     pub json: Value,
 }
 
-impl Status {
+impl NodeStatus {
     pub fn cluster_id(&self) -> String {
         self.json["store"]["cluster"].as_str().unwrap_or_default().to_owned()
     }
@@ -76,7 +76,7 @@ impl Node {
 
     /// The address under which this node appears in member lists.
     pub fn address(&self) -> String {
-        format!("{}:{HTTP_PORT}", advertised(self.endpoint.ip()))
+        format!("{}:{HTTP_PORT}", advertised_ip(self.endpoint.ip()))
     }
 
     pub fn change_address(&mut self) {
@@ -98,7 +98,7 @@ impl Node {
             .expect("write");
         let defaults = [
             format!("nacos.member.list={}", self.member_list.join(",")),
-            format!("nacos.inetutils.ip-address={}", advertised(ip)),
+            format!("nacos.inetutils.ip-address={}", advertised_ip(ip)),
             "nacos.deployment.type=server".to_owned(),
             "nacre.log=warn,openraft=error,nacre=info,nacre::audit=off".to_owned(),
         ];
@@ -107,8 +107,8 @@ impl Node {
         command.arg("--data").arg(&self.data);
         command.args(defaults.iter().chain(&self.settings).flat_map(|setting| ["-D", setting]));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("share the log")).stderr(log);
-        self.disk.attach(&mut command);
-        self.clock.attach(&mut command);
+        self.disk.preload_into(&mut command);
+        self.clock.preload_into(&mut command);
         let process = command.spawn().expect("start a node");
         self.network.attach(self.index, ip, process.id());
         self.process = Some(process);
@@ -163,10 +163,10 @@ impl Node {
         if output.status.success() { Ok(text) } else { Err(text) }
     }
 
-    pub fn status(&self) -> Status {
+    pub fn status(&self) -> NodeStatus {
         let output = self.command(&["status", "--json"]).output().expect("run nacre status");
         let json = serde_json::from_slice(&output.stdout).unwrap_or_default();
-        Status { code: output.status.code(), json }
+        NodeStatus { code: output.status.code(), json }
     }
 
     /// The output of all runs of this node.
