@@ -157,8 +157,7 @@ sdk_tests! {
         service_rejects_mixed_instance_kinds;
 }
 
-// HTTP clients: heartbeats keep their instances alive, and they receive changes by UDP push or
-// polling.
+// HTTP clients, which send heartbeats and receive changes by UDP push or by polling.
 sdk_tests! {
     properties_http:
     java_1_4_8 is "java-1.4.8":
@@ -177,7 +176,7 @@ sdk_tests! {
         expires_without_heartbeats reregisters_after_restart config_operations_work;
 }
 
-// Clients of both protocols on a server that requires a login.
+// Clients of both protocols (HTTP and gRPC) against a server that requires authentication.
 sdk_tests! {
     properties_auth:
     java_3_2_1_auth is "java-3.2.1": logs_in_is_denied_and_recovers;

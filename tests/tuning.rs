@@ -28,7 +28,6 @@ fn temp_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()))
 }
 
-/// All values of a setting in the systemd unit, in order.
 fn unit_values(setting: &str) -> Vec<String> {
     let unit = fs::read_to_string(tuning_file("systemd/nacre.service")).expect("the unit");
     let values = unit.lines().filter_map(|line| line.strip_prefix(setting)?.strip_prefix('='));
@@ -66,7 +65,6 @@ impl ConfinedServer {
         Self { child, host, data, log: lines }
     }
 
-    /// Exports configs, which starts a background thread to build the archive.
     fn export_configs(&self) {
         let address = SocketAddr::new(self.host.parse().expect("an IP address"), 8848);
         send_ok(address, "GET", "/nacos/v3/admin/cs/config/export");

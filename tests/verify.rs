@@ -38,7 +38,6 @@ impl Machine for CommandList {
     fn finish_load(&mut self) {}
 }
 
-/// A data directory, removed on drop.
 struct DataDir(PathBuf);
 
 impl DataDir {
@@ -48,7 +47,6 @@ impl DataDir {
         DataDir(path)
     }
 
-    /// Starts a Raft group, commits 100 commands, and stops it.
     fn populate(&self) {
         let disk =
             StorageThreads::start(Arc::new(Directory::new(&self.0.join(DIR)).unwrap())).unwrap();

@@ -5,7 +5,7 @@
 pub struct Quirks {
     /// The client cannot parse a `ServiceInfo` without `allIPs`, the Nacos 2.x name of `allIps`.
     pub requires_legacy_all_ips: bool,
-    /// The client caches a subscribe response even if a newer push has overtaken it.
+    /// The client caches a subscribe response even if it has already received a newer push.
     pub caches_stale_responses: bool,
     /// After a reconnect, the client ignores the subscribe response, and caches the first push
     /// whatever its revision.
@@ -49,7 +49,6 @@ pub fn may_lack_gzip_support(
     has_client_version || is_sdk(user_agent) || accept_encoding.contains("sdch")
 }
 
-/// Whether a `User-Agent` or `Client-Version` is that of a Nacos SDK.
 pub fn is_sdk(agent: &str) -> bool {
     agent.get(..5).is_some_and(|start| start.eq_ignore_ascii_case("nacos"))
 }

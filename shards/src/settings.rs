@@ -4,7 +4,7 @@ use crate::config;
 use crate::limits::{PUSH_WINDOW, PushWindowLimits, QueueLimits, STORM_ARRIVALS_PER_WINDOW};
 use crate::naming::rules::NamingSettings;
 
-/// Times are in milliseconds. The defaults are those of Nacos (`ops.md` 3).
+/// Shard settings. Times are in milliseconds. The defaults are those of Nacos (`ops.md` 3).
 #[derive(Debug, Clone)]
 pub struct Settings {
     /// `nacre.connection.idle-ms`: after this idle time a client gets a detection request.
@@ -18,12 +18,12 @@ pub struct Settings {
     /// `nacos.naming.push.pushTaskDelay`: delays every push. If unset, the first change is pushed
     /// immediately, and later ones are coalesced for up to [`Settings::push_coalesce_ms`].
     pub push_delay_ms: Option<u32>,
-    /// How long a newer state waits for the acknowledgement of the previous push.
+    /// How long a new push waits for the client to acknowledge the previous one.
     pub push_coalesce_ms: u32,
     /// Paces the fan-out of large lists and configs. The simulation uses a small window.
     pub push_window: PushWindowLimits,
-    /// Connection setups per core and [`crate::limits::STORM_WINDOW_MS`] that, if sustained, count
-    /// as a reconnect storm. With 0, the core is always in storm mode.
+    /// The sustained number of new connections per core and [`crate::limits::STORM_WINDOW_MS`] that
+    /// counts as a reconnect storm. With 0, the core is always in storm mode.
     pub storm_arrivals: u64,
     /// `nacos.naming.push.pushTaskTimeout`: a push fails unless acknowledged within this time.
     pub push_timeout_ms: u32,
@@ -35,7 +35,7 @@ pub struct Settings {
     pub has_peers: bool,
     /// True if clients may see a config before this node does: in a cluster or with an external DB.
     pub configs_may_lag: bool,
-    /// True if the abilities of the AI registry are announced to clients.
+    /// Whether the server announces the AI registry's capabilities to clients.
     pub has_ai: bool,
     pub naming: NamingSettings,
     pub config: config::rules::ConfigSettings,
@@ -49,32 +49,32 @@ pub struct Settings {
 /// Realistic bugs that test builds can inject, to verify that the simulation finds them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PlantedBug {
-    /// An acknowledgement drops the newer state that was waiting to be pushed.
+    /// Injected bug: a push acknowledgement discards the newer state that is waiting to be pushed.
     AckDropsDeferredPush,
-    /// A subscriber that leaves moves the cursor of a fan-out in progress.
+    /// Injected bug: unsubscribing moves the cursor of a push fan-out that is in progress.
     UnsubscribeMovesCursor,
-    /// The instances of a disconnected client are withdrawn only if the queue has capacity at once.
+    /// Injected bug: a disconnected client's instances stay registered if the queue is full.
     WithdrawIsRefusable,
-    /// A later request overtakes one that waits for queue capacity.
+    /// Injected bug: a later request overtakes one that is waiting for queue capacity.
     WaitingIsOvertaken,
-    /// The response to a subscription updates the client's record even if the client has
-    /// unsubscribed meanwhile.
+    /// Injected bug: a late response to a subscribe request records the subscription although the
+    /// client has unsubscribed meanwhile.
     LateReplySubscribes,
-    /// A push in flight is wrongly assumed to include a later change.
+    /// Injected bug: a push in flight is assumed to include a change that came later.
     PushInFlightCovers,
-    /// Changes are not sent to one peer, which gets them only through digest comparison.
+    /// Injected bug: one peer is sent no changes, and gets them only through digest comparison.
     DeltaIsDropped,
-    /// Slots whose digests differ from those of another node are not resent.
+    /// Injected bug: slots whose digests differ from those of another node are not resent.
     RepairIsSkipped,
-    /// Late messages on a replaced link between nodes are still applied.
+    /// Injected bug: late messages on a replaced link between nodes are still applied.
     OldLinkCounts,
-    /// The instances of a redirected client are withdrawn with its connection.
+    /// Injected bug: a redirected client's instances are removed when its connection closes.
     RedirectWithdraws,
-    /// The connection of a redirected client is closed as soon as it acknowledges the redirect.
+    /// Injected bug: a client's connection is closed as soon as it acknowledges a redirect.
     RedirectClosesEarly,
-    /// The instances of an unreachable member expire like those of one that is down.
+    /// Injected bug: an unreachable member's instances expire as if the member were down.
     UnreachableIsDown,
-    /// A member counts as reachable although the link to one of its cores is broken.
+    /// Injected bug: a member counts as reachable although the link to one of its cores is broken.
     BrokenLinkIsIgnored,
 }
 

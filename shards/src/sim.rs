@@ -63,7 +63,7 @@ pub struct Summary {
     pub fuzzy_pushes: u64,
     pub failed_pushes: u64,
     pub coalesced: u64,
-    /// Batches applied by the log.
+    /// Number of command batches that were applied from the log.
     pub commits: u64,
     pub config_notifications: u64,
     pub coalesced_notifications: u64,

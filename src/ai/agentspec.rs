@@ -47,7 +47,6 @@ async fn search(cx: &Context) -> Result<Response> {
     search::search_page::<AgentSpec>(cx, "keyword").await
 }
 
-/// Returns a version's card without the content of its resources.
 async fn get_version_metadata(cx: &Context) -> Result<Response> {
     let record = Resources::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
     read::card_response::<AgentSpec>(

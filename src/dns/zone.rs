@@ -25,7 +25,7 @@ const PUBLIC: &[u8] = b"public";
 pub struct Zone {
     /// The zone name in wire format, in lower case.
     wire: Box<[u8]>,
-    /// The group and the namespace of names that specify none.
+    /// The group and the namespace to use when a queried name does not specify them.
     defaults: [Cow<'static, [u8]>; 2],
 }
 
@@ -35,7 +35,7 @@ pub enum NameKind {
     Apex,
     Service(ServiceQuery),
     Address(IpAddr),
-    /// A name that can never exist.
+    /// A name inside the zone that cannot denote any service or address.
     Invalid,
 }
 
@@ -44,11 +44,11 @@ pub struct ServiceQuery {
     pub label: ServiceLabels,
     /// The name has an SRV prefix, so it has only SRV records.
     pub srv_only: bool,
-    /// Whether the name could be the parent of a name that encodes an IP address.
+    /// Whether prepending labels to the queried name could yield a name that encodes an IP address.
     pub has_addresses_below: bool,
 }
 
-/// The labels of a service, its group and its namespace in one string: the cache key.
+/// A service's name, group and namespace labels in one string, used as the DNS cache key.
 #[derive(Debug, Clone, Copy)]
 pub struct ServiceLabels {
     bytes: [u8; 3 * (LABEL_BYTES_MAX + 1)],
@@ -65,8 +65,8 @@ impl ServiceLabels {
             if at > 0 {
                 label.push(b'.');
             }
-            // Namespace IDs are only lower-cased. Service and group labels are normalized but keep
-            // their underscores, because in a short name they may denote a namespace.
+            // Namespace IDs are only lower-cased. The first two labels are normalized, but keep
+            // underscores, because in a shorter name either may turn out to be a namespace.
             let byte = |byte: &u8| if at < 2 && *byte != b'_' { label_byte(*byte) } else { *byte };
             part.iter().for_each(|raw| label.push(byte(raw)));
         }
@@ -78,7 +78,7 @@ impl ServiceLabels {
         self.len += 1;
     }
 
-    /// Replaces the namespace with its configured spelling.
+    /// Replaces the namespace label with `namespace`, the spelling used in the settings.
     pub fn with_namespace(mut self, namespace: &str) -> Self {
         let dots = self.key().iter().enumerate().filter(|(_, byte)| **byte == b'.');
         let start = dots.map(|(at, _)| at + 1).nth(1).unwrap_or_default();
@@ -91,7 +91,7 @@ impl ServiceLabels {
         &self.bytes[..usize::from(self.len)]
     }
 
-    /// Service, group and namespace. `None` if the namespace is not UTF-8.
+    /// Splits into service, group and namespace. Returns `None` if the namespace is not UTF-8.
     pub fn parts(&self) -> Option<[&str; 3]> {
         let mut parts = str::from_utf8(&self.key()[1..]).ok()?.splitn(3, '.');
         Some([parts.next()?, parts.next()?, parts.next()?])
@@ -126,7 +126,7 @@ impl Zone {
         &self.wire
     }
 
-    /// The length of the name's prefix before the zone; `None` if the name is outside the zone.
+    /// The length in bytes of the labels before the zone; `None` if `name` is outside the zone.
     pub fn prefix_len(&self, name: &DomainName) -> Option<usize> {
         let wire = name.wire();
         let at = wire.len().checked_sub(self.wire.len())?;

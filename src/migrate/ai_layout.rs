@@ -60,8 +60,8 @@ pub fn may_belong_to_resource(Name { group, data_id, .. }: &Name) -> bool {
         || !ConfigClass::from_key(group, data_id).is_user()
 }
 
-/// Returns true for records and MCP indexes, which control the existence and visibility of
-/// resources regardless of their content.
+/// Whether a config is an AI resource record or an MCP index. Such configs control whether a
+/// resource exists and is visible, regardless of their content.
 pub fn is_record_or_mcp_index(name: &Name) -> bool {
     matches!(&*name.group, AI_RECORD_GROUP | MCP_INDEX_GROUP)
 }
@@ -78,17 +78,17 @@ pub fn is_tombstone(record: &Value) -> bool {
 /// The configs of one namespace's AI registry on one server, and the resources that own them.
 #[derive(Debug, Default)]
 pub struct Layout {
-    /// The configs in the registry's groups. Applications may use some of these groups too.
+    /// All configs in the groups that the AI registry uses, including any that applications own.
     pub configs: BTreeMap<Name, ConfigRow>,
-    /// The root configs (records and indexes). A resource exists as long as it has one.
+    /// The configs (records and indexes) that define AI resources. A resource needs at least one.
     pub roots: Vec<(ResourceId, Name)>,
-    /// The records, including those of deleted resources.
+    /// The record of each AI resource, including the records of deleted resources.
     pub records: BTreeMap<ResourceId, Value>,
-    /// The records of deleted resources.
+    /// The names of the tombstone records that deleted AI resources leave behind.
     pub tombstones: BTreeSet<Name>,
     /// Deleted resources whose configs are still being removed.
     pub deleting: BTreeSet<ResourceId>,
-    /// The type and name of each resource, for messages.
+    /// The type and name of each AI resource, as shown in messages.
     pub titles: BTreeMap<ResourceId, String>,
     /// Maps a group and a name or name prefix to the owning resource. A prefix is empty or ends
     /// with a separator.
@@ -96,7 +96,6 @@ pub struct Layout {
 }
 
 impl Layout {
-    /// Reads the records and indexes among `configs`.
     pub fn read(
         configs: Vec<ConfigRow>,
         jobs: usize,
@@ -121,7 +120,6 @@ impl Layout {
         Ok(layout)
     }
 
-    /// The resource to which a config or a service belongs.
     pub fn owner(&self, group: &str, name: &str) -> Option<&ResourceId> {
         if !is_registry_group(group) {
             return None;
@@ -151,7 +149,7 @@ impl Layout {
         row.filter(|_| is_reservation && is_missing && is_settled)
     }
 
-    /// Treats each unowned projection as a separate resource, for when records cannot be read.
+    /// Treats ownerless Nacos-format copies as separate resources, for when records are unreadable.
     pub fn isolate_projections(&mut self) {
         let is_unowned =
             |name: &&Name| is_projection(name) && self.owner(&name.group, &name.data_id).is_none();

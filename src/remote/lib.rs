@@ -142,7 +142,7 @@ fn with_session<T>(
     };
     namespace::check_session_namespace(&session)?;
     if is_watch {
-        // Connect first, so that a wrong password is tried only once.
+        // Connect first, or both the namespace check and the command would try a wrong password.
         session.client.cluster_id()?;
         namespace::warn_if_unknown(&session);
     }

@@ -43,7 +43,6 @@ pub fn note_lines(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {text}");
 }
 
-/// Terminates every line of `content` with a line feed, for display.
 pub fn with_line_feeds(content: &str) -> String {
     content.lines().flat_map(|line| [line, "\n"]).collect()
 }
@@ -60,7 +59,6 @@ pub fn pluralize(number: usize, noun: &str) -> String {
     format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Formats Unix milliseconds as a date and time in UTC.
 pub fn format_time(unix_ms: u64) -> String {
     plain_date(unix_ms).split('.').next().unwrap_or_default().to_owned()
 }

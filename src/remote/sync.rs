@@ -61,9 +61,9 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
         }
     };
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
-    // Only the first pull records baselines on the server. After a later pull, a baseline would let
-    // another checkout revert or prune the files until they are committed. `is_first` ignores
-    // `--group`.
+    // Only the first pull records baselines (last-synced MD5s) on the server. Those of a later pull
+    // would let another checkout revert or prune files that are not committed yet. `is_first`
+    // considers all groups, regardless of `--group`.
     let is_first = !workspace.sources.contains(&workspace.source)
         && directory.scan(None).is_ok_and(|files| files.is_empty());
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
@@ -193,8 +193,8 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
     report.finish(result.and(delivery::check_delivered(&pending)), &pending)
 }
 
-/// Returns the versions that `--wait` waits for. Includes unchanged configs, because an earlier run
-/// may have published them.
+/// Returns the config versions that `--wait` expects clients to receive. Includes unchanged
+/// configs, because an earlier run may have just published them.
 fn expected_versions(session: &Session, items: &[Item]) -> Result<Vec<ExpectedVersion>, Error> {
     let mut expected = Vec::new();
     for item in items.iter().filter(|item| item.content.is_some() || item.action.is_write()) {
@@ -276,7 +276,6 @@ enum PlanMode {
     Apply { force: bool },
 }
 
-/// Plans an apply and validates the files that it would publish.
 fn plan_apply(
     session: &Session,
     options: &Diff,
@@ -286,7 +285,7 @@ fn plan_apply(
     let path = &options.scope.directory;
     let decide = |versions: &ConfigVersions| match mode {
         PlanMode::Apply { force } => plan::decide_apply(versions, options.prune, force),
-        // Plan as `apply` would once this diff has been recorded.
+        // Preview what `apply` would do after this diff has been recorded as reviewed.
         PlanMode::Diff => plan::decide_apply(&versions.after_diff(), options.prune, false),
     };
     let mut workspace =
@@ -357,7 +356,7 @@ fn download_each(
     Ok(())
 }
 
-/// Reads the version of a config that the plan is based on.
+/// Reads the server's version of a config, which the sync plan was computed from.
 fn read_planned_version(session: &Session, item: &Item) -> Result<Option<api::Config>, Error> {
     // A new config needs no read, because its write is conditional on its absence.
     if item.versions.server.is_none() {

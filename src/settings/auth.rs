@@ -217,8 +217,8 @@ pub(super) fn is_publicly_known_key(value: &str) -> bool {
     token::is_well_known_key(value.trim_matches(['"', '\'']).trim_start_matches('-'))
 }
 
-/// Whether a signing key was inherited from the example files of Nacos or its images. The generated
-/// key replaces it. A published key on the command line is a deliberate choice, and an error.
+/// Whether a signing key comes from the example files or images of Nacos; a generated key then
+/// replaces it. False for a command-line flag, where such a key is deliberate and is rejected.
 fn is_nacos_default(value: &str, origin: &Origin) -> bool {
     !matches!(origin, Origin::Flag { .. }) && is_publicly_known_key(value)
 }

@@ -104,7 +104,6 @@ fn read_zone(reader: &mut Reader<'_>) -> Option<Zone> {
     Some(zone?.with_defaults(&reader.text(&keys::DNS_GROUP).0, &namespace))
 }
 
-/// Parses a list setting, and reports the first invalid entry.
 fn read_list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Option<T>) -> Vec<T> {
     let (value, origin) = reader.text(key);
     let parts = list::words(&value);

@@ -34,7 +34,7 @@ pub struct DataDirError(pub String);
 #[derive(Clone, Copy)]
 enum OpenerKind {
     Node,
-    /// A command-line tool. Its errors must not suggest a `chown` away from the node's user.
+    /// A command-line tool. Its errors must not suggest `chown`, which could lock the node out.
     Tool,
 }
 
@@ -131,8 +131,7 @@ impl DataDirectory {
 
 impl Drop for DataDirectory {
     fn drop(&mut self) {
-        // If clearing the pid fails, the next start assumes a crash and may wait longer for its
-        // ports.
+        // If this fails, the next start assumes a crash and may wait longer for its ports.
         let _ = write_holder_pid(&self.lock, "");
     }
 }
@@ -143,8 +142,8 @@ fn try_lock_exclusive(file: &File) -> io::Result<()> {
     if done == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-/// Overwrites the lock file with a fixed-width pid. Truncating could give up the file's block on a
-/// full disk and prevent startup. If there is no space for the pid, the lock is still valid.
+/// Overwrites the lock file with a fixed-width pid, because truncating would free its block, which
+/// a full disk might not give back. The lock is valid even if the pid cannot be written.
 fn write_holder_pid(lock: &File, name: &str) -> io::Result<()> {
     let holder = format!("{name:<HOLDER_WIDTH$}\n");
     match lock.write_all_at(holder.as_bytes(), 0) {

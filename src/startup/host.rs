@@ -7,7 +7,6 @@ use std::os::fd::{FromRawFd, OwnedFd};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
-    /// The kernel release, as in `uname -r`.
     pub kernel: String,
     /// The result of creating a ring with the engine's flags; the error is an errno.
     pub ring: Result<(), i32>,
@@ -86,7 +85,7 @@ const _: () = assert!(size_of::<RingParams>() == 120);
 /// DEFER_TASKRUN needs Linux 6.1.
 const RING_FLAGS: u32 = 1 << 9 | 1 << 12 | 1 << 13;
 
-/// Creates the smallest ring with the engine's flags and closes it again.
+/// Tests for io_uring support by creating and closing a minimal ring with the engine's flags.
 fn probe_ring() -> Result<(), i32> {
     let mut params = RingParams { flags: RING_FLAGS, ..RingParams::default() };
     // SAFETY: the kernel reads and writes one io_uring_params, whose size is asserted above, and
@@ -100,7 +99,6 @@ fn probe_ring() -> Result<(), i32> {
     Ok(())
 }
 
-/// Returns the soft and the hard limit; `u64::MAX` means unlimited.
 fn get_rlimit(resource: Resource) -> (u64, u64) {
     let limit = getrlimit(resource);
     (limit.current.unwrap_or(u64::MAX), limit.maximum.unwrap_or(u64::MAX))

@@ -15,21 +15,20 @@ use std::rc::Rc;
 pub struct ClusterNames(RefCell<HashMap<ServiceKey, Vec<Rc<str>>, ahash::RandomState>>);
 
 impl ClusterNames {
-    /// Records a name that the proxy has from an earlier stream.
+    /// Records a cluster name that the proxy received on an earlier stream.
     pub fn record(&self, names: &ResourceNames, name: &str) {
         if let Some(key) = names.service_of_cluster(name) {
             self.0.borrow_mut().entry(key).or_default().push(name.into());
         }
     }
 
-    /// The name of the service's cluster on this stream.
     pub fn get(&self, key: &ServiceKey, state: &ServiceState) -> Rc<str> {
         let mut adopted = self.0.borrow_mut();
         match adopted.get(key) {
             Some(names) if !names.contains(&state.cluster_name) => {
                 return Rc::clone(names.iter().min().unwrap_or(&state.cluster_name));
             }
-            // The proxy already uses the shared name, which is now stable, so drop the entry.
+            // The proxy uses the name that all streams share, so its override can be dropped.
             Some(_) => _ = adopted.remove(key),
             None => {}
         }

@@ -14,8 +14,8 @@ use nacre_transport::grpc::Status;
 use std::rc::Rc;
 
 impl Xds {
-    /// Wakes this core's streams when they are redirected, and when an isolation has ended and the
-    /// withheld resources are due. Never returns.
+    /// Runs forever, waking this core's streams when they must be redirected, and when this node
+    /// stops being isolated so that withheld resources can be sent.
     pub async fn watch_isolation(self: Rc<Self>) {
         let mut seen = self.readiness.stream_redirects();
         loop {
@@ -28,7 +28,7 @@ impl Xds {
         }
     }
 
-    /// Whether this node is isolated. Remembers an isolation, so even a short one wakes streams.
+    /// Whether this node is isolated. Records the fact, so even a brief isolation wakes streams.
     pub(crate) fn is_isolated(&self) -> bool {
         let is_isolated = self.readiness.is_isolated();
         self.was_isolated.update(|was_isolated| was_isolated || is_isolated);
@@ -37,7 +37,7 @@ impl Xds {
 }
 
 impl Session {
-    /// Fails if the client must use another node.
+    /// Returns an error if this node cannot serve the stream, so that the client tries another.
     pub fn check_node_available(&self) -> Result<(), RpcError> {
         self.xds.readiness.check_lists()?;
         match self.xds.readiness.stream_redirects() == self.redirects_at_start {
@@ -48,8 +48,7 @@ impl Session {
         }
     }
 
-    /// Whether to withhold a resource because the client's copy from an earlier stream may be
-    /// newer.
+    /// Whether to withhold a resource, as the client's copy from an earlier stream may be newer.
     pub fn should_withhold_resource(&self, watch: &Watch, entry: &WatchEntry) -> bool {
         entry.is_resumed
             && entry.sent.is_none()
@@ -58,8 +57,8 @@ impl Session {
             && !self.has_changed_since_reconnect(entry)
     }
 
-    /// Whether to withhold a wildcard response because the client's resource set may be newer. A
-    /// ServiceEntry includes endpoints, so that set is sent as soon as any service changes.
+    /// Whether an isolated node must withhold a wildcard response, as the client's set may be
+    /// newer. ServiceEntries contain endpoints, so they are sent as soon as any service changes.
     pub fn should_withhold_resource_set(&self, watch: &Watch) -> bool {
         watch.is_wildcard
             && self.xds.is_isolated()
@@ -67,13 +66,13 @@ impl Session {
                 || !watch.entries.values().any(|entry| self.has_changed_since_reconnect(entry)))
     }
 
-    /// Whether the entry's service has changed on this node since the client may have lost its
-    /// previous stream.
+    /// Whether the entry's service has changed here since the earliest time at which the client's
+    /// previous stream may have ended.
     fn has_changed_since_reconnect(&self, entry: &WatchEntry) -> bool {
         let Some(service) = &entry.service else { return false };
         service.state().is_some_and(|state| {
-            // Watching an unknown service creates it with the current time as revision: not a
-            // change.
+            // An unknown service gets the current time as its revision when it is first watched.
+            // That is not a change.
             let is_unknown = state.is_empty && state.revision() == service.first_seen_ms();
             !is_unknown && state.revision() + RECONNECT_GAP_MS > self.started_unix_ms
         })

@@ -13,14 +13,12 @@ use std::task::Poll;
 
 pub struct ServiceListWatcher {
     shard_client: ShardClient,
-    /// One cursor per core.
     cursors: Vec<Cursor>,
 }
 
-/// The position in one core's sequence of changes.
 #[derive(Default)]
 struct Cursor {
-    /// Number of the latest change.
+    /// The sequence number of the core's latest change to the service list.
     latest: Option<u64>,
     /// The long poll for the next change.
     pending: Option<Pin<Box<dyn Future<Output = Option<u64>>>>>,
@@ -31,7 +29,6 @@ impl ServiceListWatcher {
         Self { shard_client, cursors: (0..cores).map(|_| Cursor::default()).collect() }
     }
 
-    /// Starts watching from the current position.
     pub async fn start(&mut self) {
         for (core, cursor) in self.cursors.iter_mut().enumerate() {
             cursor.latest = poll_change(self.shard_client.clone(), Core(core as u16), None).await;

@@ -26,16 +26,16 @@ use std::time::{Duration, Instant};
 pub struct Session {
     pub xds: Rc<Xds>,
     pub protocol: Protocol,
-    /// The resource type, if the method serves only one.
+    /// The xDS resource type, if the stream's gRPC method serves only one type.
     pub fixed_type: Option<&'static str>,
     pub signal: Rc<ChangeSignal>,
     pub access: StreamAccess,
     pub watches: Vec<Watch>,
     /// True if the client is a gRPC library, which honours only locality weights.
     pub is_grpc_library: bool,
-    /// The entries that are derived from each service, by service id.
+    /// For each service id, the watch entries whose resources are built from that service.
     uses: HashMap<u64, ServiceUses, ahash::RandomState>,
-    /// The route entries whose rules have a service as destination, by service id.
+    /// For each service id, the route entries whose rules have that service as a destination.
     route_uses: HashMap<u64, HashSet<EntryRef, ahash::RandomState>, ahash::RandomState>,
     /// The last processed change of the service list; `None` without a wildcard subscription.
     last_list_change: Option<u64>,
@@ -53,7 +53,7 @@ pub struct Session {
 /// An index into `watches`, and the name of an entry in that watch.
 type EntryRef = (usize, Rc<str>);
 
-/// The entries derived from one service. Kept small: usually one or two, for thousands of services.
+/// The watch entries that depend on one service. Compact, as a stream may watch thousands of them.
 #[derive(Default)]
 struct ServiceUses {
     live: usize,
@@ -116,7 +116,7 @@ impl Session {
         }
     }
 
-    /// Subscribes to a resource. `service` is given for wildcard entries, else parsed from `name`.
+    /// Subscribes to a resource. Wildcard entries pass `service`; others derive it from `name`.
     pub fn add_entry(
         &mut self,
         watch_index: usize,
@@ -156,8 +156,7 @@ impl Session {
         self.uses.hasher()
     }
 
-    /// Watches the destinations of an entry's route rules, because routes contain their cluster
-    /// names.
+    /// Watches the services that an entry routes to, because routes contain their cluster names.
     fn watch_destinations(&mut self, at: usize, key: &Rc<str>) -> RpcResult<()> {
         let xds = Rc::clone(&self.xds);
         let Some(service) = xds.names.service(key) else { return Ok(()) };
@@ -186,7 +185,7 @@ impl Session {
         self.uses.contains_key(&service.id) || self.route_uses.contains_key(&service.id)
     }
 
-    /// Subscribes to changes of the service. Call it before the first use is recorded.
+    /// Subscribes to the service's changes if nothing uses it yet. Call it before adding a use.
     fn subscribe_on_first_use(&self, service: &WatchedService) {
         if !self.uses_service(service) {
             service.subscribe(&self.signal);
@@ -250,7 +249,6 @@ impl Session {
         self.xds.reregistration.remaining().max(grace.unwrap_or_default())
     }
 
-    /// Marks the entries that are affected by the changes as dirty.
     pub fn on_changes(&mut self, changes: &Changes) -> RpcResult<()> {
         for id in &changes.services {
             let routes = self.route_uses.get(id).into_iter().flatten();
@@ -285,7 +283,7 @@ impl Session {
                 continue;
             }
             if self.watches[at].kind == Kind::ServiceEntry {
-                // A new or removed service can change the host of another through a name collision.
+                // Adding or removing a service can change another's host name if the names collide.
                 self.watches[at].mark_all_dirty();
             }
             let changes = match &changes {
@@ -319,12 +317,11 @@ impl Session {
             return ResolvedResource::Absent;
         }
         if !self.access.may_read(&for_service(&service.key)) {
-            // Do not withdraw a sent resource: access may be lost only briefly during a role
-            // change.
+            // Keep a resource that was already sent: a role change may revoke access only briefly.
             if entry.sent.is_some() && !self.access.is_hidden(&service.key) {
                 return ResolvedResource::Unknown;
             }
-            // Send an empty list, because a client keeps the endpoints that a response omits.
+            // Send an empty endpoint list; if it were omitted, the client would keep the old one.
             if watch.kind == Kind::Endpoints && may_be_private(&service.key) {
                 let empty = endpoints::from_instances(&[]).assignment.encode_to_vec();
                 return ResolvedResource::Present(UnnamedResource::new(empty).with_name(key));
@@ -368,7 +365,7 @@ impl Session {
         resource.map_or(ResolvedResource::Absent, ResolvedResource::Present)
     }
 
-    /// The routes for a service: to its cluster, or to the destinations of its rules.
+    /// Builds a service's routes, which lead to its own cluster or to its rules' destinations.
     fn resolve_routes(&self, name: &Rc<str>, service: &ServiceKey) -> ResolvedResource {
         let is_pending = Cell::new(false);
         let cluster = |destination: &ServiceKey| {
@@ -439,7 +436,7 @@ impl Session {
     /// Builds a response with all resources of a type, if any of them has changed.
     fn full_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
         if watch.must_respond && !self.is_resolved(watch) {
-            // The first response must not remove resources that the client already has.
+            // Wait until all services are known; a partial response would delete resources.
             return None;
         }
         let mut has_changed = watch.must_respond || !watch.removed.is_empty();
@@ -447,7 +444,7 @@ impl Session {
             let Some(entry) = watch.entries.get(&key) else { continue };
             let must_send = entry.must_send;
             let current = match self.resolve_entry(watch, &key, entry) {
-                // The service sends a notification once its state is known.
+                // Skip it for now; the stream is woken once the service's state is known.
                 ResolvedResource::Unknown => continue,
                 ResolvedResource::Absent => None,
                 ResolvedResource::Present(current) => Some(current),
@@ -472,7 +469,7 @@ impl Session {
             self.xds.is_warming_up() || (may_name_clusters && !self.withhold_time_left().is_zero());
         let differs = watch.initial_version_sum.is_some_and(|sum| sum != watch.version_sum);
         if differs && (must_wait || self.should_withhold_resource_set(watch)) {
-            // The client may have a resource that this node lacks so far, or names differently.
+            // The client may have a resource that this node still lacks or names differently.
             self.is_withholding.update(|is_withholding| is_withholding || must_wait);
             return None;
         }
@@ -482,7 +479,6 @@ impl Session {
         Some(self.encode_response(watch, resources, Vec::new()))
     }
 
-    /// Builds a response with the changed resources of a type, up to the size limit.
     fn partial_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
         let must_settle = watch.must_respond || !watch.initial_versions.is_empty();
         let is_settled = !must_settle || self.is_resolved(watch);
@@ -498,7 +494,7 @@ impl Session {
             let Some(entry) = watch.entries.get(&key) else { continue };
             let is_required = entry.must_send;
             match self.resolve_entry(watch, &key, entry) {
-                // The service sends a notification once its state is known.
+                // Skip it for now; the stream is woken once the service's state is known.
                 ResolvedResource::Unknown => {}
                 ResolvedResource::Absent => {
                     let previous =
@@ -539,7 +535,7 @@ impl Session {
         self.watches.iter().all(|watch| !watch.must_respond && self.is_resolved(watch))
     }
 
-    /// Whether every entry that has not been sent yet can be resolved.
+    /// Whether the content (or absence) of every resource that has not been sent yet is known.
     fn is_resolved(&self, watch: &Watch) -> bool {
         let is_pending = |(key, entry): (&Rc<str>, &WatchEntry)| {
             entry.sent.is_none()

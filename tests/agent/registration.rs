@@ -114,7 +114,7 @@ fn graceful_stop_under_load_loses_no_request() {
     let (server, home) = start();
     let (mut agent, port) = home.start_application("--drain 1h");
     wait_for_listed_ports(&server, &[port]);
-    // Simulate a client that has not noticed the deregistration yet.
+    // Keep sending requests, like a client that has not noticed the deregistration yet.
     let load =
         BackgroundLoad::start(move || assert_eq!(get_text(port, "/"), Some(port.to_string())));
     load.wait_for_progress();

@@ -40,7 +40,7 @@ fn wait_flag_covers_listeners_on_all_nodes_and_requests_fail_over() {
     let output = cli.exits(6, "config apply d --wait --wait-timeout 1 --json");
     assert_contains(&output.stdout, "192.0.2.1");
     wait_for_content(&prompt, "2");
-    // The rerun publishes nothing, but still waits.
+    // The second `config apply` has nothing to publish, but must still wait for listeners.
     let output = cli.exits(6, "config apply d --wait --wait-timeout 1");
     assert_contains(&output.stderr, "g/a: listener 192.0.2.2");
     assert!(!output.stderr.contains("192.0.2.1"), "{}", output.stderr);

@@ -1,4 +1,4 @@
-//! `nacre sharing`.
+//! Tests of the `nacre sharing` commands.
 
 use super::support::{assert_contains, start};
 use nacre_testkit::http::send_ok;

@@ -14,7 +14,7 @@ const PORT: u16 = 8_848;
 pub struct Hosts {
     /// Part of all link names and addresses, so that concurrent tests do not collide.
     number: u8,
-    /// Reserves `number` until the links are removed.
+    /// A lock that reserves the subnet `number` until the network links are removed.
     _lock: UnixListener,
     count: u8,
     home: Directory,

@@ -7,7 +7,7 @@ use std::collections::{HashMap, HashSet};
 pub enum Outcome {
     Applied,
     Conflict,
-    /// No response, or one that leaves the outcome unknown.
+    /// There was no response, or the response does not say whether the write was applied.
     Unknown,
 }
 

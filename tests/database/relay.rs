@@ -38,7 +38,7 @@ impl Relay {
         Self { port, is_stalled }
     }
 
-    /// The setting that makes a node connect through the relay.
+    /// The database URL setting that makes a node connect through the relay.
     pub fn url(&self, engine: &DatabaseServer, parameters: &str) -> String {
         engine.url(parameters).replace(&format!(":{}/", engine.port()), &format!(":{}/", self.port))
     }

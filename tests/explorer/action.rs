@@ -1,4 +1,4 @@
-//! The steps of a plan. Nodes are indexes into the testbed.
+//! The steps of a generated cluster test plan. Nodes are identified by their testbed index.
 
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::firewall::Rule;
@@ -46,10 +46,8 @@ pub enum Victim {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Marks the start of a named operation.
     Begin(&'static str),
 
-    // Operator actions.
     /// Creates the next node, stopped and empty.
     Provision,
     /// Starts a node with a member list.
@@ -77,7 +75,6 @@ pub enum Action {
     Redirect(usize),
     PublishLarge(usize),
 
-    // Faults.
     Inject(Fault),
     /// Ends all faults, and restarts the nodes that a fault has stopped or whose store has failed.
     Heal,
@@ -89,17 +86,15 @@ pub enum Action {
     ShiftClock(usize, i64),
     SleepMs(u64),
 
-    // Hints for the checks.
     /// The node counts as a non-member until wiped: it must never be ready or acknowledge a write.
     Outsider(usize),
     /// The node may exit by itself until it is wiped.
     MayExit(usize),
     /// Once this stopped node is ready again, it must serve all writes acknowledged so far.
     RequireCurrent(usize),
-    /// All nodes are stopped. The history continues from the data of the last recovery or restore.
+    /// All nodes are stopped; the next cluster starts from the last recovered or restored data.
     NewCluster,
 
-    // Expectations.
     /// Waits until each node acknowledges a write and serves all earlier acknowledged writes.
     AwaitWrites(Vec<usize>),
     AwaitReady(usize),
@@ -109,9 +104,9 @@ pub enum Action {
     AwaitExit(usize),
     /// Every member accepts a new token from every member.
     AwaitTokens,
-    /// The node reports no cluster version that the old binary does not support.
+    /// Asserts that the node reports only cluster versions that the old binary supports.
     ExpectOldVersion(usize),
-    /// The node reports the highest cluster version that it supports.
+    /// Waits until the node reports the highest cluster version that it supports.
     AwaitNewVersion(usize),
     /// Waits until exactly these nodes form a healthy cluster with all writes and instances.
     Converge(Vec<usize>),

@@ -25,7 +25,6 @@ fn read_repo_file(path: &str) -> String {
     fs::read_to_string(repo_path(path)).expect(path)
 }
 
-/// The text under a second-level heading.
 fn section(page: &str, heading: &str) -> String {
     let (_, rest) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
     rest.split("\n## ").next().unwrap_or_default().to_owned()
@@ -176,7 +175,6 @@ impl Sandbox {
         }
     }
 
-    /// Asserts that each config passes the format check of its file extension.
     fn validate_configs(&mut self) {
         self.start_node("nacre");
         run(&mut self.shell_command(

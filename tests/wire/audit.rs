@@ -1,4 +1,4 @@
-//! The audit log (`audit.md`).
+//! Tests of the audit log (`audit.md`).
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, grpc};
 use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
@@ -31,7 +31,6 @@ impl<'a> AuditReader<'a> {
         Self { server, offset: server.log().len() }
     }
 
-    /// Returns the request records written since the last call.
     fn take_records(&mut self) -> Vec<Value> {
         let log = self.server.log();
         let end = log.rfind('\n').map_or(0, |last| last + 1).max(self.offset);
@@ -43,7 +42,6 @@ impl<'a> AuditReader<'a> {
         records.filter(|record| record["api"].is_string() && record["api"] != "internal").collect()
     }
 
-    /// Asserts that there is exactly one new record, with these fields.
     #[track_caller]
     fn expect(&mut self, fields: &Value) {
         let records = self.take_records();
@@ -79,7 +77,6 @@ fn text_format_keeps_its_fields_and_logs_the_peer_address() {
     assert!(lines[1].contains(r#"client_ip="127.0.0.77\nSECOND line""#), "{}", lines[1]);
 }
 
-/// Whether a route writes, according to the permission that it declares.
 fn is_write(row: &Route, method: &str) -> bool {
     const OPEN: [&str; 4] = ["/login", "/admin", "/health/server", "/{cluster}"];
     let is_read = matches!(row.access, Some((Action::Read, _)));
@@ -325,8 +322,8 @@ fn logins_and_credential_baselines_are_not_recorded() {
         assert_eq!(auth.send("POST", path, "username=hidden", "a.b.c").status, 403);
     }
     assert!(records.take_records().is_empty());
-    // The server proposed the administrator's credential baselines earlier. This write ensures that
-    // the proposal has been applied.
+    // The server proposed an internal write (the administrator's credential baselines) earlier.
+    // This later write ensures that it has been applied before the log is checked.
     auth.create_user("reader", "dev:*:*", "r");
     assert!(!auth.server.log().contains("switch/batch"), "{}", auth.server.log());
 }

@@ -79,7 +79,6 @@ impl DnsResponse {
         records.map(|record| &record.3[..]).collect()
     }
 
-    /// Returns the last octet of each A record in the answer section, sorted.
     fn last_octets(&self) -> Vec<u8> {
         let mut hosts: Vec<_> = self.record_data(0, A).iter().map(|data| data[3]).collect();
         hosts.sort_unstable();
@@ -136,7 +135,6 @@ impl DnsNode {
         self.send(&encode_query(name, kind, Some(4_096)))
     }
 
-    /// Pipelines several queries on one connection.
     fn send_over_tcp(&self, queries: &[Vec<u8>]) -> Vec<DnsResponse> {
         let mut stream = TcpStream::connect(self.dns).expect("connect");
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
@@ -236,7 +234,7 @@ fn name_variants_resolve_to_the_current_healthy_instances() {
         (none.code, none.record_data(0, AAAA).len(), none.record_data(1, SOA).len()),
         (NO_ERROR, 0, 1)
     );
-    // The service is watched, so a change is visible without waiting for an expiry.
+    // The node watches the service, so a change is visible without waiting for a cache expiry.
     node.register("Order.Service", "ip=10.0.0.7");
     until("the added instance", || node.resolve("order-service.nacos", A).last_octets() == [1, 7]);
     send_ok(
@@ -477,7 +475,7 @@ fn names_outside_the_zone_are_forwarded_to_the_upstream() {
     assert_eq!(node.send(&non_recursive).code, REFUSED, "the client wants no recursion");
 }
 
-/// After a kill, the node's first NOERROR response already contains the saved instances.
+/// After a kill and restart, the first NOERROR response must already have the saved instances.
 #[test]
 fn restart_never_reports_a_service_as_missing() {
     let mut node = DnsNode::start(&[]);
@@ -523,7 +521,6 @@ fn nacos_dns_settings_set_port_domain_and_ttl() {
     assert_eq!(node.resolve("orders.default-group.public.svc", A).code, REFUSED);
 }
 
-/// Starts an upstream DNS server that responds to every query with the RCODE `code`.
 fn start_upstream(code: u8) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
     let address = socket.local_addr().expect("its address");

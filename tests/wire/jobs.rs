@@ -1,4 +1,4 @@
-//! Searches, exports, imports, format checks and reviews: work is bounded and panics are isolated.
+//! Tests that background jobs such as exports and format checks are bounded and isolate panics.
 
 use crate::wire::auth::send;
 use crate::wire::config_files::{ADMIN, code_and_data, import, publish_ok};

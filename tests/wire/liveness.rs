@@ -71,7 +71,7 @@ fn requests_keep_a_client_alive_but_server_checks_do_not() {
     checks.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let watcher = client(&server);
     let (mut last_call, mut pauses) = (started_at, 0);
-    // Calls prevent detection, but `ServerCheckRequest` counts as idle (`grpc-protocol.md` 8).
+    // Calls reset the idle timer, except for `ServerCheckRequest` (`grpc-protocol.md` 8).
     until("the unresponsive client is removed", || {
         let previous = std::mem::replace(&mut last_call, Instant::now());
         calls.health_check().unwrap();
@@ -81,7 +81,7 @@ fn requests_keep_a_client_alive_but_server_checks_do_not() {
     });
     assert_elapsed(started_at.elapsed(), DETECTION_TIMEOUT);
     let pushes = calls.drain_pushes();
-    // Allow one detection for each idle period during which the test itself was descheduled.
+    // Allow one detection request for each idle timeout that passed while the test was stalled.
     pauses += last_call.elapsed().as_millis() / u128::from(IDLE_MS);
     let detections = pushes.iter().filter(|push| push.kind == "ClientDetectionRequest").count();
     assert!(detections as u128 <= pauses, "{pushes:?}");

@@ -83,7 +83,7 @@ fn ids_of_pushes_are_unique_and_increase_on_a_connection() {
             seen.len() == services.len()
         })
         .unwrap();
-    // The wait above consumed the earlier pushes. Read new ones individually to record their IDs.
+    // The earlier pushes were consumed above. Cause new ones, one at a time, to record their IDs.
     for service in &services {
         publisher.register(service, &instance("10.0.0.2", 2, &[])).unwrap();
         let push = subscriber.next_push(WAIT).unwrap();

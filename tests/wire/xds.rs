@@ -75,14 +75,13 @@ impl<R: Message + Default> XdsStream<R> {
         self.next_within(WAIT).expect("a response")
     }
 
-    /// Waits for the server to end the stream, and returns the gRPC status.
     fn final_status(&mut self) -> String {
         self.0.wait_status(WAIT).expect("trailers")
     }
 }
 
 impl XdsStream<DiscoveryResponse> {
-    /// Requests resources by name, or all of them if `names` is empty.
+    /// Subscribes to the named resources, or to all of them if `names` is empty.
     fn subscribe(&mut self, type_url: &str, names: &[&str]) {
         self.send(&request(type_url, names));
     }
@@ -134,7 +133,7 @@ fn cluster_names(response: &DiscoveryResponse) -> Vec<String> {
     names
 }
 
-/// Ports with their weights, by cluster.
+/// The (port, weight) pairs of each cluster's endpoints, by cluster name.
 type Endpoints = BTreeMap<String, Vec<(u32, u32)>>;
 
 fn add_endpoints(seen: &mut Endpoints, content: &[u8]) {
@@ -470,9 +469,8 @@ fn send_to_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
     auth.admin_ok(method, &format!("/nacos/v3/{path}?namespaceId=dev&{query}"), "");
 }
 
-/// Creates a private MCP server with one endpoint. Call it before the first stream opens: after
-/// that, each core caches the service names and sees new services late. Scope changes apply
-/// immediately.
+/// Creates a private MCP server with one endpoint. Call it before the first stream opens, as the
+/// cores then cache service names and see new ones late. Scope changes still apply immediately.
 fn create_private_mcp_endpoint(auth: &AuthServer) {
     let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
     let server = nacre_shards::config::entry::url_encode(server);
@@ -601,7 +599,7 @@ fn watched_resources_per_stream_are_limited() {
     const RESOURCES_MAX: usize = 65_536;
     let server = start_server();
     let mut stream: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
-    // All names refer to one service, so only this limit can reject them.
+    // All names refer to one service, so only the limit on resources per stream can reject them.
     let names: Vec<String> =
         (0..=RESOURCES_MAX).map(|port| format!("outbound|{port}||a")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();

@@ -93,12 +93,11 @@ fn filter(data_id: &str, group: &str) -> Filter {
     }
 }
 
-/// Measures the memory and the merge time of a list of `CONFIGS` names.
 fn measure_name_index(what: &str, key: impl Fn(usize) -> ConfigKey) {
     let bytes = live_bytes();
     let all = (0..CONFIGS).map(|at| (key(at), true)).collect();
     let (mut names, before) = (NameIndex::default(), cpu_us());
-    // Includes the time to free the keys.
+    // The measured time includes freeing the keys.
     names.apply_changes(all);
     let took_ms = (cpu_us() - before) / 1_000.0;
     println!("{what}: {} bytes each; merged in {took_ms:.0} ms", (live_bytes() - bytes) / CONFIGS);
@@ -109,7 +108,7 @@ fn measure_service_search() {
     let joined = |at: usize| format!("com.example.team-{:03}.Service{at:06}-prod", at % 500);
     let texts = ["e012345-", "team-42", "9", "com.", "-prod", "nobody"];
     measure_services("services", joined, &texts);
-    // Neighbouring names have the text at different positions, so a common prefix does not help.
+    // The search text's offset differs between adjacent names, so a shared prefix cannot help.
     let apart = |at: usize| {
         let hex = Md5::digest(&at.to_string()).hex_bytes();
         let (before, behind) = hex.split_at(8 + at % 9);

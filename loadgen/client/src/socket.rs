@@ -1,4 +1,4 @@
-//! A TCP socket shared by the HTTP/2 layer and the test, which can pause reads or reset it.
+//! A TCP socket shared by the HTTP/2 layer and a test, so the test can pause reads or reset it.
 
 use std::io;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! One io_uring with its table of direct descriptors.
+//! A wrapper for one io_uring instance and its table of direct descriptors.
 
 use super::SocketEvent;
 use super::address::RawSocketAddr;
@@ -29,11 +29,10 @@ enum Operation {
     Receive,
     Send,
     Close,
-    /// Another ring has completions.
+    /// A poll that completes when another io_uring instance has completions.
     PollOtherRings,
 }
 
-/// The state of one direct descriptor.
 #[derive(Default)]
 struct SocketSlot {
     /// Destination and source of a pending connect. Boxed, because the kernel reads them later.
@@ -339,7 +338,7 @@ impl Ring {
                     on_event(at, SocketEvent::Connected);
                 }
             }
-            // A failed step cancels the steps linked after it, so report only its own error.
+            // A failed setup step cancels the steps linked after it; ignore those cancellations.
             job if job == Operation::Prepare as u64
                 && current
                 && result < 0
@@ -404,7 +403,7 @@ impl Ring {
         }
     }
 
-    /// Reports once that a socket is closed, and frees it.
+    /// Reports a socket as closed, at most once, and frees its slot.
     fn report_lost(
         &mut self,
         at: u32,

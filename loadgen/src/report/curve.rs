@@ -31,7 +31,7 @@ const COLOURS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00
 struct Curve<'a> {
     name: String,
     total: Histogram<u64>,
-    /// Intervals of the first run only; overlaid repeats would be unreadable.
+    /// The time intervals of the first run only, because overlaid repeats would be unreadable.
     slices: &'a [TimeSlice],
     colour: &'static str,
     dashes: &'static str,
@@ -54,7 +54,6 @@ impl LogAxis {
         Self { low, high: high.max(low + 1.0) }
     }
 
-    /// Returns the distance in pixels from the top of the panel to the latency `ns`.
     fn y_offset(&self, ns: u64) -> f64 {
         let log = (ns.max(1) as f64).log10();
         PANEL * (1.0 - (log - self.low) / (self.high - self.low))
@@ -126,7 +125,7 @@ fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
         let points = (0..=CURVE_POINTS).filter_map(|at| {
             let nines = NINES_MAX * at as f64 / CURVE_POINTS as f64;
             let beyond = 10f64.powf(-nines);
-            // End the curve where less than one sample is above the percentile.
+            // End the curve at the percentile above which there is less than one sample.
             (total.len() as f64 * beyond >= 1.0)
                 .then(|| (x(nines), top + axis.y_offset(total.value_at_quantile(1.0 - beyond))))
         });
@@ -134,7 +133,6 @@ fn draw_percentiles(curves: &[Curve<'_>], top: f64, out: &mut String) {
     }
 }
 
-/// Draws the lower panel: the median and 99th percentile of each time interval.
 fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
     let mut seconds: f64 = 0.0;
     let mut drawn = Vec::new();
@@ -162,7 +160,6 @@ fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
     }
 }
 
-/// Draws the panel's border and title, and a grid line for each power of ten.
 fn draw_frame(title: &str, axis: &LogAxis, top: f64, out: &mut String) {
     let _ = writeln!(
         out,

@@ -15,7 +15,7 @@ use std::{fs, io};
 
 const COMMENT_PREFIX: &str = "#nacre-loadgen ";
 
-/// The log's fourth column has the largest value, in milliseconds by convention.
+/// Converts the log's fourth column (the interval's maximum) to its customary unit, milliseconds.
 const NS_PER_MS: f64 = 1e6;
 
 pub const EXTENSION: &str = "hlog";
@@ -25,7 +25,6 @@ const DEPTH_MAX: usize = 3;
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 impl Report {
-    /// Writes `DIR/NAME.hlog`.
     pub fn write(&self, dir: &Path, name: &str) -> io::Result<PathBuf> {
         fs::create_dir_all(dir)?;
         let path = dir.join(format!("{name}.{EXTENSION}"));
@@ -58,7 +57,6 @@ impl Report {
     }
 }
 
-/// The environment of the run: host, kernel, command, commit.
 fn run_environment() -> Value {
     let read = |path: &str| fs::read_to_string(path).unwrap_or_default().trim().to_owned();
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
@@ -82,7 +80,7 @@ fn run_environment() -> Value {
 pub struct Run {
     pub path: PathBuf,
     pub target: String,
-    /// Runs with equal scenario and workload are comparable.
+    /// The scenario's name. Two runs are comparable if their scenarios and workloads are equal.
     pub scenario: String,
     pub workload: String,
     pub context: Map<String, Value>,
@@ -94,7 +92,6 @@ pub struct Run {
 }
 
 impl Run {
-    /// Reads one file. An error contains the file's name and the reason.
     pub fn read(path: &Path) -> io::Result<Self> {
         let invalid = |reason: String| io::Error::other(format!("{}: {reason}", path.display()));
         let length = fs::metadata(path).map_err(|error| invalid(error.to_string()))?.len();
@@ -134,7 +131,6 @@ impl Run {
         })
     }
 
-    /// Reads all result files among the given files and directories, ordered by name.
     pub fn read_all(paths: &[PathBuf]) -> io::Result<Vec<Self>> {
         let mut files = Vec::new();
         for path in paths {
@@ -181,7 +177,6 @@ impl Run {
     }
 }
 
-/// Appends the result files under `dir` to `files` in sorted order, at most `depth` levels deep.
 fn collect_result_files(dir: &Path, depth: usize, files: &mut Vec<PathBuf>) -> io::Result<()> {
     let entries = fs::read_dir(dir)?.map(|entry| Ok(entry?.path()));
     let mut paths = entries.collect::<io::Result<Vec<PathBuf>>>()?;
@@ -225,7 +220,6 @@ fn parse_slice(entry: &IntervalLogHistogram<'_>) -> Result<TimeSlice, String> {
     }
 }
 
-/// Decodes base64 (RFC 4648, 4); `None` if it is invalid.
 fn decode_base64(text: &str) -> Option<Vec<u8>> {
     let (mut bits, mut count) = (0u32, 0);
     let mut out = Vec::with_capacity(text.len() / 4 * 3);

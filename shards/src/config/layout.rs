@@ -7,7 +7,7 @@ pub const PROMPT_INDEX_GROUP: &str = "nacos-ai-prompt";
 const GROUP_BYTES_MAX: usize = 128;
 pub const DATA_ID_BYTES_MAX: usize = 255;
 
-/// Returns the group prefix of a resource kind whose group names encode the resource.
+/// The prefix of an AI resource kind's config groups, if they are named after the resource.
 pub fn group_prefix(kind: &str) -> Option<&'static str> {
     match kind {
         "prompt" => Some("prompt__"),
@@ -45,7 +45,7 @@ pub fn index_key(kind: &str, name: &str) -> (String, String) {
 
 /// The data ID that stores the file at `path` of an AI resource.
 pub fn data_id(path: &str) -> String {
-    // The prefix `cipher-` would mark the config as encrypted.
+    // Encode paths that start with `cipher-`, since that prefix marks a config as encrypted.
     let is_plain = needs_no_encoding(path) && !path.starts_with("cipher-");
     hash_if_too_long(
         "",

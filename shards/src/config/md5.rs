@@ -38,7 +38,6 @@ impl Md5 {
         Self(Hasher::digest(content.as_bytes()).into())
     }
 
-    /// Returns the digest as lower-case hex digits, as sent on the wire.
     pub fn hex_bytes(self) -> Md5Hex {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let mut hex = [0; 32];
@@ -58,7 +57,6 @@ impl Md5 {
         self.hex_bytes() == text.as_bytes()
     }
 
-    /// Parses 32 lower-case hex digits.
     pub fn parse(text: &str) -> Option<Self> {
         let text: &Md5Hex = text.as_bytes().try_into().ok()?;
         let mut bytes = [0; 16];
@@ -85,7 +83,7 @@ pub(crate) fn to_hex_or_empty(md5: Option<Md5>) -> String {
 mod tests {
     use super::*;
 
-    /// Contents and MD5s from recorded client traffic.
+    /// The contents and their MD5s were taken from recorded client traffic.
     #[test]
     fn digests_match_recorded_samples() {
         let table = [

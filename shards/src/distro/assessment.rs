@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Inbound {
     Synced,
-    /// The voter's core links are being opened, or a repair is in progress.
+    /// Replication connections from the voter are being opened, or a repair is in progress.
     Syncing,
-    /// The control connection is open, but a core link is down or keeps failing.
+    /// The control connection to the voter is open, but a per-core link is down or keeps failing.
     Failing,
     Disconnected,
     /// The voter announced its shutdown and has not been seen to restart.
@@ -29,11 +29,11 @@ pub enum ListState {
     /// The node is not ready, has no leader, or has just lost contact with a member.
     #[default]
     Unknown,
-    /// The node has a quorum, and the instances of every member that is known to be serving.
+    /// The node has a quorum and has received the instances of every member known to be serving.
     Complete,
-    /// The instances of a serving member do not arrive.
+    /// The node is not receiving the instances of a member that is serving clients.
     Incomplete,
-    /// The node does not exchange instances with a quorum.
+    /// The node does not exchange instances with a majority of the voters.
     Isolated,
     /// The node is behind or has diverged, so its persistent instances may be wrong, and it cannot
     /// record the results of their health checks.
@@ -55,7 +55,7 @@ pub struct AssessmentReport {
 pub struct ProbeResponse<'a> {
     /// The voter has finished starting, so it may have clients.
     pub is_serving: bool,
-    /// `None` from releases before 0.2.0.
+    /// The voter's own connectivity report; `None` if it runs a release before 0.2.0.
     pub report: Option<&'a AssessmentReport>,
 }
 
@@ -71,14 +71,14 @@ pub struct Voter<'a> {
 pub struct AssessmentInputs<'a> {
     pub node: u64,
     pub is_serving: bool,
-    /// This node is not shutting down.
+    /// Whether this node is running, as opposed to shutting down.
     pub is_running: bool,
     /// This node is unready because its replicated state is behind or has diverged.
     pub has_stale_store: bool,
-    /// The leader from which this node receives heartbeats, unless it reports a lost quorum.
+    /// The leader whose heartbeats this node receives; `None` if that leader has lost its quorum.
     pub leader: Option<u64>,
     pub voters: &'a [Voter<'a>],
-    /// `nacre.naming.unreachable-retention-ms`.
+    /// How long to keep an unreachable member's instances: `nacre.naming.unreachable-retention-ms`.
     pub retention_ms: u64,
 }
 
@@ -88,7 +88,7 @@ enum VoterPresence {
     Syncing,
     /// The voter is starting or has shut down, so it has no clients.
     Idle,
-    /// The voter is serving, according to itself or a peer, but its instances do not arrive.
+    /// The voter or a peer reports that the voter is serving, but this node gets no instances.
     Missing,
     /// No node receives anything from the voter: it is dead, or serves clients behind a partition.
     Lost,
@@ -101,15 +101,15 @@ pub struct Assessment {
     /// This node has no quorum, and other nodes may have one.
     pub is_in_minority: bool,
     pub visibility: Visibility,
-    /// Every voter is serving, and this node has its current instances.
+    /// Every voter is serving, and this node has the current instances of each of them.
     pub is_synced: bool,
     /// The serving voters whose instances have been missing for [`INCOMPLETE_UNREADY_MS`].
     pub missing: Vec<u64>,
     /// The voters whose instances stopped arriving less than the retention time ago.
     pub unreachable: Vec<u64>,
-    /// If this node must redirect its clients: the voters with complete lists that can take them.
+    /// The voters with complete instance lists that can take this node's clients if it redirects.
     pub replacements: Vec<u64>,
-    /// The nodes that must not own health checks: they are starting, or others have a better view.
+    /// The nodes that must not own health checks, as they are starting or lack current instances.
     pub excluded: Vec<u64>,
     /// Set on the leader: a voter that is connected to more members and should take over.
     pub better_leader: Option<u64>,
@@ -129,9 +129,9 @@ struct Timers {
     fragmentation: Outage,
     isolation: Outage,
     better_leader_since_ms: Option<u64>,
-    /// The period during which another voter has reported complete lists.
+    /// How long another voter has had complete instance lists, and so could take over clients.
     replacement: Option<Streak>,
-    /// The period during which a voter's lists may have differed from this node's.
+    /// The period during which a voter's instance lists may have differed from this node's.
     disagreement: Option<Streak>,
 }
 
@@ -186,7 +186,7 @@ impl Voter<'_> {
         self.response.is_some_and(|response| !response.is_serving)
     }
 
-    /// Whether instances and requests flow in both directions.
+    /// Whether the voter responds to this node's requests and replicates its instances here.
     fn is_connected(&self) -> bool {
         self.response.is_some() && matches!(self.inbound, Inbound::Synced | Inbound::Syncing)
     }
@@ -208,7 +208,7 @@ impl Voter<'_> {
                 VoterPresence::Missing
             }
             Inbound::ShutDown => VoterPresence::Idle,
-            // An isolated member redirects its clients, so treat it as unresponsive.
+            // An isolated member redirects its clients elsewhere, so it counts as lost.
             Inbound::Disconnected if self.reports(ListState::Isolated) => VoterPresence::Lost,
             Inbound::Disconnected if self.response.is_some() => VoterPresence::Missing,
             Inbound::Disconnected => VoterPresence::Lost,
@@ -229,8 +229,8 @@ impl AssessmentInputs<'_> {
         self.voters.iter().any(|voter| voter.reports(lists))
     }
 
-    /// Returns true if a serving voter runs a release without assessment reports. Such a voter may
-    /// be able to reach any member.
+    /// Whether a serving voter runs an old release that sends no connectivity reports. Such a voter
+    /// must be assumed to reach any member.
     fn has_older_voter(&self) -> bool {
         self.voters
             .iter()
@@ -244,24 +244,24 @@ impl AssessmentInputs<'_> {
         self.leader.is_some_and(|leader| leader == self.node || responds(leader))
     }
 
-    /// Whether this node and the selected voters are a majority.
+    /// Whether this node and the voters that `is_selected` accepts form a majority together.
     fn is_majority(&self, is_selected: impl Fn(&Voter<'_>) -> bool) -> bool {
         (self.voter_ids(is_selected).len() + 1) * 2 > self.voters.len() + 1
     }
 
-    /// Whether this node exchanges instances with a quorum, or with every voter that may have some.
+    /// Whether this node exchanges instances with a quorum or with all voters that may have any.
     fn is_connected(&self) -> bool {
         let is_idle = |voter: &Voter<'_>| voter.presence(self.voters) == VoterPresence::Idle;
         self.is_majority(|voter| voter.is_connected())
             || self.voters.iter().all(|voter| voter.is_connected() || is_idle(voter))
     }
 
-    /// Whether neither this node nor a responding voter has the instances of a quorum.
+    /// Whether neither this node nor any responding voter gets instances from a majority of voters.
     fn is_fragmented(&self) -> bool {
         !self.is_connected() && !self.any_reports(ListState::Complete)
     }
 
-    /// Whether this node is on the minority side of a partition. Only then is retention unlimited.
+    /// Whether this node is in a partition's minority. Only then are instances kept indefinitely.
     fn is_isolated(&self) -> bool {
         self.is_fragmented()
             && !self.has_quorum()
@@ -278,7 +278,7 @@ impl AssessmentInputs<'_> {
         (most > links).then_some(node)
     }
 
-    /// The state of this node's instance lists. `is_incomplete`: a member is missing for too long.
+    /// Classifies this node's instance lists. `is_incomplete` means a member was missing too long.
     fn list_state(&self, is_incomplete: bool) -> ListState {
         let is_active = self.is_serving && self.is_running && self.has_quorum();
         match () {
@@ -298,7 +298,7 @@ impl AssessmentInputs<'_> {
             let states = [ListState::Incomplete, ListState::Isolated, ListState::Stale];
             states.into_iter().any(|lists| voter.reports(lists))
         };
-        // A starting voter counts as idle, so it must not own the instances of HTTP clients.
+        // A starting voter counts as having no clients, so it must not own HTTP clients' instances.
         self.voter_ids(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
 
@@ -329,7 +329,7 @@ impl AssessmentInputs<'_> {
 }
 
 impl Assessment {
-    /// Whether client heartbeats that arrive here may be invisible to a quorum running elsewhere.
+    /// Whether the quorum may be across a partition and so miss client heartbeats that arrive here.
     pub fn quorum_may_miss_heartbeats(&self) -> bool {
         self.is_in_minority && self.report.lists == ListState::Isolated
     }
@@ -340,7 +340,7 @@ impl Assessment {
             && matches!(self.visibility, Visibility::Complete | Visibility::MemberUnreachable)
     }
 
-    /// The voters whose instances this node must poll, because it keeps serving without them.
+    /// The voters whose instances are missing here and must be polled, as this node keeps serving.
     pub fn voters_to_poll(&self) -> &[u64] {
         if self.replacements.is_empty() { &self.missing } else { &[] }
     }
@@ -362,7 +362,7 @@ impl Assessment {
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
 
         let timers = self.timers.updated(now_ms, inputs, better_leader.is_some());
-        // A node whose lists were never complete has no clients to lose, so it skips the delay.
+        // A node that never had complete instance lists has no clients to lose, so skip the delay.
         let has_held = |streak: Option<Streak>, ms| {
             streak.is_some_and(|period| period.duration_ms() >= ms || !timers.was_complete)
         };
@@ -371,7 +371,7 @@ impl Assessment {
             .voter_ids(|voter| timers.absent_since_ms.get(&voter.node).is_some_and(is_recent));
         let is_incomplete = has_held(timers.missing, INCOMPLETE_REPORT_MS);
         let lists = inputs.list_state(is_incomplete);
-        // Delayed because, when a partition heals, one node becomes complete just before the rest.
+        // Wait before redirecting: when a partition heals, one node recovers just before the rest.
         let is_replaced = has_held(timers.replacement, REPLACEMENT_STABLE_MS);
         let mut excluded = inputs.excluded_nodes(lists == ListState::Complete);
         let lacks_instances = is_incomplete || lists == ListState::Stale;
@@ -436,7 +436,7 @@ impl Timers {
             Some((voter.node, since(self.absent_since_ms.get(&voter.node).copied(), is_absent)?))
         };
         let is_missing = inputs.any_has_presence(VoterPresence::Missing);
-        // Count repairs as missing too, so that a flapping core link does not restart the timer.
+        // A syncing voter still counts as missing, so a flapping link cannot reset the timer.
         let is_repairing =
             self.missing.is_some() && inputs.any_has_presence(VoterPresence::Syncing);
         let is_resolved =

@@ -9,7 +9,7 @@ use bytes::{Buf, Bytes};
 
 pub type Items = Vec<Item>;
 
-/// A client's id on the node that is responsible for it. Unique while that node runs.
+/// Identifies a client on the node that it is registered with. Unique until that node restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Origin {
     /// The client's home core, or the owner core for a heartbeat client.
@@ -32,7 +32,7 @@ impl Origin {
         }
     }
 
-    /// The client's connection on its own node, if it has one.
+    /// The key of the client's gRPC connection on its home node; `None` for HTTP clients.
     pub fn connection(self) -> Option<ConnKey> {
         let Self { core, slot, generation } = self;
         let home = Home(Core(u16::from(core)));
@@ -59,28 +59,28 @@ pub enum ReplicatedChange {
         service: ServiceKey,
         client: Origin,
     },
-    /// Invalidates the earlier registrations of an HTTP client's address.
+    /// An HTTP client deregistered this address, which invalidates its earlier registrations.
     Ended {
         service: ServiceKey,
         ip: Box<str>,
         port: i32,
         end: Registration,
     },
-    /// A client has deregistered this address, which had only retained publications.
+    /// A client deregistered this address, whose only instances were retained for absent clients.
     Released {
         service: ServiceKey,
         ip: Box<str>,
         port: i32,
     },
-    /// The next `items` items are the complete contents of their slot.
+    /// Announces that the next `items` items are the complete contents of one replication slot.
     FullSlot {
         items: u32,
     },
-    /// The highest revision served to the sender's clients, which ignore lists with lower ones.
+    /// The highest list revision that the sender has served. Its clients ignore lower revisions.
     ServedRevision {
         revision: u64,
     },
-    /// The sender's clock. Needed because the latest registration wins and node clocks differ.
+    /// The sender's time. The latest registration wins, so nodes must allow for clock differences.
     Clock {
         unix_ms: u64,
     },
@@ -90,7 +90,7 @@ const PUT: u8 = 1;
 const PUT_BATCH: u8 = 2;
 const REMOVED: u8 = 3;
 const FULL_SLOT: u8 = 4;
-/// Older nodes skip the item kinds below. The gaps in the numbering are used by `control`.
+/// Older nodes skip the item kinds below. The missing numbers belong to the `control` module.
 const SERVED_REVISION: u8 = 7;
 const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
@@ -118,7 +118,6 @@ pub fn removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
     start_item(REMOVED, service, client).finish()
 }
 
-/// Encodes a [`ReplicatedChange::Ended`]: an HTTP client has deregistered an address.
 pub fn encode_ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Vec<u8> {
     let mut writer = Writer::with_capacity(96);
     writer.u8(ENDED);
@@ -163,7 +162,7 @@ pub fn clock(unix_ms: u64) -> Vec<u8> {
     writer.finish()
 }
 
-/// Whether the item is addressed to all cores: a served revision or a clock reading.
+/// Whether every core must receive the item, which holds for served revisions and clock readings.
 pub fn is_broadcast(item: &[u8]) -> bool {
     matches!(item.first(), Some(&(SERVED_REVISION | CLOCK)))
 }
@@ -240,7 +239,7 @@ pub fn decode(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     Ok(ReplicatedChange::Put { service, client, version, publication: Box::new(publication) })
 }
 
-/// Packs items into one buffer, for another node or for a file.
+/// Packs replication items into one buffer, to be sent to another node or written to a file.
 pub fn pack(items: &Items) -> Vec<u8> {
     let bytes: usize = items.iter().map(|(_, item)| item.len() + 6).sum();
     let mut packed = Vec::with_capacity(bytes + 8);
@@ -253,7 +252,6 @@ pub fn pack(items: &Items) -> Vec<u8> {
     packed
 }
 
-/// Concatenates several outputs of [`pack`].
 pub fn concat_packed(packed: &[Bytes]) -> Vec<u8> {
     let count = |mut packed: Bytes| packed.try_get_u32_le().unwrap_or(0);
     let items: u32 = packed.iter().cloned().map(count).sum();

@@ -1,5 +1,5 @@
-//! The outgoing queue for one node. Only one message is in flight at a time, so queued entries are
-//! batched; otherwise changes would wait for minutes on a slow network.
+//! The queue of replication messages to one peer. Only one message is in flight at a time, so
+//! entries are batched; otherwise changes would wait for minutes on a slow network.
 
 use crate::distro::item::{self, Items};
 use crate::distro::message::{self, EncodedDigests};
@@ -10,9 +10,9 @@ use std::collections::VecDeque;
 
 #[derive(Debug, Clone)]
 pub enum QueueEntry {
-    /// Changes of a core's local clients, followed by its digests.
+    /// Instance changes made by one core's local clients, optionally with that core's digests.
     Changes { core: Core, items: Bytes, digests: Option<EncodedDigests> },
-    /// A page of complete slots. Sent alone, because the receiver removes what the message omits.
+    /// A repair page with complete slots. Sent alone, as the receiver deletes whatever it omits.
     Page(Bytes),
 }
 
@@ -53,7 +53,7 @@ pub struct RepairRate {
 }
 
 impl RepairRate {
-    /// Counts a finished repair. Returns whether its slots are to be compared immediately.
+    /// Counts a finished repair. Returns whether to compare the repaired slots again immediately.
     pub fn record_repair(&mut self, now_ms: u64) -> bool {
         if now_ms >= self.since_ms + DISTRO_COMPARE_MS {
             *self = Self { repairs: 0, since_ms: now_ms };
@@ -95,7 +95,7 @@ impl Queue {
         pages.map(|(_, page)| page.byte_len()).sum()
     }
 
-    /// Whether a repair page was queued after these digests, so their mismatch may be stale.
+    /// Whether a repair was queued after these digests, so a reported mismatch may be outdated.
     pub fn is_stale_comparison(&self, compared: DigestSlots) -> bool {
         compared.sequence < self.last_page_sequence
     }
@@ -111,7 +111,7 @@ impl Queue {
                     self.bytes -= size;
                     return Some(Message { bytes: items, compared_slots: None });
                 }
-                // Stop before changes that are newer than their core's digests in this message.
+                // Do not batch changes that are newer than their core's digests in this message.
                 QueueEntry::Changes { core, items, digests: newer }
                     if is_first
                         || bytes + size <= DISTRO_BATCH_BYTES_MAX
@@ -141,7 +141,7 @@ impl Queue {
         Some(Message { bytes: message::encode(packed, &digests), compared_slots: compared })
     }
 
-    /// Keeps the digests with consecutive slots, and requeues the others for the next message.
+    /// Keeps the digests with adjacent slot ranges, and requeues the rest for the next message.
     fn keep_consecutive_digests(
         &mut self,
         digests: &mut Vec<(Core, u64, EncodedDigests)>,
@@ -175,7 +175,7 @@ mod tests {
         QueueEntry::Changes { core: Core(core), items: item::pack(&items).into(), digests }
     }
 
-    /// The slots of a message's items, and the first slot and number of its digests.
+    /// The slots of a message's items, and the first slot and the count of its digests, if any.
     type MessageSummary = (Vec<u16>, Option<(u16, usize)>);
 
     fn drain_messages(queue: &mut Queue) -> Vec<MessageSummary> {
@@ -197,17 +197,17 @@ mod tests {
                 vec![changes(0, &[1], false), changes(1, &[11, 12], false)],
                 vec![(vec![1, 11, 12], None)],
             ),
-            // Digests of all cores are joined, in whatever order they were queued.
+            // The digests of all cores go into one message, regardless of their order in the queue.
             (
                 vec![changes(2, &[], true), changes(0, &[1], true), changes(1, &[], true)],
                 vec![(vec![1], Some((0, 30)))],
             ),
-            // Digests with a gap between their slots go into separate messages.
+            // Digests of slot ranges that are not adjacent go into separate messages.
             (
                 vec![changes(2, &[21], true), changes(0, &[1], true)],
                 vec![(vec![21, 1], Some((0, 10))), (vec![], Some((20, 10)))],
             ),
-            // Later digests replace earlier ones; changes after a core's digests are deferred.
+            // A core's newer digests replace older ones; changes after them are sent separately.
             (
                 vec![
                     changes(0, &[1], true),
@@ -217,7 +217,7 @@ mod tests {
                 ],
                 vec![(vec![1, 2, 11], Some((0, 10))), (vec![3], None)],
             ),
-            // Full slots are sent alone.
+            // A repair page of full slots is never batched with other entries.
             (
                 vec![changes(0, &[1], false), page(), page(), changes(0, &[2], false)],
                 vec![(vec![1], None), (vec![7], None), (vec![7], None), (vec![2], None)],

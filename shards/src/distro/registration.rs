@@ -1,7 +1,7 @@
-//! Registration ids of HTTP clients, which are kept alive by heartbeats.
+//! Registration ids of HTTP clients, whose instances are kept alive by heartbeats.
 //!
-//! Such a client may register one address at several nodes, each of which may keep it alive during
-//! a partition. These ids let all nodes agree on the latest registration, the only valid one.
+//! A client may register one address at several nodes, and during a partition each may keep it
+//! alive. The ids let all nodes agree on the latest registration, which is the only valid one.
 
 use super::address_hash;
 use super::item::Origin;
@@ -32,7 +32,7 @@ impl Registration {
         Self(MARKER_BIT | time | low | address & ADDRESS_MASK)
     }
 
-    /// An HTTP client's registration id; `None` for gRPC clients and ids from older versions.
+    /// Extracts an HTTP client's registration id; `None` for gRPC clients and older releases' keys.
     pub fn from_client(client: ClientKey) -> Option<Self> {
         let (slot, generation) = match client {
             ClientKey::Heartbeats { slot, generation } => (slot, generation),
@@ -53,7 +53,7 @@ impl Registration {
         self.0
     }
 
-    /// The client's key on the node that registered it.
+    /// The `ClientKey` of this registration on the node that accepted it.
     pub fn client_key(self) -> ClientKey {
         ClientKey::Heartbeats { slot: (self.0 >> 32) as u32, generation: self.0 as u32 }
     }
@@ -63,7 +63,7 @@ impl Registration {
         (self.0 & !MARKER_BIT) >> TIME_SHIFT
     }
 
-    /// The immediate successor of this id; no later registration sorts before it.
+    /// The smallest id greater than this one; no later registration sorts before it.
     pub fn successor(self) -> Self {
         Self(self.0 + 1)
     }

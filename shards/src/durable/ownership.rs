@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How much of a record is searched for its owner, which precedes every unbounded field.
+/// How many leading bytes of a record to search for the owner, which precedes all long fields.
 const RECORD_HEAD_BYTES: usize = 4_096;
 
 /// In-memory index of the configs and services of private AI resources, built from their records.
@@ -53,7 +53,7 @@ impl PrivateIndex {
         self.changed.extend(std::mem::take(&mut self.claims).into_keys());
     }
 
-    /// Must be called before the configs are published, so that a private config is never exposed.
+    /// Publishes the index to readers. Call it before publishing configs, or private ones may leak.
     pub fn publish_tables(&mut self, tables: &Tables) {
         if self.changed.is_empty() {
             return;
@@ -66,7 +66,7 @@ impl PrivateIndex {
     }
 }
 
-/// Returns the configs and services of a private resource, including those being removed.
+/// Returns the configs and services a private AI resource owns, including those being removed.
 fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<PrivateClaim>>> {
     memchr::memmem::find(record_head(record), b"PRIVATE")?;
     let record: Value = serde_json::from_str(&record.content()).ok()?;
@@ -101,7 +101,7 @@ fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<PrivateClai
         let (group, data_id) = (key["group"].as_str()?, key["dataId"].as_str()?);
         keys.push((group.to_owned(), DataIdMatcher::One(data_id.to_owned())));
     }
-    // A record often lists a key as both current and stale, which must not count as a change.
+    // A record may list a key as both current and stale; the duplicate must not count as a change.
     keys.sort();
     keys.dedup();
     let owner: Arc<str> = record["owner"].as_str().unwrap_or_default().into();
@@ -131,7 +131,7 @@ fn record_head(record: &Variant) -> &[u8] {
 }
 
 pub fn records_owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
-    // Avoid decoding most records: prefilter by the name's longest alphanumeric (unescaped) part.
+    // To skip decoding most records, search for the name's longest part that JSON never escapes.
     let plain = user.split(|it: char| !it.is_ascii_alphanumeric()).max_by_key(|it| it.len());
     let finder = memchr::memmem::Finder::new(plain.unwrap_or_default());
     let is_owned = |entry: &&Arc<Entry>| {
@@ -174,7 +174,7 @@ pub fn clear_owner_command(tables: &Tables, key: &ConfigKey, user: &str) -> Opti
     Some(Command::Publish(publish).encode())
 }
 
-/// Blanks the owner in place, which keeps the record's padding and any unknown fields.
+/// Blanks the record's owner by editing the text, which preserves padding and unknown fields.
 fn without_owner(record: &str, user: &str) -> Option<String> {
     const KEY: &str = "\"owner\":";
     let start = record.find(KEY)? + KEY.len();

@@ -1,5 +1,5 @@
-//! The state that subscriptions, config listeners and fuzzy watches share. It does not contain
-//! these components, so one can access another only through an explicit argument.
+//! The state shared by subscriptions, config listeners and fuzzy watches. It does not contain those
+//! three components, so they can reach each other only through explicit arguments.
 
 use crate::home::conns::Connections;
 use crate::home::env::Env;

@@ -128,7 +128,7 @@ impl Subscriptions<Services> {
                 let next = Some(Cursor { slot: index, ..Cursor::default() });
                 return InspectionReply::SubscriberRows { rows, next };
             }
-            // Since the last query, another client may have reused the subscription's record.
+            // Since the previous page, another client may have reused this subscription slot.
             let record = self.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else { break };
             rows.extend(self.subscriber_row(conns, index));
@@ -178,7 +178,7 @@ impl Subscriptions<Configs> {
         let links = conns.get(conn).and_then(|connection| connection.resources.as_deref());
         let mut index = from.unwrap_or(links.map_or(END, |links| links.listeners.first));
         while index != END && rows.len() < INSPECTION_ROWS_MAX {
-            // Since the last query, another client may have reused the listener's record.
+            // Since the previous page was read, another client may have reused this listener slot.
             let record = self.records().get(index);
             let Some(record) = record.filter(|record| record.conn == conn.slot) else {
                 return InspectionReply::Listened { rows, next: None };
@@ -444,7 +444,6 @@ impl RowPage {
     }
 }
 
-/// Counts the subscribers of the services that match `filter`, starting at a cursor.
 pub(crate) fn count(
     home: &HomeState,
     owner: &OwnerState,

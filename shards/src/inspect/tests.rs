@@ -114,7 +114,7 @@ fn trace_includes_disconnected_clients() {
     bench.handle(Message::Disconnected { conn });
     let seen = topic_trace(&bench, &topic);
     assert_eq!((seen.subscribers.len(), seen.disconnected.len()), (0, 2));
-    // In these tests all connections have the same id; in a server it is unique.
+    // The fixture gives all connections the id 42; in a real server each id is unique.
     assert!(seen.disconnected.iter().all(|(id_ms, _)| *id_ms == 42));
 }
 
@@ -326,7 +326,6 @@ fn inspect(shard: &mut crate::shard::Shard, now: Now, query: Inspection) -> Insp
     }
 }
 
-/// Creates a shard with one service that `count` HTTP clients publish to and poll.
 fn shard_with_clients(count: u32) -> (crate::shard::Shard, Now) {
     use crate::message::call::{Call, ExistenceCheck, Poller, RawName};
     let mut shard = crate::shard::Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);

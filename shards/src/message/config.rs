@@ -1,4 +1,4 @@
-//! Calls of the config module other than plain reads.
+//! Request types for all config operations except plain reads.
 
 use crate::durable::applies::ApplyLogEntry;
 use crate::durable::command::{CapacityLimits, Scope};
@@ -22,7 +22,7 @@ pub enum Call {
         batch: Box<BatchRequest>,
         source: WriteSource,
     },
-    /// A write of the AI registry. It may change a config of any class, and leaves no history.
+    /// A config write by the AI registry. It may change reserved configs and leaves no history.
     RegistryPublish {
         request: Box<ConfigPublishRequest<'static>>,
         source: WriteSource,
@@ -55,31 +55,30 @@ pub enum Call {
         id: Box<str>,
         sizes: CapacityLimits,
     },
-    /// The client of this ticket disconnected: its long poll ends without a response.
+    /// Cancels the long poll without a response, because its client has disconnected.
     CancelPoll,
-    /// Returns listeners on one core, starting at this position.
+    /// Lists the config listeners on one core, starting at position `from`.
     Listeners {
         core: Core,
         filter: ListenerFilter,
         from: u32,
     },
-    /// Queries the metrics of config clients on one core.
     QueryClients {
         core: Core,
         query: ClientQuery,
     },
 }
 
-/// An atomic batch, not validated yet.
+/// A batch of config changes to apply atomically, not validated yet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct BatchRequest {
     /// The namespace of all items; never blank.
     pub namespace: String,
-    /// The source, such as a Git directory, whose baselines the batch records; empty for none.
+    /// The sync source (e.g. a Git directory) whose last-synced MD5s are recorded; empty for none.
     pub source: String,
-    /// The entry to append to the source's log of `config apply` runs.
+    /// The entry to append to the log of `config apply` runs that is kept for `source`.
     pub apply: Option<ApplyLogEntry<String>>,
-    /// Checks the batch, but does not propose it.
+    /// If true, the batch is only validated and is not proposed to Raft.
     pub dry_run: bool,
     pub items: Vec<BatchItem>,
 }
@@ -87,9 +86,9 @@ pub struct BatchRequest {
 #[derive(Debug, Clone, PartialEq)]
 pub struct BatchItem {
     pub action: BatchAction,
-    /// The MD5 that the config must have. Empty: it must not exist.
+    /// Precondition: the config's current MD5 must equal this. If empty, the config must not exist.
     pub base_md5: String,
-    /// The config to publish, without `cas_md5`. Other actions use only its name.
+    /// The config to publish; `cas_md5` is unset. Actions other than `Publish` use only the name.
     pub request: ConfigPublishRequest<'static>,
 }
 
@@ -97,9 +96,9 @@ pub struct BatchItem {
 pub enum BatchAction {
     Publish,
     Delete,
-    /// Leaves the config unchanged, and only records its MD5 as the source's baseline.
+    /// Leaves the config unchanged, and only records its MD5 as last synced from the source.
     Keep,
-    /// Records the config's MD5 as the source's baseline, and makes the source its owner.
+    /// Records the config's MD5 as last synced from the source, and makes the source its owner.
     Claim,
 }
 
@@ -132,17 +131,17 @@ pub struct NamedGray {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WriteSource {
     pub client_ip: Box<str>,
-    /// Empty while authentication is off.
+    /// The name of the user who made the write; empty while authentication is off.
     pub user: Box<str>,
-    /// The origin of the write. Must be a [`Purpose`] whose response the API handler encodes.
+    /// Which API made the write. Must be a [`Purpose`] whose response the API handler encodes.
     pub purpose: Purpose,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListenerFilter {
-    /// The client addresses that listen to a config, with the MD5 of their copy.
+    /// Selects the client addresses that listen to this config, each with the MD5 of its copy.
     Config(ConfigKey),
-    /// The configs that a client address listens to, with the MD5 of its copy.
+    /// Selects the configs that this client address listens to, each with the client's MD5.
     Client(Box<str>),
 }
 
@@ -154,7 +153,7 @@ pub struct ChangedConfig {
 }
 
 impl ChangedConfig {
-    /// The name for the response; the namespace is empty if the client sent none.
+    /// The config name for the response; its namespace is empty if the client sent none.
     pub fn name(&self) -> ConfigName<'_> {
         let name = self.key.name();
         let namespace = if self.with_tenant { name.namespace } else { "" };
@@ -162,11 +161,10 @@ impl ChangedConfig {
     }
 }
 
-/// A metrics query for the config clients at one address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientQuery {
     pub client_ip: Box<str>,
-    /// Group key of a config. If set, the clients also report their cached copies of it.
+    /// The `dataId+group+tenant` key of a config whose cached copy the clients must also report.
     pub config: Option<Box<str>>,
 }
 

@@ -3,7 +3,7 @@
 use crate::key::{ConfigKey, PUBLIC, ServiceKey};
 use std::hash::Hash;
 
-/// A name that patterns can match: of a service or of a config.
+/// A service name or a config name, which fuzzy watch patterns can match.
 pub trait MatchableName: Clone + Eq + Hash {
     /// Namespace, group, and service name or dataId.
     fn parts(&self) -> [&str; 3];
@@ -31,18 +31,15 @@ pub struct Pattern {
     pub service: PatternPart,
 }
 
-/// One part of a pattern. A star is a wildcard only at the ends; inner stars are then ignored.
+/// One part of a fuzzy pattern. `*` is a wildcard only at the ends, and is then ignored inside.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PatternPart {
     All,
     Exact(Box<str>),
-    /// A pattern of the form `text*`.
     Prefix(Box<str>),
-    /// A pattern of the form `*text`.
     Suffix(Box<str>),
-    /// A pattern of the form `*text*`.
     Contains(Box<str>),
-    /// A star in the middle only: matches nothing, as in Nacos.
+    /// A pattern with `*` only in the middle. It matches nothing, as in Nacos.
     Never,
 }
 

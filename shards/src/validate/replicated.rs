@@ -41,7 +41,6 @@ pub fn register_persistent(service: ServiceKey, host: &Host, purpose: Purpose) -
     CheckedCall::ProposeIf { service, check: Precondition::Persistent, approved }
 }
 
-/// Builds the call that deregisters a persistent instance; it has no precondition.
 pub fn deregister_persistent(
     service: ServiceKey,
     ip: &str,

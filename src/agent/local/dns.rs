@@ -48,7 +48,6 @@ pub async fn serve_tcp(context: Rc<Context>, mut stream: TcpStream) -> io::Resul
     }
 }
 
-/// Builds the response to a query; `None` for a malformed message.
 fn respond(context: &Context, message: &[u8], is_tcp: bool) -> Option<Vec<u8>> {
     let query = Packet::parse(message).ok().filter(|it| !it.has_flags(PacketFlag::RESPONSE))?;
     let mut response = Packet::new_reply(query.id());
@@ -154,7 +153,7 @@ fn find_service<'a>(context: &'a Context, labels: &[&str]) -> Result<&'a Key, RC
     match (candidates.next(), candidates.next()) {
         (Some(key), None) => Ok(key),
         (Some(_), Some(_)) => Err(RCODE::ServerFailure),
-        // The service may exist, so the response must not be NXDOMAIN.
+        // The service is not configured here but may exist, so do not respond with NXDOMAIN.
         (None, _) => Err(RCODE::Refused),
     }
 }

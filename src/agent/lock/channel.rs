@@ -57,7 +57,7 @@ impl Sender {
         Ok((Self(local), peer.into()))
     }
 
-    /// Drops the message if the watchdog is not reading; it then keeps its earlier deadline.
+    /// Sends a message to the watchdog. If it is not reading, it keeps its previous deadline.
     pub fn send(&self, message: Message) {
         let _ = (&self.0).write_all(&message.encode());
     }
@@ -91,7 +91,7 @@ impl Receiver {
         Ok((Self(tokio::net::UnixStream::from_std(socket)?), deadline, stdin))
     }
 
-    /// The next message; `None` when `nacre lock` has exited.
+    /// Receives the next message; returns `None` when `nacre lock` has exited.
     pub async fn next(&mut self) -> Option<Message> {
         Message::decode(self.0.read_i64().await.ok()?)
     }

@@ -18,10 +18,9 @@ const ENTRIES_MAX: usize = 4_000;
 /// Maximum end-of-directory records in an archive. Each uncompressed nested archive adds one.
 const END_RECORDS_MAX: usize = 64;
 
-/// Maximum total size of the unpacked files.
 const UNPACKED_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
-/// Copies of the unpacked bytes that an upload holds: the files, their encoding and the commands.
+/// How many copies of the unpacked data an upload holds in memory: raw, encoded, and as commands.
 const UNPACKED_COPIES: usize = 3;
 
 const PATH_BYTES_MAX: usize = 255;
@@ -32,7 +31,7 @@ pub struct File {
     pub executable: bool,
 }
 
-/// Files by relative path, with `/` as the separator.
+/// The files of an archive, keyed by relative path with `/` as the separator.
 pub type Files = BTreeMap<String, File>;
 
 #[derive(Debug, thiserror::Error)]
@@ -136,8 +135,8 @@ fn open(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
         return Err(ArchiveError::TooManyArchives);
     }
     let archive = ZipArchive::new(Cursor::new(bytes))?;
-    // The library skips leading bytes. It would mistake a file such as a .docx, stored inside a
-    // truncated archive, for the archive.
+    // The `zip` crate skips leading bytes, so in a truncated archive it could mistake a nested
+    // archive (such as a .docx file) for the outer one.
     if archive.offset() > 0 {
         return Err(ArchiveError::Overlap);
     }

@@ -1,4 +1,4 @@
-//! The content of a version, and its conversion from and to files and cards.
+//! The content of a skill or agent spec version, and its conversion to and from files and JSON.
 
 use super::archive::{self, File, Files, entry_error};
 use super::{BundleType, Manifest, layout};
@@ -138,13 +138,13 @@ pub fn read_manifest<T: BundleType>(files: &Files) -> Result<Manifest> {
     T::parse_manifest(&decode_text(T::MAIN_FILE, bytes)?, files)
 }
 
-/// The part of a version that its record stores, so that indexes and 304 responses need no content.
+/// Version details kept in the resource's record, so indexes and 304 responses need no content.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct VersionSummary {
     pub description: String,
     pub files: Vec<String>,
-    /// SHA-256 of the registry archive, which covers all files.
+    /// SHA-256 of the zip archive of all files that the registry API serves.
     pub digest: String,
     /// SHA-256 of the main file.
     pub main_digest: String,

@@ -20,7 +20,7 @@ const VERSIONS_SUFFIX: &str = "-mcp-versions.json";
 const TAG: &str = "nacos.internal.config=mcp";
 const NAME_TAG: &str = "mcpServerName=";
 
-/// The config API's limit for one tag.
+/// Maximum characters in one config tag, as enforced by the config API.
 const TAG_CHARS_MAX: usize = 64;
 
 pub fn versions_key(id: &str) -> Key {
@@ -41,7 +41,7 @@ fn config_file(record: &Record, key: Key, content: &Value) -> ConfigFile {
 /// Builds the configs of a version. The server config is last, because it refers to the others.
 pub fn version_files(record: &Record, version: &Version, content: &Content) -> Vec<ConfigFile> {
     let mut server = basic_info(record, version, content);
-    // The versions file is authoritative; a copy here would become stale.
+    // Omit `is_latest`: the version index is authoritative, and a copy here would become stale.
     document::take_field(&mut server["versionDetail"], "is_latest");
     let mut files = Vec::new();
     for (group, member, part) in [
@@ -78,7 +78,7 @@ pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Result<Option<Str
     let Some(tags) = store.tags(namespace, &key) else { return Ok(None) };
     Ok(match tags.split(',').find_map(|tag| tag.strip_prefix(NAME_TAG)) {
         Some(name) => Some(name.to_owned()),
-        // A long name has no tag, and programs that use the config SDK cannot set one.
+        // The name tag is missing if the name is too long or the config was written with an SDK.
         None => store.outline(namespace, &key)?.and_then(|it| Some(text(&it["name"])?.to_owned())),
     })
 }
@@ -92,11 +92,11 @@ fn ids_cache_key(namespace: &str) -> String {
     format!("mcp-ids {namespace}")
 }
 
-/// Maps server names to IDs. The result is cached as a hint, so a list request scans only once.
+/// Maps MCP server names to IDs, and caches the map so that a list request scans only once.
 fn scan_ids(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
     crate::metrics::count_scan();
     let mut ids = Map::new();
-    // If two files have the same name, every node chooses the smaller ID.
+    // If two MCP servers have the same name, every node chooses the one with the smaller ID.
     for key in store.list(namespace, VERSIONS_GROUP) {
         if let Some(id) = key.data_id.strip_suffix(VERSIONS_SUFFIX)
             && let Some(name) = name_by_id(store, namespace, id)?
@@ -178,7 +178,7 @@ pub fn content_keys(store: &Store, record: &Record, version: &Version) -> Result
     let server = store.outline(&record.namespace, &key)?.unwrap_or_default();
     let part = |group: &str, member: &str| {
         let key = text(&server[member]).map(|data_id| Key::new(group, data_id));
-        // As in Nacos, a reference to a missing file means that there is no such part.
+        // As in Nacos, a reference to a missing config is treated like no reference.
         key.filter(|key| store.tags(&record.namespace, key).is_some())
     };
     let tools = part(TOOLS_GROUP, "toolsDescriptionRef");

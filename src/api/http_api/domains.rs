@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 /// How long the CoreDNS plugin caches an instance list, as in Nacos.
 const CACHE_MS: u64 = 3_000;
 
-/// The names of all services, by namespace and without their groups.
 pub(super) async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome {
     let own = client::readable_services(api, input, "", ServiceKey::service).await?;
     own.with_linked(api, input).await?.into_reply("doms", input)

@@ -8,8 +8,8 @@ const UTF_8_BOM: &[u8] = &[0xEF, 0xBB, 0xBF];
 const UTF_16_LE_BOM: &[u8] = &[0xFF, 0xFE];
 const UTF_16_BE_BOM: &[u8] = &[0xFE, 0xFF];
 
-/// Converts text to UTF-8 without a byte-order mark. Bytes that do not match their mark are
-/// returned unchanged, and are then invalid UTF-8.
+/// Converts text to UTF-8 and removes its byte-order mark. Input that is invalid in the encoding of
+/// its mark is returned unchanged, so it later fails UTF-8 validation.
 pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
     if let Some(rest) = bytes.strip_prefix(UTF_8_BOM) {
         return Cow::Borrowed(rest);
@@ -27,7 +27,6 @@ pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
     text.map_or(Cow::Borrowed(bytes), |text| Cow::Owned(text.into_bytes()))
 }
 
-/// Applies [`decode_bom`] to a request body, which may be an uploaded file.
 pub fn decode_body_bom(body: &Bytes) -> Bytes {
     match decode_bom(body) {
         Cow::Borrowed(rest) => body.slice_ref(rest),
@@ -57,7 +56,7 @@ pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     }
 }
 
-/// Returns the line number at the end of `before`, for any kind of line break.
+/// Returns the number of the line in which `before` ends. Handles LF, CRLF and CR line breaks.
 fn line_number(before: &[u8]) -> usize {
     let ends = |end| before.iter().filter(|byte| **byte == end).count();
     ends(b'\n').max(ends(b'\r')) + 1

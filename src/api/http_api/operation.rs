@@ -21,10 +21,10 @@ pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> HandlerFuture<
 pub enum Handler {
     /// Runs in the request's own future, without an allocation.
     Inline(Inline),
-    /// Runs in a boxed future, so as not to enlarge every request's future, including long polls.
+    /// Runs in a boxed future; inlining it would enlarge the future of every request and long poll.
     Boxed(&'static BoxedHandler),
     Consul(ConsulHandler),
-    /// Responds with 501 and this reason.
+    /// The operation is not supported: it responds with 501 and this reason.
     Unsupported(&'static str),
 }
 
@@ -39,11 +39,11 @@ pub enum Inline {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigRead {
-    /// The v1 route, which returns the content unless a parameter selects another operation.
+    /// The v1 config route, which returns the content unless a parameter selects another operation.
     Get,
-    /// The v2 route, which returns the content in an envelope.
+    /// The v2 config route, which returns the content in a JSON envelope.
     Content,
-    /// The v3 route, which returns the fields of the gRPC query response.
+    /// The v3 route for reading a config, which returns the fields of the gRPC query response.
     Query,
     Poll,
 }
@@ -55,7 +55,7 @@ pub enum Requirement {
     Nothing,
     /// Requires only authentication. The handler authorizes any resources that it returns.
     Authentication,
-    /// The route's permission for its [`Target`].
+    /// Requires the permission that the route declares, on the operation's [`Target`].
     Permission,
     /// Requires an administrator, or a local client while authentication is off.
     UserManagement,
@@ -66,23 +66,23 @@ pub enum Requirement {
 /// The resource that a route's permission is for (`auth.md` 3.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Target {
-    /// The route's own path.
+    /// The permission is checked for the route's own path.
     Path,
     Named(&'static str),
-    /// The service in `serviceName`. In v1, `group@@service` overrides `groupName`.
+    /// Authorizes the service in `serviceName`. In v1, `group@@service` overrides `groupName`.
     Service,
-    /// Like `Service`, but `group@@service` overrides `groupName` in every version.
+    /// Authorizes like `Service`, but `group@@service` overrides `groupName` in all API versions.
     GroupedService,
     ServicesOfGroup,
     ServicesOfNamespace,
-    /// The service that the `dom` parameter names.
+    /// The permission is checked for the service named in the `dom` parameter.
     Domain,
     Config,
-    /// Like `Config`, or like `ImportedConfigs` if the request has `import=true`.
+    /// Authorizes like `Config`, or like `ImportedConfigs` if the request has `import=true`.
     ConfigOrImport,
     ImportedConfigs,
     ClonedConfigs,
-    /// The AI resource that this parameter names; all of them if it is empty.
+    /// The AI resource named in this request parameter; all AI resources if the name is empty.
     Ai(&'static str),
 }
 
@@ -90,11 +90,11 @@ pub enum Target {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     Read,
-    /// A heartbeat, which never submits a command.
+    /// An instance heartbeat, which never submits a Raft command.
     Heartbeat,
-    /// A login, which may create its user.
+    /// A login, which may create a user account.
     Login,
-    /// A registration, which usually changes nothing durable.
+    /// An instance registration, which changes durable state only in some cases.
     MaybeDurable,
     Durable,
 }
@@ -105,7 +105,7 @@ pub enum Format {
     Json,
     /// `{"code","message","data"}`, with code 0 for success.
     Envelope,
-    /// Like `Envelope`, with code 200 for success.
+    /// The same JSON envelope as `Envelope`, but with code 200 for success.
     RestResult,
     Zip,
 }
@@ -113,7 +113,6 @@ pub enum Format {
 /// Maximum routes of one operation. Exceeding it is a compile error.
 const ROUTES_MAX: usize = 6;
 
-/// A method and path that lead to an operation.
 #[derive(Debug, Clone, Copy)]
 struct RouteBinding {
     verb: Verb,
@@ -132,16 +131,16 @@ pub struct Operation {
     pub target: Target,
     /// Whether requests without credentials are exempt from `requirement`.
     pub allows_anonymous: bool,
-    /// Whether a request accesses resources other than its target. If so, the policy service is
-    /// queried for the permitted ones, and the handler sees only those.
+    /// Whether a request accesses resources besides its `target`. If so, the external authorization
+    /// service is asked which of them are permitted, and the handler sees only those.
     pub exceeds_target: fn(&Input<'_>) -> bool,
     /// The effect for the audit log. If `None`, it is derived from the method and the permission.
     pub effect: Option<Effect>,
-    /// The module that the operation belongs to; `None` if every function mode serves it.
+    /// The module the operation belongs to; `None` if it is served whichever modules are enabled.
     pub module: Option<Module>,
     /// Whether the operation is enabled. If not, its paths respond with 404.
     pub is_enabled: fn(&NodeInfo) -> bool,
-    /// The rate limit point of the operation (`wire/plugins.md` 7.4).
+    /// The rate limit that applies to the operation (`wire/plugins.md` 7.4).
     pub point: Option<Point>,
     /// The latency histogram. Only client operations have one: each takes megabytes per core.
     pub histogram: Option<HttpRequestKind>,
@@ -151,8 +150,8 @@ pub struct Operation {
     pub parses_off_core: bool,
     /// Whether the operation reads local configs, history or quotas, and so needs the read barrier.
     pub reads_configs: bool,
-    /// Whether a read of the naming module describes the node itself or its clients, rather than
-    /// services and instances; see [`Route::reads_naming_lists`].
+    /// Whether this naming read returns data about the node or its clients, rather than services
+    /// and instances; see [`Route::reads_naming_lists`].
     pub describes_node: bool,
     /// Whether the operation counts against the limit of concurrent searches.
     pub is_search: bool,
@@ -247,7 +246,7 @@ impl Operation {
         self.legacy_route(verb, path, CompatibilityLabel::None, access)
     }
 
-    /// Adds a v1 or v2 route, which the compatibility switch of its label turns off.
+    /// Adds a v1 or v2 route that can be disabled with the compatibility setting for `label`.
     pub const fn legacy_route(
         mut self,
         verb: Verb,
@@ -356,7 +355,7 @@ pub(super) mod prelude {
     pub use nacre_node::rate_limit::Point;
     pub use nacre_node::telemetry::histogram::HttpRequestKind;
 
-    /// Marks a route that is open in Nacos; `permissions::required_auth` still protects it.
+    /// Marks a route that Nacos leaves unprotected. `permissions::required_auth` still protects it.
     pub const NO_PERMISSION: Access = None;
     pub const READ: Access = Some((Action::Read, Scope::Open));
     pub const WRITE: Access = Some((Action::Write, Scope::Open));

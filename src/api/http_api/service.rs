@@ -20,7 +20,7 @@ use nacre_shards::naming::replicated::{Checker, pairs_to_json};
 
 type Outcome = Result<Reply, CallError>;
 
-/// Maximum names of one page in v2, as in Nacos; v1 has no limit.
+/// Maximum service names per page in the v2 API, as in Nacos; v1 has no limit.
 const PAGE_SIZE_MAX: i64 = 500;
 
 pub(super) async fn create(api: &Api, input: &Input<'_>) -> Outcome {
@@ -142,7 +142,6 @@ fn settings_from_params(input: &Input<'_>) -> Result<RawSettings, CallError> {
     })
 }
 
-/// The `metadata` parameter in its stored form; empty if it is absent.
 fn metadata_param(input: &Input<'_>) -> Result<String, CallError> {
     Ok(input.metadata()?.as_ref().map(pairs_to_json).unwrap_or_default())
 }

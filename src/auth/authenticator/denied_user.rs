@@ -5,8 +5,8 @@ use crate::Credentials;
 use nacre_shards::auth::Denial;
 
 impl Authenticator {
-    /// The name of the user who was authenticated but not authorized; otherwise empty. Uses the
-    /// result that authentication has just cached.
+    /// The name of a user who was authenticated but denied permission; empty for other denials.
+    /// Uses the authentication result that was just cached.
     pub fn denied_user(&self, credentials: &Credentials<'_>, denial: Denial) -> String {
         use Denial::{Forbidden, PolicyBusy, PolicyDenied, PolicyUnavailable};
         if !matches!(denial, Forbidden | PolicyDenied | PolicyUnavailable | PolicyBusy) {

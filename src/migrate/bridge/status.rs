@@ -10,7 +10,7 @@ use std::fmt::Write;
 /// Maximum conflicts, failures and skipped changes listed in the JSON; the counts include all.
 const LISTED_MAX: usize = 100;
 
-/// The latest reports of the ephemeral and the stored reconciler.
+/// A migration bridge's status: the latest sync reports for ephemeral and for stored data.
 pub struct BridgeStatus<'a> {
     pub sides: [&'a Server; 2],
     pub mode: SyncMode,

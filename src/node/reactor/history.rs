@@ -58,7 +58,6 @@ async fn read_rows(group: &Group<Replica>, numbers: &[u64]) -> Result<Vec<Histor
     Ok(all)
 }
 
-/// Reads a history row with its content; `None` if it was deleted in the meantime.
 async fn read_full_row(
     group: &Group<Replica>,
     number: u64,
@@ -91,13 +90,13 @@ async fn read_full_row(
 
 enum SuccessorRow {
     Row(Box<HistoryRow>),
-    /// There is no newer row, so the successor is the current config.
+    /// The history has no newer row, so the row's successor is the config's current state.
     None,
-    /// A newer row has been deleted, which means that all older rows have been too.
+    /// A newer row has been deleted. Rows are deleted oldest first, so this row is gone too.
     Dropped,
 }
 
-/// Reads the next newer history row of the same config variant.
+/// Reads the next newer history row of the same config and the same gray release, if any.
 async fn read_successor(
     group: &Group<Replica>,
     row: &HistoryRow,
@@ -142,7 +141,6 @@ async fn read_content(
         .unwrap_or(Ok(None))
 }
 
-/// Runs `copy` if the memory budget has capacity for a content of `bytes` bytes.
 fn copy_within_budget<T>(bytes: usize, copy: impl FnOnce() -> T) -> Result<T, ReadError> {
     let reservation = heap::reserve_copies(bytes, HistoryRow::CONTENT_COPIES);
     reservation.map(|_reservation| copy()).ok_or(ReadError::NoMemory)
@@ -153,7 +151,7 @@ fn missing_content_error(number: u64) -> ReadError {
     StoreError::Rejected(text).into()
 }
 
-/// Reads the row with `id`, or else the newest with a lower number, including its content.
+/// Reads history row `id` with its content or, if it is absent, the closest earlier row.
 async fn read_previous(
     group: &Group<Replica>,
     id: u64,

@@ -16,8 +16,8 @@ pub struct Member {
     pub is_voter: bool,
     /// The number of log entries that the member lacks; known only on the leader.
     pub lag: Option<u64>,
-    /// Number of slots whose ephemeral instances differed from this node's at the last digest
-    /// comparison.
+    /// Number of replication slots in which the member's ephemeral instances differed from this
+    /// node's at the last digest comparison.
     pub differing_slots: Option<usize>,
     /// The member's connected clients, if it is reachable.
     pub clients: Option<u64>,
@@ -34,7 +34,7 @@ pub enum MemberStatus {
 pub struct ClusterHealth {
     pub has_quorum: bool,
     pub has_complete_lists: bool,
-    /// Whether a quorum may exist across a partition and miss the heartbeats this node receives.
+    /// Whether the quorum may be across a partition and so miss client heartbeats that arrive here.
     pub hides_heartbeats: bool,
     pub is_behind: bool,
     /// The leader's log contradicts entries that this node has applied.
@@ -52,7 +52,7 @@ pub struct Members(Arc<MembersInner>);
 struct MembersInner {
     members: ArcSwap<Vec<Member>>,
     alerts: ArcSwap<BTreeMap<&'static str, String>>,
-    /// `None` on a standalone node.
+    /// The cluster's health; `None` on a standalone node.
     health: ArcSwapOption<ClusterHealth>,
     rejected: AtomicU64,
     sudden_losses: AtomicU64,
@@ -106,7 +106,7 @@ impl Members {
         self.0.sudden_losses.load(Ordering::Relaxed)
     }
 
-    /// Number of services whose sudden loss was deferred by a grace period.
+    /// Number of services whose sudden loss of instances was postponed by a grace period.
     pub fn deferred_losses(&self) -> u64 {
         self.0.deferred_losses.load(Ordering::Relaxed)
     }

@@ -19,7 +19,7 @@ const BUFFER_BYTES_PER_CLIENT: u64 = 2_202;
 /// Budget for the user memory of a client: connection, one instance, one subscription.
 const USER_BYTES_PER_CLIENT: u64 = 2_560;
 
-/// The memory of a node without clients.
+/// The memory that a node uses before any client connects.
 const BASE_BYTES: u64 = 64 << 20;
 
 #[derive(Debug, Clone, Copy)]
@@ -70,7 +70,6 @@ pub fn render_report(host: &HostInfo, load: &TargetLoad) -> (String, bool) {
         };
         text += &line(status, row.setting, &row.current, &row.recommended);
         if row.status == SettingStatus::Change {
-            // Writing to a `String` cannot fail.
             let _ = writeln!(
                 text,
                 "          reason: {}\n          remedy: {}",

@@ -9,7 +9,6 @@ use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Connects without blocking the thread.
 pub async fn connect(address: SocketAddr) -> io::Result<Pollable<TcpStream>> {
     let family = if address.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
     let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
@@ -29,7 +28,6 @@ pub async fn connect(address: SocketAddr) -> io::Result<Pollable<TcpStream>> {
     Ok(stream)
 }
 
-/// The result of `work`, or `None` if `limit` passes first.
 pub async fn with_timeout<T>(limit: Duration, work: impl Future<Output = T>) -> Option<T> {
     let timeout = async {
         sleep(limit).await;

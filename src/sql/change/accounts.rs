@@ -16,7 +16,7 @@ pub struct Accounts {
     pub users: BTreeMap<Box<str>, User>,
     /// The sorted permissions of each role.
     pub permissions: BTreeMap<Box<str>, Vec<Permission>>,
-    /// Describes the rows that are ignored as invalid.
+    /// One message for each database row that was ignored because it is invalid.
     pub problems: Vec<String>,
 }
 

@@ -44,13 +44,13 @@ pub enum Request {
     /// To the leader: adds the sender to the group, replacing any member with this address.
     Join {
         address: String,
-        /// True if the sender was a member before. If it is not one now, it was removed.
+        /// Whether the sender was once a member. If so and it is not one now, it has been removed.
         was_member: bool,
     },
     /// Allows the node at this address to join.
     Invite {
         address: String,
-        /// The address of the member that it replaces.
+        /// The address of the existing member that the invited node replaces, if any.
         replaces: Option<String>,
     },
     /// To the leader: removes the member with this address or id.
@@ -62,7 +62,7 @@ pub enum Request {
     },
     /// From the leader: asks whether the member would accept a leadership transfer.
     CanLead,
-    /// From the leader: its lease ends, and the named member starts an election.
+    /// From the leader: it gives up its lease, and the named member must start an election.
     TransferLeader(TransferLeaderRequest<Types>),
     /// To the leader: transfers leadership to this voter.
     MoveLeader {
@@ -74,22 +74,21 @@ pub enum Request {
 pub enum Response {
     Appended(AppendEntriesResponse<Types>),
     Voted(VoteResponse<Types>),
-    /// The receiver's vote. If it is higher than that of the sender, nothing was installed.
+    /// The snapshot receiver's vote. If it is higher than the sender's, nothing was installed.
     Snapshot(Vote),
     ReadIndex(u64),
     MaxVersion(u16),
-    /// `None`: the member has no digest for that entry.
+    /// The digest of the member's state; `None` if it has none for the requested log entry.
     StateDigest(Option<Totals>),
     Done,
     /// The proposed commands are committed as the entry with this id.
     Written(LogId),
-    /// Another member leads; its id, if known.
+    /// The receiver is not the leader. Contains the leader's id, if known.
     NotLeader(Option<u64>),
-    /// The proposal failed. After [`ProposeError::Interrupted`], it may still have been written.
+    /// The proposal failed. With [`ProposeError::Interrupted`], it may still have been written.
     Rejected(ProposeError),
-    /// The request failed with this error message.
     Failed(String),
-    /// The sender is not in the committed membership with this id. Older leaders send no id.
+    /// The membership committed at this log id excludes the sender. Older leaders send no id.
     Removed(Option<LogId>),
     /// The sender's id belongs to a member that is running at this address.
     Duplicate(String),

@@ -19,7 +19,7 @@ pub trait ChunkSource {
     fn next(&mut self) -> Pin<Box<dyn Future<Output = ChunkResult> + '_>>;
 }
 
-/// The contents of a snapshot, and the totals that its sender declared.
+/// A snapshot's chunks, and the totals that its sender declared for verifying them.
 pub struct SnapshotStream {
     /// Expected totals, checked against the received chunks before the snapshot is installed.
     pub totals: Option<Totals>,
@@ -34,7 +34,7 @@ impl fmt::Debug for SnapshotStream {
 
 /// A copy of the whole state at one position of the log, for a backup.
 pub struct StateCopy {
-    /// Term and index of the last entry it contains.
+    /// The Raft term and index of the last log entry that the copy includes.
     pub term: u64,
     pub index: u64,
     pub totals: Totals,

@@ -4,7 +4,6 @@
 use nacre_runtime::executor::EventFlags;
 use std::cell::Cell;
 
-/// The events a connection subscribes to: readable, writable, closed by the client.
 pub(super) const INTEREST: EventFlags =
     EventFlags::IN.union(EventFlags::OUT).union(EventFlags::RDHUP).union(EventFlags::ET);
 

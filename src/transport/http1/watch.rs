@@ -10,7 +10,6 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::task::Waker;
 
-/// The phase of a connection. Each phase has its own timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ConnectionPhase {
     Head,
@@ -27,7 +26,6 @@ pub(super) enum Liveness {
     Expired,
 }
 
-/// State of one connection: its deadline, its waker and the readiness of its socket.
 #[derive(Debug)]
 pub(super) struct ConnectionState {
     phase: Cell<ConnectionPhase>,
@@ -35,7 +33,7 @@ pub(super) struct ConnectionState {
     /// If set, the response is cancelled when the client closes its side. Other responses are still
     /// sent, because `printf … | nc -N` closes its side right after the request.
     is_long_running: Cell<bool>,
-    /// Bytes of the unfinished head, also counted in [`ConnectionTable::head_bytes`].
+    /// Bytes of the partial request head, also counted in [`ConnectionTable::head_bytes`].
     head_bytes: Cell<usize>,
     poll_liveness: Cell<Liveness>,
     waker: RefCell<Option<Waker>>,
@@ -54,7 +52,7 @@ pub(super) struct ConnectionTable {
     head_bytes: Cell<usize>,
     /// The receive buffer of all connections, so that it is allocated and zeroed only once.
     buffer: RefCell<Box<[u8]>>,
-    /// The ID of the connection whose bytes are in `buffer`, and their length.
+    /// The ID of the connection whose input is in `buffer`, and the length of that input.
     buffer_owner: Cell<(u64, usize)>,
     pub(super) counters: Counters,
 }
@@ -147,7 +145,6 @@ impl EventListener for ConnectionState {
 }
 
 impl ConnectionState {
-    /// Cancels a long-running response if the client has closed its side.
     fn end_if_peer_closed(&self) {
         if self.is_long_running.get() && self.readiness.is_peer_closed() {
             self.end(Liveness::Expired);
@@ -171,7 +168,7 @@ impl ConnectionState {
         self.poll_liveness.get()
     }
 
-    /// Counts received bytes. False if the unfinished heads of the core exceed their budget.
+    /// Counts received bytes. Returns false if the core's partial request heads exceed their limit.
     pub(super) fn on_received(&self, bytes: usize) -> bool {
         match self.phase.get() {
             ConnectionPhase::Responding => return true,
@@ -198,7 +195,7 @@ impl ConnectionState {
         self.table.buffer_owner.set((self.id, bytes));
     }
 
-    /// This connection's last received bytes; empty if another has since reused the shared buffer.
+    /// The bytes this connection last received; empty if another one has reused the shared buffer.
     pub(super) fn last_received(&self) -> Vec<u8> {
         match self.table.buffer_owner.get() {
             (id, bytes) if id == self.id => self.table.buffer.borrow()[..bytes].to_vec(),
@@ -216,12 +213,11 @@ impl ConnectionState {
         DeadlineExtension(Rc::clone(self))
     }
 
-    /// Starts the idle timeout. Called when the handler has returned a response.
     pub(super) fn on_response(&self) {
         self.set_phase(ConnectionPhase::Idle, limits::IDLE_SECONDS);
     }
 
-    /// Starts the short timeout within which the client can read the error for a rejected request.
+    /// Starts a short timeout that lets the client read the error response to a rejected request.
     pub(super) fn on_rejection(&self) {
         self.release_head_budget();
         self.set_phase(ConnectionPhase::Idle, limits::LINGER_SECONDS);
@@ -239,7 +235,6 @@ impl ConnectionState {
     }
 }
 
-/// Lets a handler extend the deadline of the response it is producing.
 #[derive(Debug, Clone)]
 pub struct DeadlineExtension(Rc<ConnectionState>);
 
@@ -373,7 +368,7 @@ mod tests {
         assert_eq!(table.counters.heads_rejected.get(), 1);
         first.state().on_request();
         assert!(second.state().on_received(1));
-        // The bytes of a body do not count as a head.
+        // Request body bytes do not count against the limit for request heads.
         assert!(first.state().on_received(limits::HEAD_BYTES_CORE_MAX));
         drop(second);
         assert_eq!(table.head_bytes.get(), 0);

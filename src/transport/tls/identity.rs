@@ -13,7 +13,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use rustls::sign::CertifiedKey;
 
-/// The magic number of a Java key store (JKS).
 const JKS_MAGIC: [u8; 4] = [0xFE, 0xED, 0xFE, 0xED];
 
 /// The first byte of a DER file: the ASN.1 SEQUENCE tag.
@@ -101,7 +100,6 @@ fn normalize_pem(pem: &[u8]) -> String {
     text.split(['\n', '\r']).map(str::trim).collect::<Vec<_>>().join("\n")
 }
 
-/// Parses all certificates of a PEM file, or the single certificate of a DER file.
 pub fn parse_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let parsed: Result<Vec<_>, _> =
         CertificateDer::pem_slice_iter(normalize_pem(bytes).as_bytes()).collect();
@@ -114,7 +112,6 @@ pub fn parse_certificates(bytes: &[u8]) -> Result<Vec<CertificateDer<'static>>, 
     }
 }
 
-/// All certificates of a PKCS #12 store.
 pub fn load_trust_store(
     store: &[u8],
     password: &str,
@@ -138,8 +135,7 @@ fn open_key_store(store: &[u8], password: &str) -> Result<KeyStore, ConfigError>
     if store.first() != Some(&DER_FIRST_BYTE) {
         return Err(ConfigError::NotPkcs12);
     }
-    // Import with the relaxed policy: the settings decide trust, not attributes that only Java
-    // writes.
+    // The relaxed policy ignores Java-only trust attributes; the settings decide what is trusted.
     KeyStore::from_pkcs12(store, password, Pkcs12ImportPolicy::Relaxed)
         .map_err(ConfigError::StoreDecryption)
 }

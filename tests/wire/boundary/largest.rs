@@ -48,7 +48,7 @@ fn expand_template([start, element, end]: [&str; 3], bytes: usize) -> String {
     [start, &element.repeat((bytes - start.len() - end.len()) / element.len()), end].concat()
 }
 
-/// Sends one request in which the parameter `tested` fills the body to `bytes`.
+/// Sends one request whose parameter `tested` is padded so that the body has `bytes` bytes.
 fn send_largest(
     (node, token): (&AuthNode, &str),
     (method, path): (&str, &str),

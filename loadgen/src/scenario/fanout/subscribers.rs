@@ -29,7 +29,7 @@ pub(super) struct Broadcast {
     subscribers: usize,
     sequence: AtomicU64,
     started_ns: AtomicU64,
-    /// Number of subscribers that have not received the change yet.
+    /// Number of subscribers that have not received this broadcast change yet.
     remaining: AtomicUsize,
 }
 
@@ -39,11 +39,10 @@ impl Broadcast {
     }
 }
 
-/// One thread's subscribers of the broadcast service.
 pub(super) struct Subscribers {
     /// The index of this thread's first subscriber among all clients.
     pub(super) first_client: u32,
-    /// The newest change that each subscriber has received.
+    /// For each subscriber, the sequence number of the newest change that it has received.
     last_sequences: Vec<u64>,
     broadcast: Arc<Broadcast>,
     pub(super) first_measured: u64,
@@ -104,7 +103,6 @@ impl Subscribers {
         self.broadcast.remaining.store(self.broadcast.subscribers, SeqCst);
     }
 
-    /// The number of subscribers, over all threads, that have not received the current change.
     pub(super) fn remaining(&self) -> usize {
         self.broadcast.remaining.load(SeqCst)
     }
@@ -117,7 +115,7 @@ impl Subscribers {
         now_ns.saturating_sub(self.broadcast.started_ns.load(SeqCst))
     }
 
-    /// Records the latency from the change until the kernel accepted its last acknowledgement.
+    /// Records the time from a change until the last subscriber's ack was handed to the kernel.
     pub(super) fn record_ack_latency(&mut self, now_ns: u64) {
         if self.remaining() == 0 && self.current_sequence() >= self.first_measured {
             self.ack_latency.record(now_ns, self.latency_ns(now_ns));
@@ -132,7 +130,6 @@ impl Subscribers {
         self.first_error.is_some()
     }
 
-    /// Returns an error for the first rejected or failed call.
     pub(super) fn check_errors(&self) -> io::Result<()> {
         let wrong = self.register_checker.errors().1.or(self.subscribe_checker.errors().1);
         match wrong.or(self.first_error.as_deref()) {
@@ -170,7 +167,6 @@ impl Subscribers {
         first
     }
 
-    /// Decodes a push completely and compares it with what the publisher sent.
     fn verify_push(&mut self, body: &[u8], sequence: u64) {
         let parsed = serde_json::from_slice::<NotifySubscriberRequest>(body);
         let is_valid = parsed.is_ok_and(|push| {
@@ -201,7 +197,7 @@ impl Subscribers {
             return;
         }
         match push::number_after(push.body, br#""seq""#) {
-            // The first push of each change is decoded completely; the others carry the same list.
+            // Fully verify only the first push of each change; the others carry the same list.
             Some(sequence) if self.record_receipt(client, sequence, now_ns) => {
                 self.verify_push(push.body, sequence)
             }

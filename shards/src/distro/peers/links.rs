@@ -34,15 +34,14 @@ enum LinkState {
 }
 
 impl Peers {
-    /// Switches changes and repairs to core links. Changes made before a link opens reach its peer
-    /// with the first repair, as after any reconnect.
+    /// Starts sending changes and repairs over per-core links. Changes made before a link opens
+    /// reach the peer in the first repair, as they do after any reconnect.
     pub fn enable_core_links(&mut self) {
         if !std::mem::replace(&mut self.uses_core_links, true) {
             self.notify_cores(|| Request::Link(LinkRequest::Enable));
         }
     }
 
-    /// Handles the outcome of a [`PeerAction::Connect`].
     pub fn on_link_connected(&mut self, now_ms: u64, number: u32, is_open: bool) {
         self.reset_if_stalled(now_ms);
         let Some(link) = self.links.get_mut(&number) else { return };
@@ -81,7 +80,6 @@ impl Peers {
         }
     }
 
-    /// Closes the links of failed feeds, sends heartbeats, and connects the links that are due.
     pub(super) fn update_links(&mut self, now_ms: u64) {
         if !self.uses_core_links {
             return;
@@ -160,7 +158,6 @@ impl Peers {
         }
     }
 
-    /// Schedules a reconnect: replaces a closed link with a new one that has a new id.
     fn retry_link(&mut self, now_ms: u64, number: u32) {
         let Some(link) = self.links.remove(&number) else { return };
         // Send a heartbeat now, to find out whether the whole peer is down.
@@ -174,7 +171,7 @@ impl Peers {
         self.enqueue(std::iter::once((core, Request::Link(request))));
     }
 
-    /// Returns the address and run of a link's peer; `None` if its feed has failed since.
+    /// The address and run id of the link's peer; `None` if replication to it has failed since.
     fn peer_of_link(&self, link: &Link) -> Option<(String, RunId)> {
         let mut feeds = self.feeds.iter();
         let (address, feed) =
@@ -182,7 +179,7 @@ impl Peers {
         Some((address.clone(), feed.identity?.run))
     }
 
-    /// Connects or admits a link once its core has confirmed that it is ready.
+    /// Opens or accepts a replication link once the core that will serve it reports being ready.
     pub(super) fn on_link_reply(&mut self, core: Core, reply: LinkReply) {
         match reply {
             LinkReply::Admitted { connection } => {

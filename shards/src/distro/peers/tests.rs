@@ -4,7 +4,6 @@ use crate::limits::{HELLO_RETRY_MS, UNREACHABLE_RETENTION_MS};
 
 const ONE_CORE: CoreMap = CoreMap { cores: 1 };
 
-/// Delivers an empty message. Returns whether it was accepted.
 fn try_deliver_message(peers: &mut Peers, incarnation: u64, connection: u64) -> bool {
     let from = MessageSource {
         run: RunId { node: 2, incarnation },
@@ -32,7 +31,7 @@ fn message_on_older_connection_is_ignored() {
     assert!(!try_deliver_message(&mut peers, 1, 5), "old connection, previous run");
 }
 
-/// Queued changes are stale after a stall, because clients may have moved to other nodes.
+/// After a stall, queued changes are stale, because clients may have moved to other nodes.
 #[test]
 fn stall_repeats_handshake_with_all_nodes() {
     let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);

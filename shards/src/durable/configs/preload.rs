@@ -18,10 +18,10 @@ use std::sync::Arc;
 #[derive(Debug, Default)]
 pub(super) struct Preload {
     pass: Option<Pass>,
-    /// The visible variants that the snapshot also has; `None` is the formal one.
+    /// The served config versions that the snapshot also has, by gray name (`None`: the base one).
     present: BTreeSet<(ConfigKey, Option<Box<str>>)>,
-    /// Configs whose replacement is larger. Their deleted variants stay until the second pass, or
-    /// the clients of a promoted gray release would read the old formal content again.
+    /// Configs that grow. Their deleted gray releases stay until the second pass; otherwise clients
+    /// of a gray release that was promoted would briefly read the old base content again.
     deferred: BTreeSet<ConfigKey>,
     pub dirty: Vec<DirtyConfig>,
 }
@@ -33,7 +33,6 @@ enum Pass {
 }
 
 impl Configs {
-    /// Advances to the next preload pass. Returns false if no further pass is needed.
     pub fn next_preload_pass(&mut self, tables: &Tables) -> bool {
         self.preload.pass = match self.preload.pass {
             None => {

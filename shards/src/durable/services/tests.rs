@@ -392,7 +392,7 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
 }
 
 proptest! {
-    /// The same commands give the same state, replies and records, despite batching and restarts.
+    /// Batching and restarts must not change the state, replies or records that commands produce.
     #[test]
     fn restart_preserves_state_and_replies(
         before in vec(arb_step(), 0..40),

@@ -1,6 +1,5 @@
-//! Queries config clients for their metrics on behalf of an operator (`config.md` 15). The core
-//! that holds their connections pushes a request to each, and returns the responses that arrive
-//! within one second.
+//! Queries config clients for their metrics on an operator's request (`config.md` 15). The core
+//! with their connections sends each a request and returns the responses received within a second.
 
 pub mod query;
 
@@ -17,7 +16,7 @@ struct PendingQuery {
     from: Core,
     waiter: Waiter,
     until_ms: u64,
-    /// Connections that have not responded yet, with the number of the request sent to each.
+    /// The connections that have not responded yet, each with the ID of the request sent to it.
     pending: Vec<(ConnKey, u64)>,
     responses: Vec<Bytes>,
 }

@@ -11,9 +11,9 @@ use crate::limits::{STORM_AFTER_START_MS, STORM_WINDOW_MS, STORM_WINDOWS};
 
 #[derive(Debug)]
 pub(crate) struct StormDetector {
-    /// Minimum setups for a window to count as busy. Tests use 0 for a permanent storm.
+    /// Minimum new connections in a window for it to count as busy. Tests use 0 to force a storm.
     setups_min: u64,
-    /// Time after which new connections are no longer counted as reconnects.
+    /// The time at which storm detection ends; later connections do not count as reconnects.
     detect_until_ms: u64,
     window_start_ms: u64,
     setups: u64,
@@ -68,7 +68,7 @@ mod tests {
         storm
     }
 
-    /// Simulates `windows` windows with `arrivals` setups each. Returns how many were in a storm.
+    /// Simulates `windows` windows of `arrivals` new connections. Returns how many were a storm.
     fn run_windows(storm: &mut StormDetector, from_ms: u64, windows: u64, arrivals: u64) -> u64 {
         let mut storm_windows = 0;
         for window in 0..windows {

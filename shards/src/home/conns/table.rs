@@ -6,7 +6,7 @@
 use crate::home::conns::connection::Connection;
 use crate::key::{ConnKey, Home};
 
-/// Records in one page. Small, so that a few connections cost little memory.
+/// Connections per table page. Small, so that a few connections cost little memory.
 const PAGE_SLOTS: usize = 64;
 
 type Page = Box<[Option<Connection>; PAGE_SLOTS]>;
@@ -35,7 +35,7 @@ impl ConnectionTable {
         self.len == 0
     }
 
-    /// One more than the highest slot ever used, rounded up to a page.
+    /// An exclusive upper bound of all slot numbers ever used, rounded up to a whole page.
     pub fn slot_count(&self) -> u32 {
         (self.pages.len() * PAGE_SLOTS) as u32
     }

@@ -1,4 +1,4 @@
-//! Configs and their history as JSON, in the format of each version (`http-api.md` 2.1, 2.4, 7.2).
+//! Renders configs and their history as JSON for each API version (`http-api.md` 2.1, 2.4, 7.2).
 
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
@@ -33,7 +33,7 @@ pub fn escaped_content(data_id: &str, variant: &Variant) -> Result<Bytes, CallEr
     Ok(escaped.into())
 }
 
-/// Builds a JSON object from `fields`, and adds the variant's decrypted content as `content`.
+/// Builds a JSON object from `fields` plus a `content` field with the config's decrypted content.
 pub fn with_content(
     fields: Value,
     data_id: &str,
@@ -108,7 +108,6 @@ pub fn advanced_info_json(variant: &Variant) -> Value {
     })
 }
 
-/// Encodes Nacos' v3 `ConfigBasicInfo`.
 pub fn basic_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let mut json = json!({
@@ -129,7 +128,6 @@ pub fn basic_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
     json
 }
 
-/// Encodes Nacos' v3 `ConfigDetailInfo`, without the content.
 pub fn detail_info_json(name: ConfigName<'_>, variant: &Variant) -> Value {
     let details = variant.details();
     let more = json!({
@@ -150,7 +148,6 @@ pub fn gray_names(entry: &Entry) -> Vec<&str> {
     entry.gray_releases().iter().map(|gray| &*gray.name).collect()
 }
 
-/// Encodes Nacos' v3 `ConfigGrayInfo` inside the response envelope.
 pub fn gray_info_document(name: ConfigName<'_>, gray: &Gray) -> Result<Document, CallError> {
     let rule = gray.rule();
     let rule = json!({
@@ -193,8 +190,7 @@ pub fn history_document(input: &Input<'_>, mut row: HistoryRow) -> Result<Docume
     Ok(with_contents(input, json, [("content", Some(state.content))]))
 }
 
-/// Adds large strings to a JSON object without copying them. They are encoded while the response is
-/// sent.
+/// Moves large strings into a JSON object. They are encoded only while the response is sent.
 fn with_contents<const N: usize>(
     input: &Input<'_>,
     mut json: Value,
@@ -208,7 +204,7 @@ fn with_contents<const N: usize>(
     Document::from(json).with_held_bytes(bytes).in_envelope_if(input.version != Version::V1)
 }
 
-/// Adds the `comment` field, a nacre extension, only if the row has a comment.
+/// Adds the history row's comment to the JSON, if there is one. The field is a nacre extension.
 fn with_comment(mut json: Value, row: &HistoryRow) -> Value {
     if !row.comment.is_empty() {
         json["comment"] = (*row.comment).into();
@@ -384,7 +380,6 @@ fn row_ext_info(row: &HistoryRow) -> String {
     Value::Object(extra).to_string()
 }
 
-/// Encodes the non-blank details of a current config as Nacos' `ext_info`.
 fn current_ext_info(details: &Details<'_>) -> String {
     let fields = ext_info_fields(details).into_iter().filter(|(_, value)| !value.trim().is_empty());
     let user = Some(("src_user", details.source_user)).filter(|(_, user)| !user.trim().is_empty());

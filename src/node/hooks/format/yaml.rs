@@ -1,9 +1,8 @@
 //! Checks whether SnakeYAML, with Spring Boot's options, can load a text.
 //!
-//! SnakeYAML reads a dialect of YAML 1.1. The available libraries implement YAML 1.2 or libyaml's
-//! dialect, which differ from it in tabs, indentation, escapes and anchors, so this module has its
-//! own recognizer. It builds no tree and expands no aliases, so time and memory are linear in the
-//! input.
+//! SnakeYAML reads a dialect of YAML 1.1. Rust libraries implement YAML 1.2 or libyaml's dialect,
+//! which differ in tabs, indentation, escapes and anchors, so this module has its own recognizer.
+//! It builds no tree and expands no aliases, so time and memory are linear in the input.
 
 mod cursor;
 mod scalar;
@@ -43,7 +42,7 @@ pub fn check(content: &str, deadline: Deadline) -> Result<(), Problem> {
 enum Context {
     Flow,
     Block,
-    /// In a block mapping, where a list needs no indentation.
+    /// The node is inside a block mapping, where a list needs no indentation.
     Mapping,
 }
 
@@ -119,7 +118,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// Unlike SnakeYAML, rejects a lone scalar, because nearly any text parses as one.
+    /// Parses a document. Unlike SnakeYAML, rejects a lone scalar, as almost any text is one.
     fn parse_document(&mut self) -> Result<()> {
         let offset = self.tokens.offset()?;
         let node = self.parse_value(Context::Block)?;
@@ -139,7 +138,6 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Parses a value, or returns null if the next token is one of `ends`.
     fn parse_optional_value(&mut self, context: Context, ends: &[Kind]) -> Result<Node> {
         if self.tokens.next_is(ends)? { Ok(Node::NULL) } else { self.parse_value(context) }
     }

@@ -45,7 +45,6 @@ fn error_response(http: &str, grpc: &str) -> Vec<u8> {
     headers_frame(&[(":status", http), ("grpc-status", grpc)], frame::END_STREAM)
 }
 
-/// Runs a health check against a server that responds with `bytes` and closes its side.
 fn outcome_for_response(bytes: &[u8]) -> ProbeOutcome {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();

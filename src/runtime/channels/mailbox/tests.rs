@@ -109,7 +109,7 @@ fn eventfd_is_written_once_and_only_for_a_sleeping_core() {
     assert_eq!(u64::from_ne_bytes(count), 1);
 }
 
-/// Blocks like a core does. Returns false if it was not woken in time.
+/// Sleeps on the waker as an idle core does. Returns false if no wake-up arrives in time.
 fn wait_for_wake(core_waker: &CoreWaker) -> bool {
     let mut waits = [PollFd::new(core_waker, PollFlags::IN)];
     let timeout = Timespec { tv_sec: 10, tv_nsec: 0 };

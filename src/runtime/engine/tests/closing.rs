@@ -59,8 +59,8 @@ fn reset_during_a_send_is_reported_once(kind: Kind) {
         bed.run_until("under way", |engine, _| engine.sends().table.get(socket).unwrap().sending);
         reset_connection(stream);
         bed.run_until("ended", |_, record| record.logs[&socket].closed.is_some());
-        // The kernel reports a reset once, to the send or to the receive. If the send got it, the
-        // receive sees an EOF.
+        // The kernel reports a reset only once, to either the send or the receive. If the send gets
+        // it, the receive sees EOF.
         let cause = bed.connection_log(socket).closed;
         assert!(matches!(cause, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{cause:?}");
     }
@@ -117,7 +117,7 @@ fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
     let (_stream, socket) = bed.connect_pair();
     bed.engine.sends().close(socket, ClosePolicy::AfterQueued);
     bed.run_until("told", |_, record| record.live.is_empty());
-    // Nothing else happens: only the timer can end this sleep.
+    // No I/O event will arrive, so only the linger timer can end the engine's wait.
     let start = now();
     while bed.engine.occupied_slots() > 0 {
         let now_ms = bed.now_ms();
@@ -163,7 +163,7 @@ fn engine_can_be_dropped_with_pending_io(kind: Kind) {
     }
     drop(bed);
     for mut stream in streams {
-        // The process is still running, so the drop of the engine must end the connections.
+        // The process does not exit here, so dropping the engine must itself close the connections.
         while matches!(stream.read(&mut [0; 65_536]), Ok(1..)) {}
     }
 }

@@ -12,7 +12,7 @@ use io_uring::types::Fixed;
 const DIRTY_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
-    /// Starts a send on each dirty socket that has no pending one.
+    /// Starts a send on each socket that has new output and no send in progress.
     pub(super) fn send_dirty(&mut self) {
         let mut dirty = std::mem::take(&mut self.sends.dirty);
         for socket in dirty.drain(..) {

@@ -18,7 +18,7 @@ const ENTRIES_MAX: usize = 1_024;
 pub struct RecentOutputs<A> {
     waiters: Cell<usize>,
     outputs: RefCell<VecDeque<(LogId, Vec<A>)>>,
-    /// The last entry whose result readers can see.
+    /// The last log entry whose effects are visible to readers.
     last_visible: Cell<Option<LogId>>,
     wakers: RefCell<WakerSet>,
 }
@@ -35,7 +35,7 @@ impl<A> Default for RecentOutputs<A> {
 }
 
 impl<A: Clone> RecentOutputs<A> {
-    /// Whether the outputs of the next entry must be retained.
+    /// Whether anyone waits for outputs, in which case those of the next entry must be retained.
     pub fn has_waiters(&self) -> bool {
         self.waiters.get() > 0
     }
@@ -48,7 +48,7 @@ impl<A: Clone> RecentOutputs<A> {
         recent.push_back((id, outputs));
     }
 
-    /// Records that readers see every entry up to `last`, and wakes the waiters.
+    /// Records that all log entries up to `last` are visible to readers, and wakes the waiters.
     pub fn set_visible(&self, last: Option<LogId>) {
         self.last_visible.set(last);
         self.wakers.borrow_mut().wake_all();

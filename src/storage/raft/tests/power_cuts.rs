@@ -15,7 +15,7 @@ const CUTS_PER_DISK: u64 = 5;
 
 const WRITERS: usize = 4;
 
-/// Each writer's last acknowledged and last proposed number, which bound its stored values.
+/// For each writer, its last acknowledged and last proposed value; stored values lie between.
 type ExpectedRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
 
 /// Writes until the disk fails. Each command sets two keys to the same number.
@@ -64,7 +64,7 @@ fn check_acknowledged_writes(group: &Group<TestMachine>, ranges: &ExpectedRanges
         assert_eq!(a, b, "half a command of writer {writer} is visible");
         assert!(a >= *acknowledged, "writer {writer}: {acknowledged} acknowledged, {a} found");
         assert!(a <= *proposed, "writer {writer}: {a} was never written");
-        // An interrupted command that was found after a restart must not disappear later.
+        // A write that was interrupted but survived the restart must not disappear later.
         *acknowledged = a;
     }
 }
@@ -72,7 +72,7 @@ fn check_acknowledged_writes(group: &Group<TestMachine>, ranges: &ExpectedRanges
 /// Repeats on one disk: start, check the contents, write, cut the power.
 async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
     let mut files = SimFiles::default();
-    // With little free space the log uses small slots, so the test covers their reuse.
+    // Little free space makes the log use small file slots, so the test covers slot reuse.
     files.with_faults(|faults| faults.free_bytes = Some(1 << 20));
     let ranges = ExpectedRanges::default();
     for cut in 0..CUTS_PER_DISK {
@@ -133,7 +133,7 @@ fn acknowledged_writes_survive_power_cuts() {
     let replay_seed = number("NACRE_POWER_SEED");
     let cuts = number("NACRE_POWER_CUTS").unwrap_or(POWER_CUTS);
     let seeds = replay_seed.map_or(0..cuts.div_ceil(CUTS_PER_DISK), |seed| seed..seed + 1);
-    // One executor for all runs, because an executor keeps its file descriptors after it has ended.
+    // All runs share one executor, because a finished executor does not close its descriptors.
     let current = Cell::new(0);
     let result = catch_unwind(AssertUnwindSafe(|| {
         block_on(async {

@@ -145,7 +145,7 @@ impl LogModel {
     }
 }
 
-/// Updates both the log and the model. Fails only because of a power cut.
+/// Applies one operation to both the log and the model. Fails only because of a power cut.
 fn step(
     log: &mut LogFile,
     model: &mut LogModel,
@@ -199,8 +199,8 @@ fn step(
     }
 }
 
-/// Checks that the log has the state before or after the interrupted operation, or, for an append,
-/// some of the new entries. A purge may be lost.
+/// Checks that the recovered log is in its state before or after the interrupted operation. An
+/// append may also be partly applied, and a purge may be lost.
 fn check_recovered(opened: &OpenedLog, before: &LogModel, after: &LogModel) -> LogModel {
     assert!([before.vote, after.vote].contains(&opened.vote));
     assert!(opened.purged <= after.purged);
@@ -224,7 +224,6 @@ fn check_recovered(opened: &OpenedLog, before: &LogModel, after: &LogModel) -> L
     recovered
 }
 
-/// Runs operations until the power is cut or the log is closed.
 fn run_until_power_cut_or_close(
     mut log: LogFile,
     before: &mut LogModel,

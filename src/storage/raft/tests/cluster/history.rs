@@ -44,8 +44,8 @@ impl History {
         self.entries.push(RecordedWrite { write, started_at, ended_at, observed });
     }
 
-    /// Compares the observed outcomes with the writes that the group finally applied. Each
-    /// successful write has a version of its key, so the versions define the only possible order.
+    /// Checks the outcomes that clients saw against the writes that the Raft group applied. Each
+    /// applied write creates a version of its key, so the versions fix the order of the writes.
     pub fn check(&self, state: &RegisterState, summary: &mut RunSummary) -> Result<(), String> {
         let mut versions = BTreeMap::new();
         for (key, writes) in state {
@@ -82,7 +82,7 @@ impl History {
         self.check_real_time_order(&versions)
     }
 
-    /// A write that started after another one ended must be ordered after it.
+    /// Checks that a write that started after another one ended is ordered after it.
     fn check_real_time_order(&self, versions: &BTreeMap<u64, u64>) -> Result<(), String> {
         let version = |entry: &RecordedWrite| match entry.observed {
             ClientOutcome::Applied(outcome) => Some((outcome.version, outcome.is_done)),
