@@ -7,10 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-/// How often a waiting thread checks whether the others have arrived.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// One thread's handle to the group of threads that perform a run.
 #[derive(Debug, Clone)]
 pub struct ThreadGroup {
     index: usize,
@@ -39,7 +37,6 @@ impl Drop for ExitGuard<'_> {
 }
 
 impl ThreadGroup {
-    /// Creates a group of `size` threads and returns the first thread's handle.
     pub fn new(size: usize) -> Self {
         let reached = (0..size.max(1)).map(|_| AtomicUsize::new(0)).collect();
         let shared =
@@ -87,7 +84,6 @@ impl ThreadGroup {
         self.index == 0
     }
 
-    /// The start time that all threads measure from.
     pub fn epoch(&self) -> Instant {
         self.shared.epoch
     }
@@ -96,17 +92,14 @@ impl ThreadGroup {
         self.shared.epoch.elapsed().as_nanos() as u64
     }
 
-    /// Returns this thread's share of `total`, which is split evenly over all threads.
     pub fn share(&self, total: usize) -> usize {
         share(total, self.index, self.size())
     }
 
-    /// A prefix for the names of this thread's services.
     pub fn name_prefix(&self, run: &str) -> String {
         if self.size() == 1 { run.to_owned() } else { format!("{run}-t{}", self.index) }
     }
 
-    /// Arrives at the next barrier, without waiting.
     pub fn arrive(&self) {
         self.shared.reached[self.index].fetch_add(1, Ordering::SeqCst);
     }
@@ -136,7 +129,6 @@ impl ThreadGroup {
 /// The error kind of a thread that stops because another thread has failed.
 const ABORTED: io::ErrorKind = io::ErrorKind::ConnectionAborted;
 
-/// Splits `total` into `parts` almost equal shares and returns the size of share `index`.
 pub fn share(total: usize, index: usize, parts: usize) -> usize {
     total / parts + usize::from(index < total % parts)
 }

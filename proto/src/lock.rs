@@ -31,7 +31,7 @@ pub struct LockInstance<'a> {
     pub owner: Option<Text<'a>>,
     pub lease_ms: NullableLong,
     pub wait_ms: NullableLong,
-    /// True if an earlier request has already queued the caller.
+    /// True if an earlier request has already put the caller into the lock's wait queue.
     pub is_retry: bool,
 }
 

@@ -16,7 +16,6 @@ pub struct Property {
     /// The first line of the entry, counted from 1.
     pub first_line: usize,
     pub last_line: usize,
-    /// The key, with escapes resolved.
     pub key: String,
     /// The value, with escapes resolved. Trailing blanks are kept, as in Java.
     pub value: String,
@@ -24,7 +23,7 @@ pub struct Property {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PropertiesError {
-    /// Counted from 1.
+    /// The line of the error, counted from 1.
     pub line_number: usize,
     pub reason: &'static str,
 }
@@ -76,7 +75,6 @@ pub fn for_each(text: &str, mut visit: impl FnMut(Property)) -> Result<(), Prope
     Ok(())
 }
 
-/// Splits text into lines that end with `\n`, `\r` or `\r\n`.
 struct PhysicalLines<'a> {
     text: &'a str,
     number: usize,

@@ -32,46 +32,40 @@ use bytes::Bytes;
 /// A request from the cluster replication tasks to an owner core.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Request {
-    /// Fetch the changes since the last request. Waits until there are some or digests are due.
+    /// Fetch the changes since the last request. Waits for a change or a due digest comparison.
     Changes,
-    /// Schedule a digest comparison.
     Compare,
     /// Fetch local clients' publications in `slots`, skipping the first `after` of those slots.
     Slots { slots: Vec<u16>, after: u32 },
     /// Fetch a page of the publications changed since the last such request, for the `instances`
-    /// file. The reply is [`Reply::Done`] if changes were not recorded and a snapshot is required.
+    /// file. The reply is [`Reply::Done`] if changes were not recorded, so a snapshot is required.
     Edits,
     /// Fetch a snapshot page with the publications of all nodes' clients, from service position
     /// `from` on. The first page restarts the recording for [`Request::Edits`].
     Published { from: u32 },
     /// Fetch the publications of another node's clients, from service position `from` on.
     Retained { peer: PeerId, from: u32 },
-    /// Apply another node's items, and compare digests if present.
     Apply { peer: PeerId, items: Items, digests: Option<Digests> },
-    /// Update the set of reachable nodes.
     Members(Members),
-    /// Update the results of this node's cluster assessment.
+    /// Update this core's copy of the node's assessment of cluster reachability.
     Reachability(Reachability),
-    /// Fetch this core's retention conditions.
+    /// Fetch the conditions under which this core retains the instances of disconnected clients.
     Conditions,
-    /// Execute a call that the node `from` has forwarded.
     Execute { from: u64, call: Bytes },
-    /// Forward a query to another node.
     Query { to: u64, query: Bytes },
     /// The response to a forwarded call; `None` if forwarding failed.
     CallResponse { call: u32, response: Option<Bytes> },
-    /// Another node has departed or returned. While it is departed, a client's registration
-    /// replaces that node's instance with the same address.
+    /// Another node has departed or returned. While that node is gone, a client's registration
+    /// replaces the node's instance with the same address.
     Departed { peer: PeerId, is_departed: bool },
     /// Remove another node's publications that are within `scope`, from service position `from` on.
     Purge { peer: PeerId, from: u32, scope: PurgeScope },
-    /// A request about one of this core's replication links.
     Link(LinkRequest),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PurgeScope {
-    /// Instances that clients of other nodes also publish, meaning that they have moved.
+    /// Instances that are also published through another node, meaning that their client has moved.
     Moved,
     /// Instances of HTTP clients that can use other nodes and have been idle for `idle_ms`.
     Idle {
@@ -80,7 +74,8 @@ pub enum PurgeScope {
     /// Like [`PurgeScope::ExceptSlowRedo`], but skips services that would exceed the sudden-loss
     /// limit (`nacre.naming.sudden-loss`).
     WithinLossLimit,
-    /// All instances except those with [`crate::naming::version::Flags::SLOW_REDO`].
+    /// All instances, except those of SDKs that re-register slowly after a reconnect
+    /// ([`crate::naming::version::Flags::SLOW_REDO`]).
     ExceptSlowRedo,
     /// All instances in a range of slots whose core link has been down for the retention time.
     Slots(SlotRange),
@@ -89,7 +84,7 @@ pub enum PurgeScope {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {
-    /// The changed items, the resulting digests if a comparison is due, and calls to forward.
+    /// Changed items, the slot digests if a comparison is due, and calls to forward to other nodes.
     Changes {
         items: Items,
         digests: Option<Digests>,
@@ -128,18 +123,16 @@ pub enum Reply {
     Done,
 }
 
-/// A call that another node must execute.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedCall {
     pub to: u64,
-    /// The call's id on this core.
+    /// The ID of the forwarded call, unique on this core.
     pub call: u32,
-    /// The slot of the call's service, or [`QUERY_SLOT`] for a node-wide query.
+    /// The hash slot of the call's service, or [`QUERY_SLOT`] for a node-wide query.
     pub slot: u16,
     pub bytes: Bytes,
 }
 
-/// Placeholder slot that marks a node-wide query.
 pub const QUERY_SLOT: u16 = u16::MAX;
 impl ForwardedCall {
     pub fn encode(&self) -> Bytes {
@@ -183,22 +176,22 @@ pub struct Reachability {
     pub conditions: Conditions,
     /// The members from which this node receives no instances.
     pub unreachable: Vec<Route>,
-    /// This node is excluded from health checking: nodes with a complete view now receive the
+    /// This node must not own health checks: nodes with complete instance lists now receive the
     /// heartbeats of all live HTTP clients.
     pub is_excluded: bool,
     /// Many clients of a departed node are reconnecting, which may delay other clients.
     pub awaits_clients: bool,
     /// This node must not propose to delete the settings of absent instances and services.
     pub blocks_cleanup: bool,
-    /// A new subscriber may have a different list, with a higher revision, from another node.
+    /// A new subscriber may already hold another node's instance list with a higher revision.
     pub peers_may_differ: bool,
-    /// This node has no quorum, and other nodes may have one.
+    /// This node is not part of a quorum, while other nodes may be.
     pub is_in_minority: bool,
 }
 
 impl Reachability {
-    /// Returns true if the heartbeats of this node's HTTP clients go to other nodes, whose
-    /// instances may not arrive here. A missed heartbeat then does not show that a client is dead.
+    /// Whether this node's HTTP clients send their heartbeats to other nodes, whose instances may
+    /// not be replicated here. A missed heartbeat then does not prove that a client is dead.
     pub fn may_miss_heartbeats(&self) -> bool {
         self.is_excluded
             || matches!(self.conditions.visibility, Visibility::Fragmented | Visibility::Isolated)
@@ -211,9 +204,9 @@ pub struct Route(u16);
 
 impl Route {
     pub const NONE: Self = Self(0);
-    /// The client has used only this node.
+    /// The HTTP client has contacted only this node.
     pub const DIRECT: Self = Self(1);
-    /// The client has used several nodes.
+    /// The HTTP client has contacted several nodes.
     pub const MULTIPLE_NODES: Self = Self(u16::MAX);
 
     /// The route of a client that has used only the other node `node`.

@@ -44,7 +44,6 @@ struct Snapshot<C, S> {
     services: BTreeMap<String, S>,
 }
 
-/// The servers, namespace and user from which the cached data was fetched.
 #[derive(Serialize, Deserialize)]
 struct CacheOrigin {
     servers: Vec<String>,
@@ -80,7 +79,7 @@ pub fn is_unrelated_file(path: &Path) -> bool {
     result.is_ok() && !name.starts_with(&start)
 }
 
-/// Fills the store from the cache. An unusable cache is reported and ignored.
+/// Loads the disk cache into the agent's store. An unusable cache is reported and ignored.
 pub fn load(context: &Context) {
     let Some(path) = &context.settings.cache else { return };
     let (store, subject) = (&context.store, path.display().to_string());
@@ -141,7 +140,7 @@ pub async fn save_on_change(context: Rc<Context>) {
     }
 }
 
-/// Writes the cache, if one is configured. Returns false after it has reported a failure.
+/// Writes the disk cache, if one is configured. On failure, reports the error and returns false.
 pub async fn save(context: &Context) -> bool {
     let Some(path) = context.settings.cache.clone() else { return true };
     // Hold the lock while writing, so that an older snapshot cannot overwrite a newer one.

@@ -24,7 +24,7 @@ const LIMIT_MAX: i64 = 100;
 enum Api {
     /// `/v0`, as in Nacos: names and descriptions are served as they are stored.
     Nacos,
-    /// `/v0.1`, whose clients validate names and descriptions against the schema.
+    /// The official API, `/v0.1`; its clients validate names and descriptions against the schema.
     Official,
 }
 
@@ -46,7 +46,7 @@ pub fn routes() -> Vec<Route> {
     [("/v0", Api::Nacos), ("/v0.1", Api::Official)].into_iter().flat_map(routes).collect()
 }
 
-/// The requested namespace, or all that have published servers, `public` first.
+/// The requested namespace, or else all namespaces with published MCP servers, `public` first.
 fn requested_namespaces(cx: &Context) -> Vec<String> {
     if cx.param("namespaceId").is_some() {
         return vec![cx.namespace().to_owned()];
@@ -60,7 +60,7 @@ fn is_served(record: &Record) -> bool {
     record.scope == Scope::Public && record.resolve_online(None, None).is_some()
 }
 
-/// Encodes a version as a registry entry. `None` if it is deleted and the request excludes those.
+/// Encodes a version as a registry entry; `None` for a deleted one that the request excludes.
 async fn encode_entry(
     cx: &Context,
     api: Api,
@@ -129,7 +129,7 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
         has_text(name) || api == Api::Official && has_text(&schema::qualified_name(name))
     };
     let (mut records, mut names) = (served_records(cx, name_matches).await?, HashSet::new());
-    // Keep the first server of each name, which is the one that lookups by name find.
+    // Of MCP servers with the same name, keep the first, which a lookup by name also finds.
     records.retain(|record| match api {
         Api::Nacos => names.insert(record.name.clone()),
         Api::Official => names.insert(schema::qualified_name(&record.name)),
@@ -152,8 +152,8 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
     Ok(page_response(servers, metadata))
 }
 
-/// The index at which to resume listing. A cursor names the next entry, so earlier insertions and
-/// deletions skip nothing. A numeric cursor is an offset, as in Nacos.
+/// The index at which to resume listing. A cursor names the next entry, so it stays valid when
+/// earlier entries are added or removed. A numeric cursor is an offset, as in Nacos.
 fn cursor_index(cursor: Option<&str>, entries: &[(&Record, &Version)]) -> Result<usize> {
     let cursor = cursor.unwrap_or("0");
     if let Ok(offset) = cursor.parse() {

@@ -9,10 +9,10 @@ use super::oidc::{self, OidcProvider};
 use nacre_shards::auth::api_token;
 use std::sync::Arc;
 
-/// A group of operations with its own switch for authentication.
+/// A group of API operations for which authentication can be enabled separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Clients, over gRPC and HTTP: `nacos.core.auth.enabled`.
+    /// The client APIs, over gRPC and HTTP: `nacos.core.auth.enabled`.
     Clients,
     /// The admin API: `nacos.core.auth.admin.enabled`.
     Admin,
@@ -60,7 +60,7 @@ impl AuthPolicy {
         self.oidc.as_ref().is_none_or(|oidc| oidc.settings.local_users)
     }
 
-    /// Whether a name belongs to the configured LDAP directory or identity provider.
+    /// Whether a user name belongs to the configured LDAP directory or identity provider.
     pub fn is_external(&self, user: &str) -> bool {
         self.directory.is_some() && user.starts_with(ldap::PREFIX)
             || self.oidc.is_some() && user.starts_with(oidc::PREFIX)

@@ -19,7 +19,7 @@ pub const TYPE_AAAA: u16 = 28;
 pub const TYPE_SRV: u16 = 33;
 pub const TYPE_ANY: u16 = 255;
 
-/// An Extended DNS Error (RFC 8914).
+/// An Extended DNS Error, as defined in RFC 8914.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExtendedError {
     pub code: u16,
@@ -70,7 +70,7 @@ impl<'a> ResponseWriter<'a> {
         response
     }
 
-    /// A response without a question, to a message that could not be parsed.
+    /// Starts a response without a question section, for a message that could not be parsed.
     pub fn header_only(head: Header, edns: Option<Edns>, out: &'a mut [u8]) -> Self {
         out[..HEADER_BYTES].fill(0);
         out[..2].copy_from_slice(&head.id.to_be_bytes());
@@ -116,8 +116,8 @@ impl<'a> ResponseWriter<'a> {
         self.len
     }
 
-    /// Adds a record whose name is at this offset of the response; `data` writes its RDATA. Returns
-    /// false, and adds nothing, if it does not fit.
+    /// Adds a record whose name is at the given offset of the response; `data` writes its RDATA.
+    /// Returns false, and adds nothing, if the record does not fit.
     pub fn add_record(
         &mut self,
         section: Section,

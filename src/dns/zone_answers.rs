@@ -16,7 +16,7 @@ pub(super) const QNAME_OFFSET: usize = 12;
 
 const TARGET_OFFSET: usize = 18;
 
-/// SOA timers that only secondary servers use, seconds.
+/// SOA timers in seconds, which only secondary DNS servers use.
 const REFRESH_S: u32 = 60;
 const RETRY_S: u32 = 10;
 const EXPIRE_S: u32 = 3_600;
@@ -128,7 +128,7 @@ impl Dns {
         }
     }
 
-    /// The label with its namespace spelled as configured; `None` if the namespace is not served.
+    /// Returns `label` with its namespace spelled as configured; `None` for an unserved namespace.
     pub(super) fn served_label(&self, label: &ServiceLabels) -> Option<ServiceLabels> {
         if self.settings.namespaces.is_none() {
             return Some(*label);

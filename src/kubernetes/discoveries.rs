@@ -1,4 +1,4 @@
-//! `ServiceDiscovery` of `nacos-controller`: which services it publishes, and its status.
+//! The `ServiceDiscovery` resource of `nacos-controller`: the services it publishes, its status.
 
 use super::objects::{DiscoveryStatus, ServiceDiscovery, ServiceStatus};
 use std::collections::BTreeMap;

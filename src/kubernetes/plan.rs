@@ -35,14 +35,13 @@ pub enum Action {
     Failed(String),
 }
 
-/// One key's state in nacre and in Kubernetes, and the action planned for it.
 #[derive(Debug, Clone)]
 pub struct PlannedKey {
     pub id: ConfigId,
     pub observed: Observation<String>,
     pub record: Option<Record>,
     pub action: Action,
-    /// Whether the value in Kubernetes was found in the config's history.
+    /// Whether the value in Kubernetes matches a version in the config's history.
     pub is_in_history: bool,
 }
 
@@ -55,7 +54,7 @@ impl PlannedKey {
     ) -> Self {
         let mut baseline = record.as_ref().map(|record| record.baseline.clone());
         if let Some(baseline) = &mut baseline {
-            // Versions can share a modification time, so only an earlier time is a rollback.
+            // Only an earlier modification time indicates a rollback, since versions can share one.
             baseline.local_revision = baseline.local_revision.and_then(|ms| ms.checked_sub(1));
         }
         let action = match nacre_reconcile::decide(baseline.as_ref(), &observed) {
@@ -132,8 +131,8 @@ pub fn state_token<'a>(items: impl IntoIterator<Item = &'a PlannedKey>) -> Strin
     md5(&items.into_iter().map(state).collect::<String>())[..TOKEN_DIGITS].to_owned()
 }
 
-/// Applies the operator's annotations. A token names one key, all conflicts, or all paused
-/// deletions. A key for which both sides are chosen stays unresolved.
+/// Resolves keys as the operator's annotations request. Each [`state_token`] selects one key, all
+/// conflicts, or all paused deletions. A key for which both sides are chosen stays unresolved.
 pub fn apply_resolutions(items: &mut [PlannedKey], annotations: &BTreeMap<String, String>) {
     let conflicts = state_token(items.iter().filter(|item| item.is_conflict()));
     let deletions = state_token(items.iter().filter(|item| item.is_paused()));

@@ -26,9 +26,9 @@ pub const OTHER_CLUSTER: &str = "other_cluster";
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Problem {
     pub kind: Kind,
-    /// `namespace/name`.
+    /// The Kubernetes object, as `namespace/name`.
     pub object: String,
-    /// `error`, `conflict`, `deletion_paused` or `other_cluster`.
+    /// Why the object is out of sync: `error`, `conflict`, `deletion_paused` or `other_cluster`.
     pub reason: &'static str,
 }
 
@@ -54,7 +54,7 @@ impl ProblemTracker {
         self.reports[job as usize].store(Arc::new((term, problems.collect())));
     }
 
-    /// Sets or clears the error of a watch. Returns whether it has changed.
+    /// Sets or clears the error of a Kubernetes watch. Returns whether the error has changed.
     pub fn set_watch_error(&self, id: usize, error: Option<String>) -> bool {
         if self.watch_errors.load().get(&id) == error.as_ref() {
             return false;
@@ -90,7 +90,7 @@ impl ProblemTracker {
         self.confirmations[job as usize].swap(false, Relaxed)
     }
 
-    /// All alerts by name; `None` clears one.
+    /// Returns each alert's name and message; `None` means that the alert is cleared.
     pub fn alerts(&self) -> [(&'static str, Option<String>); 5] {
         let errors = self.watch_errors.load();
         let watches = errors

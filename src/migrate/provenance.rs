@@ -23,11 +23,11 @@ const OVERRIDE: Paths<'_> = Paths { v1: "/v1/ns/instance", v3: "/v3/admin/ns/ins
 const OVERRIDE_METADATA: Paths<'_> =
     Paths { v1: "/v1/ns/instance/metadata/batch", v3: "/v3/admin/ns/instance/metadata/batch" };
 
-/// Nacos lists a write about half a second after it has acknowledged it.
+/// Nacos' instance list shows a write about half a second after the write is acknowledged.
 const LIST_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const LIST_POLLS_MAX: usize = 15;
 
-/// Values set by an operator; they survive re-registration.
+/// Instance values that an operator has set; they survive the client's re-registration.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
 pub struct Override {
     pub weight: Option<f64>,
@@ -35,7 +35,6 @@ pub struct Override {
 }
 
 impl Override {
-    /// Overrides both weight and `enabled` with the instance's current values.
     pub fn from_instance(instance: &Instance) -> Self {
         Self { weight: Some(instance.weight), enabled: Some(instance.enabled) }
     }
@@ -44,7 +43,7 @@ impl Override {
         self == Self::default()
     }
 
-    /// Whether both values are set, as in every override on Nacos.
+    /// Whether both `weight` and `enabled` are set, as in every override on Nacos.
     pub fn is_complete(self) -> bool {
         self.weight.is_some() && self.enabled.is_some()
     }
@@ -61,9 +60,9 @@ impl fmt::Display for Override {
 /// Disables an address on nacre until the bridge knows who has disabled it on Nacos.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hold {
-    /// The client is registered on Nacos. nacre keeps the hold even if the mirror expires.
+    /// The client is registered on Nacos. nacre keeps it disabled even if its mirror expires.
     OnNacos,
-    /// The client has left Nacos. The hold expires like any override.
+    /// The client has left Nacos, so the hold that disables its address expires like any override.
     LeftNacos,
 }
 
@@ -89,7 +88,7 @@ fn parse_overrides(provenance: &Value) -> HashMap<InstanceKey, Override> {
     rows(provenance, &["overrides"]).iter().map(parse).collect()
 }
 
-/// Maps an unsupported route or a missing resource to `null`.
+/// Maps the error for an unsupported route or a missing resource to `null`.
 fn null_if_unavailable(response: Result<Value, HttpError>) -> Result<Value, HttpError> {
     match response {
         Err(error) if error.is_not_found() || error.is_unsupported_route() => Ok(Value::Null),
@@ -114,7 +113,7 @@ impl Server {
         null_if_unavailable(self.get_complete(Paths { v1: PROVENANCE, v3: PROVENANCE }, &pairs))
     }
 
-    /// The overrides in a service; none if the server does not report them.
+    /// The instance overrides of a service; empty if the server does not report overrides.
     pub fn get_overrides(
         &self,
         name: &ServiceName,
@@ -135,8 +134,8 @@ impl Server {
             let numbers = provenance["revision"].as_u64().zip(provenance["renewal"].as_u64());
             numbers.map(|(revision, renewal)| revision ^ renewal.rotate_left(u32::BITS))
         } else if self.supports_overrides() {
-            // This stamp is inexact: health checks, restarts and other services at the address
-            // change it.
+            // This registration stamp is inexact: it also changes on health checks, on restarts,
+            // and when other services at the same address change.
             let id = format!("{}:{}#false", instance.ip, instance.port);
             null_if_unavailable(self.get(CLIENT, &[("clientId", &id)]))?["lastUpdatedTime"].as_u64()
         } else {
@@ -150,13 +149,13 @@ impl Server {
         self.is_nacre() || !self.version.starts_with("1.")
     }
 
-    /// Whether the server has overrides but does not report them.
+    /// Whether the server supports instance overrides, but has no API that reports them.
     pub fn hides_overrides(&self) -> bool {
         self.supports_overrides() && !self.is_nacre()
     }
 
     /// Sets an operator's override. Nacos can only override weight and `enabled` together, which
-    /// could pin a client's value, so single-value overrides are skipped there.
+    /// could freeze a value that the client sets, so an override of only one is skipped on Nacos.
     pub fn set_override(
         &self,
         name: &ServiceName,
@@ -194,7 +193,7 @@ impl Server {
         self.edit_override_metadata(Method::Delete, name, key, &metadata)
     }
 
-    /// Sets or releases the hold of a registered ephemeral instance on nacre.
+    /// Sets or, with `None`, releases a [`Hold`], which disables an ephemeral instance on nacre.
     pub fn set_hold(
         &self,
         name: &ServiceName,

@@ -13,7 +13,6 @@ use serde_json::json;
 use std::thread::sleep;
 use std::time::Duration;
 
-/// Maximum time for which a server holds a long poll.
 pub const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,7 +37,7 @@ pub fn watch_config(session: &Session, name: &ConfigName, count: Option<u64>) ->
             let path = "/v1/cs/configs/listener";
             session.client.call(|http| http.bytes(Method::Post, path, &pairs, &headers))?;
         }
-        // Use the client API: it returns the variant that the poll compares, maybe a gray release.
+        // The client API returns the same variant (maybe gray) that the long poll compares.
         session
             .client
             .get_optional::<ConfigVersion>("/v3/client/cs/config", &key.query_params(session))

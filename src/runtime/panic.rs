@@ -1,7 +1,7 @@
 //! The panic policy: a panic aborts the process, unless it occurs in an isolated operation.
 //!
-//! Shard and Raft state may be inconsistent after a panic, so the node must stop. A call to an
-//! external system or a job on a copy of the data owns no such state, so only it fails.
+//! Shard and Raft state may be inconsistent after a panic, so the node must stop. Calls to external
+//! systems and jobs on a copy of the data own no such state, so a panic fails only that operation.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::Poll;
 
-/// Environment variable naming a component whose next operation panics. For testing releases.
+/// Environment variable naming a component whose next operation panics, to test release builds.
 const FAILPOINT_VARIABLE: &str = "NACRE_FAILPOINT_PANIC";
 
 static RECOVERED: AtomicU64 = AtomicU64::new(0);
@@ -61,7 +61,6 @@ pub fn isolate<T>(component: &'static str, operation: impl FnOnce() -> T) -> Res
     result.map_err(|_| PanicError { component })
 }
 
-/// Like [`isolate`], for a future.
 pub async fn isolate_future<T>(
     component: &'static str,
     operation: impl Future<Output = T>,
@@ -74,7 +73,7 @@ pub async fn isolate_future<T>(
     .await
 }
 
-/// Panics once if the environment names this component.
+/// Panics once if the failpoint environment variable names `component`.
 pub fn failpoint(component: &'static str) {
     static TARGET: OnceLock<Option<String>> = OnceLock::new();
     static HAS_FIRED: AtomicBool = AtomicBool::new(false);

@@ -46,21 +46,18 @@ impl AccountTableUsage {
 /// Tracks the grace period during which the rows of emptied account tables are still served.
 #[derive(Debug, Default)]
 pub struct RestoreDetector {
-    /// The incarnations (IDs that change when a table is recreated) of the tables being served, and
-    /// when they were read.
+    /// The incarnations of the served tables (IDs that change on re-creation), and their read time.
     incarnations: Option<(Vec<u64>, Instant)>,
-    /// The state of the tables during a suspected restore, and when it was first seen.
+    /// While a database restore is suspected: the account tables' state, and since when.
     suspected_restore: Option<(AccountTableUsage, Instant)>,
 }
 
 impl RestoreDetector {
-    /// Returns true while vanished rows are still served because a restore is suspected.
     pub fn awaits_restore(&self) -> bool {
         self.suspected_restore.is_some()
     }
 
-    /// Call this before reading the rows, and pass the result to
-    /// [`RestoreDetector::keep_old_rows`].
+    /// Call this before reading the account rows; [`RestoreDetector::keep_old_rows`] needs it.
     pub fn read_incarnations_if_due(
         &self,
         session: &mut dyn Session,
@@ -70,8 +67,8 @@ impl RestoreDetector {
         is_due.then(|| read_table_incarnations(session)).transpose()
     }
 
-    /// Returns true if the old rows should still be served although the account tables are now in
-    /// the state `current`. `may_restore` is true if there is other evidence of a restore.
+    /// Whether to keep serving the old account rows although the tables are now in the state
+    /// `current`. `may_restore` is true if there is other evidence of a database restore.
     pub fn keep_old_rows(
         &mut self,
         session: &mut dyn Session,

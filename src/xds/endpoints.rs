@@ -11,14 +11,13 @@ use std::net::IpAddr;
 /// xDS weights are integers. If any weight is fractional, all are scaled by this factor.
 const WEIGHT_SCALE: f64 = 100.0;
 
-/// The endpoints of a service; the cluster name is not set yet.
+/// The xDS endpoints of a service. The cluster name in `assignment` is not set yet.
 #[derive(Debug)]
 pub struct Endpoints {
     pub assignment: ClusterLoadAssignment,
     pub is_empty: bool,
 }
 
-/// An instance that can receive traffic.
 pub struct UsableInstance<'a> {
     pub ip: IpAddr,
     pub port: u16,
@@ -53,7 +52,6 @@ pub fn usable_instances(instances: &[Instance]) -> Vec<UsableInstance<'_>> {
     all
 }
 
-/// Reads an instance's region, zone and subzone from its metadata.
 pub fn locality(instance: &Instance) -> Locality {
     let value = |key| instance.metadata.as_ref().and_then(|all| all.get(key).cloned());
     let value = |key| value(key).unwrap_or_default();
@@ -71,7 +69,7 @@ pub fn group_by_weight(instances: &[Instance]) -> Option<Endpoints> {
     if usable_instances(instances).iter().all(is_plain) {
         return None;
     }
-    // Name each locality after its own weight only, because renaming makes clients reconnect.
+    // A locality's name depends only on its own weight, because renaming makes clients reconnect.
     Some(group_by_locality(instances, |instance| {
         let mut it = locality(instance);
         if instance.weight != 1.0 {

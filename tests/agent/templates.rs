@@ -1,4 +1,4 @@
-//! Filters, includes, error messages, and the services of a group.
+//! Tests of agent templates: filters, includes, error messages, and the services of a group.
 
 use crate::agent::support::{assert_contains, change_service_instance, publish, start};
 use nacre_testkit::wait::until;
@@ -89,7 +89,7 @@ fn template_tracks_the_services_of_a_group() {
     agent.wait_status("/live", true);
     drop(agent);
 
-    // The configs and the two groups use all but two of the allowed watches.
+    // 196 configs and the two service groups leave only two of the agent's allowed watches.
     home.remove("out");
     let configs: String = (0..196).map(|number| format!("--file {number}={number} ")).collect();
     let agent = home.start(&format!("{line} {configs}"));

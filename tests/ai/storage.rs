@@ -1,4 +1,4 @@
-//! The stored format, interrupted writes, damaged records, quotas and the config API.
+//! Tests of AI registry storage: format, interrupted writes, damaged records, quotas, config API.
 
 use crate::ai::addresses::{gateway_versions, release_server};
 use crate::ai::lifecycle::Prompt;
@@ -104,7 +104,7 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
     let node = Fixture::start_node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
     let http = node.admin(0);
     let prompt = Prompt(&http, "quota");
-    // A release uses four of the five allowed configs: record, content, version and mirror.
+    // A release uses four of the five configs in the quota: record, content, version and mirror.
     prompt.release("1.0.0", "one").data();
     assert_eq!(prompt.release("2.0.0", &"x".repeat(200_000)).status, 413);
     let reply = prompt.release("2.0.0", "two");
@@ -181,7 +181,7 @@ fn config_lists_hide_encoded_groups_by_default() {
         groups.sort();
         groups
     };
-    // One filter for each kind of search.
+    // Each filter exercises a different kind of config search.
     for filter in
         [("dataId", ""), ("groupName", "*r*"), ("dataId", "*.json"), ("configDetail", "text")]
     {

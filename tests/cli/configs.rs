@@ -1,4 +1,4 @@
-//! Tests of the commands that operate on a single config.
+//! Tests of the CLI commands that operate on a single config.
 
 use crate::cli::support::{assert_contains, request, start};
 use nacre_testkit::http;

@@ -261,7 +261,7 @@ fn renewal_succeeds_when_the_leader_hangs_or_is_killed() {
             let response = nacos.call("RENEW", "job", &json!({}));
             assert_eq!(response["lockResult"]["reentrantCount"], 1, "{signal:?}: {response}");
         });
-        // A typed renewal detaches the lock, so closing the Nacos connection does not release it.
+        // A typed-API renewal detaches the lock, so it survives closing the Nacos connection.
         assert_eq!(nodes[typed].renew("job", "a", token), Ok(token));
         if signal == Signal::STOP {
             // The former leader still believes that it is the leader when it resumes.

@@ -25,7 +25,6 @@ const GROUP: &str = "JUDGED";
 
 const NODES: [usize; 3] = [0, 1, 2];
 
-/// Minimum time between the starts of two consecutive restarts.
 const RESTART_INTERVAL: Duration = Duration::from_secs(8);
 
 struct TestPlan {

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-/// Each writer publishes numbered configs in order, and stores its last number in a marker config.
+/// Concurrent writers. Each publishes numbered configs and records its last number in a config.
 const WRITERS: usize = 3;
 
 fn query_content(client: &Client, data_id: &str) -> Option<String> {
@@ -22,7 +22,7 @@ fn content_for(writer: usize, number: usize) -> String {
     format!("{writer}-{number}-{}", "x".repeat(500))
 }
 
-/// Publishes until `stop` is set; `done` counts the acknowledged numbers.
+/// Publishes numbered configs until `stop` is set; `done` counts the acknowledged ones.
 fn run_writer(server: &Server, writer: usize, done: &AtomicUsize, stop: &AtomicBool) {
     let client = config_client(server);
     for number in 0.. {
@@ -51,7 +51,6 @@ fn backup_under_load_is_a_consistent_snapshot() {
         until("20 writes per writer", || done.iter().all(|done| done.load(Ordering::SeqCst) >= 20));
         let before = done.each_ref().map(|done| done.load(Ordering::SeqCst));
         let output = run_tool(&data_dir(&server), &["backup", backup.to_str().expect("text")]);
-        // The writers continue after the backup.
         let after = done.each_ref().map(|done| done.load(Ordering::SeqCst));
         until("writes after the backup", || {
             done.iter().zip(after).all(|(done, after)| done.load(Ordering::SeqCst) > after)

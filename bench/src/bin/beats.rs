@@ -21,7 +21,6 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const INSTANCES: usize = 1_000_000;
 const INSTANCES_PER_SERVICE: usize = 10;
-/// The interval between the heartbeats of an instance.
 const PERIOD_MS: u64 = 5_000;
 const STEP_MS: u64 = 16;
 

@@ -48,7 +48,7 @@ impl Machine for MockMachine {
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> u64 {
         let Some((key, _)) = command.split_first_chunk() else { return 0 };
         let number = u64::from_le_bytes(*key);
-        // Copied because real content outlives the log entry that it came in.
+        // Copy the content, as the server does, because it outlives its log entry.
         let value = Bytes::copy_from_slice(&command[8..]);
         let key = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
         let value_of = |table, key| Record { table, key, value: Some(value.clone()) };

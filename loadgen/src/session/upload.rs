@@ -1,4 +1,4 @@
-//! Sends a request that is too long for a single write in chunks, as flow control allows.
+//! Sends a request that is too long for one write as chunks, within the flow-control window.
 
 use super::{OUT_BYTES_MAX, Session};
 use nacre_client::http2::frame::flag;
@@ -6,14 +6,12 @@ use nacre_client::http2::frame::flag;
 /// Requests longer than this (half of the initial window) are uploaded in chunks.
 const INLINE_BYTES_MAX: usize = 32 << 10;
 
-/// The part of the connection's window that an upload leaves to other calls and acknowledgements.
+/// Bytes of the connection's send window that an upload leaves to other calls and acknowledgements.
 const RESERVED_BYTES: i64 = 8 << 10;
 
-/// The request that a session is uploading; there is at most one.
 #[derive(Debug)]
 pub(super) struct Upload {
     pub(super) stream: u32,
-    /// Send window of the upload's stream.
     pub(super) window: i64,
     message: Vec<u8>,
     sent: usize,
@@ -47,7 +45,7 @@ impl Session {
         self.upload = (!is_last).then_some(upload);
     }
 
-    /// Abandons the upload of a stream that the peer has ended.
+    /// Abandons the upload on `stream`, which the peer has ended.
     pub(super) fn cancel_upload(&mut self, stream: u32) {
         self.upload.take_if(|upload| upload.stream == stream);
     }

@@ -31,7 +31,7 @@ fn plan() -> Plan {
 /// Returns how many bytes to send for the complete requests so far; `None` closes the connection.
 type Responder = fn(requests: u64, answered: u64) -> Option<usize>;
 
-/// Starts a server whose writes do not align with responses; returns its address and request count.
+/// Starts a server that splits its writes mid-response. Returns its address and request counter.
 fn start_server(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();

@@ -3,6 +3,6 @@
 
 pub use crate::generated::external::istio::*;
 
-/// Full names of types that occur inside [`super::Any`].
+/// The full protobuf names of the types that occur inside [`super::Any`].
 pub const RESOURCE: &str = "istio.mcp.v1alpha1.Resource";
 pub const SERVICE_ENTRY: &str = "istio.networking.v1alpha3.ServiceEntry";

@@ -8,7 +8,7 @@ use super::resource::{Action, Resource};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Up to this many permissions, comparing all of them is faster than a lookup.
+/// Up to this many permissions, comparing all of them is faster than an index lookup.
 const LINEAR_SEARCH_MAX: usize = 2;
 
 /// Indexes into a role's permission list, keyed by namespace, group and name prefix.
@@ -40,7 +40,7 @@ impl RoleIndex {
         })
     }
 
-    /// Whether `accept` is true for one of the permissions that could cover the resource.
+    /// Whether `accept` returns true for any permission that could cover `resource`.
     fn any_candidate(
         &self,
         resource: &Resource<'_>,
@@ -71,7 +71,7 @@ struct Entry<T> {
 }
 
 impl<T> PrefixMap<T> {
-    /// Groups positions by `key`, and stores the `value` of each group.
+    /// Groups `positions` by their `key`, and maps each key to the `value` built from its group.
     fn new<'a>(
         positions: Vec<usize>,
         key: impl Fn(usize) -> &'a str,

@@ -6,7 +6,7 @@ use super::credential::Fingerprint;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Subject {
     pub name: Box<str>,
-    /// Empty for local users.
+    /// The roles from the identity provider; empty for local users.
     pub roles: Box<[Box<str>]>,
     /// Fingerprint of the password hash at authentication time. The subject is revoked once the
     /// stored hash differs. `None` for users of an identity provider and for lookups by name.
@@ -14,7 +14,7 @@ pub struct Subject {
 }
 
 impl From<&str> for Subject {
-    /// Creates a subject by name only, without a credential or identity provider roles.
+    /// Creates a subject from a user name alone, without a credential or identity provider roles.
     fn from(name: &str) -> Self {
         Self { name: name.into(), roles: Box::default(), credential: None }
     }

@@ -11,20 +11,20 @@ use crate::key::{ConfigKey, ConfigName};
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// Maximal number of names in a block; larger blocks are split evenly.
+/// Maximum number of names in a block; larger blocks are split evenly.
 const BLOCK_ITEMS_MAX: usize = 256;
 
 /// Number of names in a block after a split: leaves room for insertions.
 const BLOCK_ITEMS: usize = 192;
 
-/// Smaller blocks are merged into the next one. Only the last block may be smaller.
+/// Blocks with fewer names are merged into the next block. Only the last one may stay smaller.
 const BLOCK_ITEMS_MIN: usize = 64;
 
 /// Separates the parts of a packed name. Sorts before every character, and no name contains it
 /// ([`ConfigName::is_valid`]).
 const SEPARATOR: u8 = 0;
 
-/// Never occurs in UTF-8, so a prefix plus this byte is an upper bound for strings with the prefix.
+/// A byte that never occurs in UTF-8. Appended to a prefix, it sorts after all its extensions.
 const PREFIX_END: u8 = 0xff;
 
 /// The config name index. Readers get an immutable clone, which takes 50 µs for a million names.
@@ -37,7 +37,6 @@ pub struct NameIndex {
 struct Block {
     names: PackedList,
     items: usize,
-    /// Number of names in the blocks before this one.
     start_index: usize,
 }
 
@@ -46,7 +45,6 @@ fn compare_names(one: ConfigName<'_>, other: ConfigName<'_>) -> Ordering {
     namespaces.then_with(|| one.group.cmp(other.group)).then_with(|| one.data_id.cmp(other.data_id))
 }
 
-/// Overwrites `out` with the parts, joined by [`SEPARATOR`].
 fn join_parts(out: &mut Vec<u8>, parts: &[&str]) {
     out.clear();
     for (at, part) in parts.iter().enumerate() {
@@ -98,7 +96,6 @@ impl NameIndex {
         self.blocks[at].start_index + self.blocks[at].names.rank(text)
     }
 
-    /// Returns the index range of the names that start with the joined `parts`.
     fn prefix_range(&self, parts: &[&str]) -> Range<usize> {
         let mut text = Vec::new();
         join_parts(&mut text, parts);
@@ -158,7 +155,7 @@ impl NameIndex {
 struct BlockWriter {
     blocks: Vec<Block>,
     open: PackedListBuilder,
-    /// Target number of names; the open block is closed when it is reached.
+    /// The number of names at which the open block is closed.
     target_items: usize,
 }
 
@@ -168,7 +165,6 @@ impl BlockWriter {
         self.open.items() > 0
     }
 
-    /// Merges an old block with its sorted changes.
     fn merge(&mut self, block: Option<&Block>, changes: &[(ConfigKey, bool)]) {
         let items = self.open.items() + block.map_or(0, |block| block.items) + changes.len();
         let blocks = if items > BLOCK_ITEMS_MAX { items.div_ceil(BLOCK_ITEMS) } else { 1 };
@@ -229,7 +225,6 @@ impl BlockWriter {
     }
 }
 
-/// Moves the cursor to the next name; `None` at the end.
 fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
     cursor.and_then(|mut cursor| cursor.advance().then_some(cursor))
 }
@@ -287,7 +282,7 @@ pub struct NameRef<'a> {
 }
 
 impl NameRef<'_> {
-    /// Whether namespace and group equal those of the previous name.
+    /// Whether this name has the same namespace and group as the previous name of the scan.
     pub fn is_same_group(&self) -> bool {
         self.is_same_group
     }

@@ -18,7 +18,6 @@ const REBUILD_REMOVALS_MIN: usize = 1_024;
 #[derive(Debug, Default)]
 pub struct RecordIndex {
     table: HashTable<IndexEntry>,
-    /// Removals since the last rebuild.
     removed: usize,
     hasher: RandomState,
 }
@@ -32,8 +31,8 @@ struct IndexEntry {
 const _: () = assert!(size_of::<IndexEntry>() == 8, "a million subscriptions have one each");
 
 impl IndexEntry {
-    /// Spreads the 32 bits over 64: `hashbrown` takes the position from the low bits and compares
-    /// the high ones, so both must depend on the hash.
+    /// Spreads a 32-bit hash over 64 bits: `hashbrown` takes the bucket from the low bits and
+    /// compares the high ones, so both must depend on the hash.
     fn widen_hash(hash: u32) -> u64 {
         u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
     }

@@ -20,27 +20,27 @@ use std::sync::Arc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StateQuery {
-    /// A page of a config's history, newest first, without contents.
+    /// A page of a config's history rows, newest first, without the config contents.
     Page {
         key: ConfigKey,
         number: usize,
         size: usize,
     },
-    /// The newest rows of a namespace, newest first, without contents.
+    /// The newest history rows of a namespace, newest first, without the config contents.
     Recent {
         namespace: Box<str>,
-        /// Only the last row of each deleted config.
+        /// If true, returns only the last history row of each deleted config.
         deleted: bool,
-        /// Only rows with a lower number.
+        /// Restricts the query to history rows whose number is below this one.
         before: u64,
         size: usize,
     },
-    /// The row with this number, if it belongs to this config.
+    /// The history row with this number, if it belongs to this config.
     Row {
         key: ConfigKey,
         number: u64,
     },
-    /// The newest row whose config ID is `id`, or else the newest row with a number below `id`.
+    /// The newest history row with config ID `id`, or else the newest row numbered below `id`.
     Previous {
         key: ConfigKey,
         id: u64,
@@ -86,7 +86,7 @@ pub enum StateReply {
         rest: OlderRows,
     },
     Row(Option<Box<HistoryRow>>),
-    /// Sorted by ID with `public` first, each with its number of formal (non-gray) configs.
+    /// All namespaces by ID, `public` first, each with its number of formal (non-gray) configs.
     Namespaces(Vec<(Box<str>, Namespace, usize)>),
     Capacity(Option<Capacity>),
     Baselines(Result<SourceState, BaselinesUnsupported>),
@@ -102,9 +102,9 @@ pub enum StateReply {
 pub enum OlderRows {
     #[default]
     None,
-    /// The search continues below this number.
+    /// Older rows may exist; the next search starts below this row number.
     Before(u64),
-    /// An external database may have older rows, which are not searched.
+    /// An external database may have older history rows, but it is not searched.
     Unsearched,
 }
 
@@ -112,12 +112,11 @@ pub enum OlderRows {
 pub struct HistoryRow {
     pub number: u64,
     pub operation: Operation,
-    /// Unix milliseconds.
+    /// The time of the change, in Unix milliseconds.
     pub at_ms: u64,
     pub key: ConfigKey,
     pub source_user: Box<str>,
     pub source_ip: Box<str>,
-    /// The comment on this change. Empty if there is none.
     pub comment: Box<str>,
     pub gray: Option<HistoryGray>,
     pub id: u64,
@@ -137,8 +136,8 @@ pub struct HistoryGray {
 }
 
 impl HistoryRow {
-    /// Copies of a row's content needed to decrypt and encode it. The row loads only if they all
-    /// fit.
+    /// How many copies of a history row's content are needed to decrypt and encode it. The row is
+    /// loaded only if all of them fit in the memory budget.
     pub const CONTENT_COPIES: usize = 4;
 
     pub fn class(&self) -> ConfigClass {
@@ -181,13 +180,12 @@ impl HistoryRow {
         record::read_content(value).map(str::to_owned)
     }
 
-    /// Whether a newer row of the same config belongs to the same variant.
+    /// Whether this row and a newer one describe the same variant (formal or gray) of a config.
     pub fn is_same_variant(&self, newer: &HistoryRow) -> bool {
         let name = |row: &Self| row.gray.as_ref().map(|gray| gray.name.clone());
         name(self) == name(newer)
     }
 
-    /// Returns the variant of `entry` that has this row's content.
     pub fn matching_variant<'a>(&self, entry: &'a Entry) -> Option<&'a Variant> {
         let variant = match &self.gray {
             None => entry.formal.as_ref(),
@@ -207,10 +205,10 @@ impl HistoryGray {
 #[derive(Debug, Default, PartialEq)]
 pub struct RowsToRead {
     pub total: usize,
-    /// Rows to read, newest first. For [`StateQuery::Row`]: all newer rows, then the requested one.
+    /// History rows to read, newest first; for [`StateQuery::Row`], down to the requested row.
     pub numbers: Vec<u64>,
     pub entry: Option<Arc<Entry>>,
-    /// Whether older rows remain. Only used for [`StateQuery::Recent`].
+    /// Whether older history rows exist. Only used for [`StateQuery::Recent`].
     pub rest: OlderRows,
 }
 

@@ -12,16 +12,16 @@ use crate::durable::{Record, Table};
 use crate::key::ConfigName;
 use bytes::Bytes;
 
-/// First byte of every value.
+/// The format version, stored as the first byte of every record value.
 const VERSION: u8 = 1;
 
-/// Version byte of a history row whose content is stored elsewhere. [`VERSION`] rows inline it.
+/// Version byte of a history row with separately stored content; [`VERSION`] rows inline it.
 const HISTORY_VERSION: u8 = 2;
 
 /// Version byte of a history row that ends with a comment; otherwise like [`HISTORY_VERSION`].
 const COMMENTED_HISTORY_VERSION: u8 = 3;
 
-/// The key of the revision in [`Table::Global`], which also contains the switches.
+/// The key of the revision in [`Table::Global`]. That table also contains the switches.
 pub const REVISION_KEY: &[u8] = b"revision";
 
 /// Starts a record value by writing the version byte. `bytes` is a capacity hint.
@@ -134,7 +134,7 @@ pub fn read_gray(name: &str, value: &[u8]) -> Result<Gray, DecodeError> {
     Ok(Gray::new(name, rule, &draft))
 }
 
-/// Key of a history row. Big-endian, so that keys sort by number.
+/// The key of a history row. It is big-endian, so that keys sort by row number.
 pub fn history_key(number: u64) -> Bytes {
     Bytes::copy_from_slice(&number.to_be_bytes())
 }

@@ -16,11 +16,10 @@ pub struct SourceCopy {
     pub key: ServiceKey,
     pub hosts: Box<[Host]>,
     pub metadata: Option<ServiceMetadata>,
-    /// The monotonic time before which the copy of a large service is not replaced.
+    /// The monotonic time before which this copy is not rebuilt; this paces large services.
     pub paced_until_ms: u64,
 }
 
-/// The copies of the services in one hash bucket, sorted by key.
 type Bucket = Vec<Arc<SourceCopy>>;
 
 #[derive(Debug, Clone)]

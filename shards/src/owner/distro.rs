@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 #[derive(Debug)]
 pub struct Distro {
-    /// The pending long poll for changes.
+    /// The pending long poll for this core's changed publications.
     poll: Option<(Core, Waiter)>,
     /// Calls to forward, and forwarded calls that await a response, by call ID.
     calls: Vec<ForwardedCall>,
@@ -43,7 +43,7 @@ pub struct Distro {
 struct PendingCall {
     from: Core,
     waiter: Waiter,
-    /// True for a node query, false for a client's call.
+    /// True for a query about a whole node, false for a forwarded client call.
     is_query: bool,
 }
 
@@ -119,7 +119,6 @@ impl Distro {
         self.poll.replace((from, waiter))
     }
 
-    /// Returns true if there is output for other nodes or for the Raft core.
     pub fn has_output(&self, exchange: &DistroExchange) -> bool {
         self.has_poll_reply(exchange)
             || self.has_changes_for_links(exchange)
@@ -137,7 +136,6 @@ impl Distro {
         self.poll.is_some() && (has_changes || !self.calls.is_empty() || self.links.has_reports())
     }
 
-    /// Builds the reply to the pending long poll for changes, if there is something to send.
     fn take_poll_reply(&mut self, cx: &mut Context<'_>) -> Option<(Core, Waiter, Reply)> {
         if !self.has_poll_reply(cx.services.exchange()?) {
             return None;
@@ -217,7 +215,7 @@ pub fn peer_items_page(services: &ServiceTable, peer: PeerId, from: u32) -> Repl
     })
 }
 
-/// Builds a page of items from the service slot `from` on. `put` appends one service's items.
+/// Builds a page of items starting at service index `from`. `put` appends one service's items.
 fn build_items_page(
     services: &ServiceTable,
     from: u32,
@@ -255,17 +253,18 @@ pub(super) fn apply_items(
     peer: PeerId,
     items: &Items,
 ) {
-    // The publications of each slot that the peer sent in full. Others in those slots are stale.
+    // The publications of each slot that the peer sent in full; the slot's others are stale.
     let mut full: BTreeMap<u16, HashSet<(ServiceKey, ClientKey)>> = BTreeMap::new();
     let mut left: BTreeMap<u16, u32> = BTreeMap::new();
     for (slot, bytes) in items {
-        // Malformed items are skipped; the digests will reveal the difference.
+        // Skip malformed items; the next digest comparison detects and repairs the gap.
         let Ok(change) = item::decode(bytes) else { continue };
         match change {
             ReplicatedChange::ServedRevision { revision } => {
                 cx.services.adopt_peer_revision(cx.now, cx.env, revision)
             }
-            // Orders later local registrations after all of the peer's, even those in flight.
+            // The peer's clock orders later local registrations after all of the peer's, even those
+            // that are still in flight.
             ReplicatedChange::Clock { unix_ms } => {
                 if let Some(distro) = cx.services.exchange_mut() {
                     distro.observe_clock(cx.now, unix_ms);
@@ -335,9 +334,9 @@ fn remove_absent_publications(
     }
 }
 
-/// Appends a peer's publications of a service, with the ids that the peer assigned.
+/// Appends a peer's publications of a service, with the IDs that the peer assigned.
 fn append_peer_items(peer: PeerId, service: &Service, items: &mut Items, bytes: &mut usize) {
-    // The receiver may have lost its data, and must not serve a lower revision.
+    // Send the revision: the receiver may have lost its data, and must not serve a lower one.
     if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
         items.push((service.key.slot() as u16, item::served_revision(service.revision).into()));
     }

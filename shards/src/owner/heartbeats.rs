@@ -49,12 +49,11 @@ impl Heartbeats {
         &self.table
     }
 
-    /// How many instances became unhealthy, and how many were removed, for missing heartbeats.
     pub fn timeout_counts(&self) -> (u64, u64) {
         (self.timed_out, self.expired)
     }
 
-    /// Registers an instance. A bridge's mirror never replaces a healthy client's registration.
+    /// Registers an instance. The bridge's copy never replaces a healthy client's registration.
     pub fn api_register(
         &mut self,
         cx: &mut Context<'_>,
@@ -162,12 +161,12 @@ impl Heartbeats {
         if let Some((mirror, ..)) = taken_over.as_ref().filter(|(host, ..)| host.is_mirror()) {
             return self.adopt_mirror(cx, retention, key, mirror, via);
         }
-        // Old clients' heartbeats carry their initial registration, so give it the lowest priority.
+        // An old client's heartbeat repeats its initial registration, so that copy ranks lowest.
         let repeated = register.map(|(host, timeouts)| {
             (host, timeouts, self.earliest_registration(cx, key, &address.ip, address.port))
         });
         if let Some((host, ..)) = &mut taken_over {
-            // The other node may have missed heartbeats that went to this one.
+            // The previous owner node may have missed heartbeats that went to this node.
             host.set_healthy(true);
         }
         let Some((host, timeouts, registration)) = taken_over.or(repeated) else {
@@ -178,9 +177,9 @@ impl Heartbeats {
         Ok(CallResult::Heartbeat { interval_ms })
     }
 
-    /// Turns a mirror into a client's registration on its first heartbeat. The bridge sends no
-    /// heartbeats, so the sender is a client that has switched servers. The mirror's values are
-    /// kept, because old clients would re-register their initial values, without `enabled`.
+    /// Turns a mirror (an instance copied by the bridge) into a registration on its first
+    /// heartbeat: only a client that has switched servers sends one. The mirror's values are kept,
+    /// because old clients would re-register their initial values, without `enabled`.
     fn adopt_mirror(
         &mut self,
         cx: &mut Context<'_>,
@@ -219,8 +218,8 @@ impl Heartbeats {
         }
     }
 
-    /// Removes this node's registration of an address if it is a mirror. The tombstone covers only
-    /// that registration, so a later one on another node stays.
+    /// Removes this node's registration of an address if the bridge has mirrored it. The tombstone
+    /// covers only that registration, so a later one on another node stays.
     pub fn api_deregister_mirror(
         &mut self,
         cx: &mut Context<'_>,
@@ -263,8 +262,8 @@ impl Heartbeats {
         Some((id, self.table.find(id, &address.ip, address.port)?))
     }
 
-    /// Handles a process stall of `gap_ms`: replaces the instances that other nodes have removed
-    /// meanwhile by local-only copies.
+    /// Handles a process stall of `gap_ms`. Instances that other nodes have expired during the
+    /// stall are replaced by copies that are not replicated.
     pub fn on_stall(&mut self, cx: &mut Context<'_>, retention: &mut Retention, gap_ms: u64) {
         if gap_ms <= MEMBER_TIMEOUT_MS || !cx.env.is_health_check_enabled() {
             return;
@@ -318,11 +317,10 @@ impl Heartbeats {
         is_copied
     }
 
-    /// Returns true if a local HTTP client must not expire yet, despite missed heartbeats.
     fn is_expiry_suspended(&self, cx: &Context<'_>, at: u32, run_time_ms: u64) -> bool {
         let Reachability { unreachable, conditions, is_excluded, .. } = &cx.env.reachability;
         let retained = self.table.retention_inputs(at, unreachable, run_time_ms);
-        // An excluded node never suspends expiry, or peers would keep listing its dead clients.
+        // A node without health-check duty must expire dead clients, or peers keep listing them.
         !is_excluded && retained.is_some_and(|retained| !retained.has_expired(*conditions))
     }
 

@@ -1,5 +1,4 @@
-//! Maintains the service lists: reports names to their directory cores, and cleans up empty
-//! services.
+//! Reports service names to the directory cores that list them, and cleans up empty services.
 
 use crate::key::{Core, CoreMap, Owner};
 use crate::limits::{CHANGES_PER_TURN_MAX, CLEANED_PER_TICK_MAX};
@@ -16,10 +15,10 @@ const FIRST_SCAN_MS: u64 = 30_000;
 #[derive(Debug)]
 pub struct ListingUpdates {
     map: CoreMap,
-    /// Per directory core, the services whose listing state must be reported. No duplicates.
+    /// For each directory core, the services whose listed state it must be sent. No duplicates.
     names: Vec<VecDeque<ServiceId>>,
     queued_names: usize,
-    /// Services without publishers, queued for the cleaner. No duplicates.
+    /// Services without publishers, queued for the cleanup of empty services. No duplicates.
     empty_services: VecDeque<ServiceId>,
     next_scan_ms: u64,
     scan_left: usize,
@@ -37,7 +36,7 @@ impl ListingUpdates {
         }
     }
 
-    /// Queues a report to the directory core of whether the service is listed and has instances.
+    /// Queues a report for the directory core: whether the service is listed and has instances.
     pub fn queue_name_update(&mut self, id: ServiceId, service: &mut Service) {
         if !std::mem::replace(&mut service.name_queued, true) {
             let Owner(core) = self.map.directory(service.key.namespace());
@@ -60,7 +59,7 @@ impl ListingUpdates {
         !self.names[core].is_empty()
     }
 
-    /// Sends queued reports to one directory core. Returns whether there were any.
+    /// Sends queued service reports to one directory core. Returns whether there were any.
     pub fn drain(
         &mut self,
         core: usize,

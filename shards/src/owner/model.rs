@@ -1,6 +1,5 @@
-//! Compares the owner with a naive model under random requests, varying send credit, and a clock
-//! that stands still or jumps. The state last sent to each home core must equal the published
-//! state.
+//! Compares the owner core with a naive model under random requests, send credits and clock jumps.
+//! The state last sent to each home core must equal the published state.
 
 use super::*;
 use crate::key::ConnKey;
@@ -49,14 +48,13 @@ fn arb_steps() -> impl Strategy<Value = Vec<Step>> {
     proptest::collection::vec(step, 1..150)
 }
 
-/// The owner under test, the reference model, and the messages sent to other cores.
 struct Harness {
     state: OwnerState,
     now: Now,
     keys: Vec<ServiceKey>,
     /// The expected (connection, ports) pairs of each service, in order of first registration.
     published: Vec<Vec<(ConnKey, Vec<i64>)>>,
-    /// The latest revision and ports that were sent, keyed by (home core, service).
+    /// The latest revision and ports that were sent to subscribers, keyed by (home core, service).
     sent: BTreeMap<(u16, usize), (u64, Vec<i64>)>,
     highest: Vec<u64>,
     /// The (listed, published) state of each service that was last sent to the directory core.
@@ -188,7 +186,6 @@ impl Harness {
         self.observe_revision(service, info["lastRefTime"].as_u64().unwrap());
     }
 
-    /// Asserts that a service's revision never decreases, for any reader.
     fn observe_revision(&mut self, service: usize, revision: u64) {
         assert!(revision >= self.highest[service]);
         self.highest[service] = revision;

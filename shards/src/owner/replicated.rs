@@ -21,27 +21,27 @@ use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-/// How long ephemeral registrations are rejected after a persistent one was approved. Exceeds the
-/// normal commit latency; if a commit is slower, a service may end up with both kinds.
+/// How long a service rejects ephemeral registrations after a persistent one was approved. Exceeds
+/// the normal commit latency; after a slower commit, the service may have both kinds.
 const PERSISTENT_CLAIM_MS: u64 = 5_000;
 
 #[derive(Debug)]
 pub struct ReplicatedView {
     applied_version: u64,
-    /// This core's first slot, and its slots as they were last applied.
+    /// The number of this core's first service slot, and each slot's last applied state.
     first_slot: u32,
     slots: Vec<Arc<ServiceSlot>>,
 
-    /// Services with a pending persistent registration. No duplicates.
+    /// Services with a pending registration of a persistent instance. No duplicates.
     claims: VecDeque<ServiceId>,
-    /// Services with instance overrides, queued for the sweep. No duplicates.
+    /// Services whose instance overrides are queued for an expiry check. No duplicates.
     sweeps: VecDeque<ServiceId>,
     sweep_left: usize,
     next_sweep_ms: u64,
     /// Unlisted services whose explicit settings are to be removed, with the tick time of queuing.
     expired: VecDeque<(u64, ServiceId)>,
-    /// Start of the period in which this node has seen all members' instances; `None` blocks
-    /// cleanup. An instance that was missing before may have been on an unreachable node.
+    /// Since when this node has seen all members' instances without a gap; `None` blocks cleanup.
+    /// Before that, an instance that seemed to be missing may have been on an unreachable node.
     cleanup_since_ms: Option<u64>,
 }
 
@@ -77,7 +77,7 @@ impl ReplicatedView {
         self.cleanup_since_ms
     }
 
-    /// Restarts the waiting period before cleanup, because this node's view was incomplete.
+    /// Restarts the waiting period before cleanup, because this node may have missed instances.
     pub(super) fn restart_cleanup_delay(&mut self, now: Now) {
         self.cleanup_since_ms = self.cleanup_since_ms.and(Some(now.tick_ms));
     }
@@ -119,7 +119,7 @@ impl ReplicatedView {
         }
     }
 
-    /// Applies the differences between two sorted lists of entries.
+    /// Applies the differences between the old and new service entries; both lists are sorted.
     fn apply_diff(
         &mut self,
         cx: &mut Context<'_>,
@@ -171,7 +171,7 @@ impl ReplicatedView {
         }
     }
 
-    /// Approves a persistent registration, unless the service is ephemeral.
+    /// Approves the registration of a persistent instance, unless the service is ephemeral.
     pub(super) fn approve_persistent(
         &mut self,
         cx: &mut Context<'_>,
@@ -193,7 +193,7 @@ impl ReplicatedView {
         Ok(())
     }
 
-    /// Ends expired claims, and removes unused settings and overrides. Called on every tick.
+    /// Runs on every tick. Expires pending persistent registrations, unused settings and overrides.
     pub(super) fn run_cleanup(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
         cx.services.bump_mcp_revisions(cx.now, cx.env);
         self.expire_claims(cx);
@@ -221,8 +221,8 @@ impl ReplicatedView {
         }
     }
 
-    /// Proposes the removal of unused explicit settings, and repeats that periodically until they
-    /// are removed or the service is used again.
+    /// Proposes the removal of the explicit settings of unused services, and repeats the proposal
+    /// periodically until they are removed or the service is used again.
     fn remove_expired_settings(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
         for _ in 0..self.expired.len().min(CLEANED_PER_TICK_MAX) {
             let Some((since_ms, id)) = self.expired.pop_front() else { return };
@@ -284,7 +284,7 @@ impl ReplicatedView {
     }
 }
 
-/// Tracks overrides without a registered instance. Returns a bounded batch of the expired ones.
+/// Tracks overrides whose instance is not registered, and returns a batch of the expired ones.
 fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
     let Some(entry) = service.stored_entry().cloned() else { return Vec::new() };
     let registered: HashSet<(&str, i32, &str)> = {

@@ -1,4 +1,4 @@
-//! The end of a run: all faults end, some last changes are made, and the result is checked.
+//! Ends a simulation run: stops all faults, makes some last changes and checks the result.
 
 use crate::key::Core;
 use crate::sim::client::Op;
@@ -89,7 +89,7 @@ impl World {
         }
     }
 
-    /// Handles a response to the probe. A rejected query is retried.
+    /// Handles the response to a query of the final check. A rejected query is retried.
     pub(super) fn on_probe_response(&mut self, stream: u32, read: &DecodedMessage) {
         if self.probe_stream == Some(stream) {
             if read.is_success()

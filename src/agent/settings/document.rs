@@ -29,7 +29,7 @@ fn key_path_at(node: &Node, location: &Location) -> Option<String> {
         Node::Map(entries) => {
             let entries = entries.iter().filter(|(key, _)| precedes(&key.referenced));
             let (key, value) = entries.max_by_key(|(key, _)| key.referenced.span().offset())?;
-            // A block mapping begins where its first key does.
+            // A block mapping starts at its first key, so that position means the whole mapping.
             let inner =
                 key_path_at(&value.value, location).filter(|_| value.referenced != *location);
             Some(inner.map_or(key.value.clone(), |inner| format!("{}.{inner}", key.value)))
@@ -38,7 +38,7 @@ fn key_path_at(node: &Node, location: &Location) -> Option<String> {
     }
 }
 
-/// Rewords the library's messages, which refer to Rust types, parser events and its own API.
+/// Rewords the YAML parser's errors, which refer to Rust types, parser events and its own API.
 fn describe_error(error: &Error) -> String {
     let expected = match error {
         Error::Unexpected { expected: "sequence start", .. } => "a list, such as [a, b]",

@@ -1,4 +1,4 @@
-//! Reconciles the configs in Nacos' layout with a record.
+//! Keeps the configs in Nacos' layout consistent with the AI resource record they derive from.
 //!
 //! Several requests may reconcile concurrently, each for the record state that it has read. After
 //! writing anything, a request checks that the record is unchanged, and otherwise repeats its work
@@ -27,18 +27,18 @@ fn hash_files(files: Vec<ConfigFile>) -> Vec<HashedFile> {
     files.into_iter().map(hash).collect()
 }
 
-/// One reconciliation attempt for one state of the record.
+/// One attempt to bring the derived configs in line with one snapshot of a record.
 pub(super) struct ReconcilePass<'a> {
     pub snapshot: &'a Snapshot,
     pub work: &'a mut PendingWork,
     /// The keys of the index and version configs that must exist for this state of the record.
     desired: BTreeSet<Key>,
     pub desired_services: Vec<ServiceRef>,
-    /// The services that versions refer to; read when first needed.
+    /// The services that the record's versions refer to; `None` until first needed.
     pub references: Option<Vec<Service>>,
     /// Versions that could not be written. They do not block other work.
     pub failures: Vec<(String, Error)>,
-    /// Versions with a config that could not be written. The index must not list them.
+    /// Versions with a config that could not be written. The index config must not list them.
     incomplete: Vec<String>,
     pub remaining: PendingWork,
     has_written: bool,
@@ -110,7 +110,7 @@ impl<T: ResourceType> Resources<'_, T> {
         self.cx.store().md5(&record.namespace, &record_key::<T>(&record.name)) == *md5
     }
 
-    /// Must be called before each write of a pass. Fails with a conflict if the record has changed.
+    /// Call before each write of a pass. Fails with a conflict if the stored record has changed.
     pub(super) fn begin_write(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         if !self.is_current(pass.snapshot) {
             return Err(Error::conflict("the record has changed"));
@@ -119,7 +119,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    /// Writes the versions' configs and then the index, and removes obsolete configs and services.
+    /// Writes the version configs, then the index, and removes obsolete configs and services.
     async fn write_projection(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let record = &pass.snapshot.record;
         for version in record.versions.iter().filter(|it| it.status.is_published()) {
@@ -144,7 +144,7 @@ impl<T: ResourceType> Resources<'_, T> {
         for retired in pass.work.retired.clone() {
             self.remove_retired(pass, retired).await?;
         }
-        // Retry the index, because the removals may have freed the quota that it needed.
+        // Retry a failed index write, because the removals may have freed the quota that it needed.
         if is_indexed { Ok(()) } else { self.write_index(pass).await }
     }
 
@@ -162,7 +162,7 @@ impl<T: ResourceType> Resources<'_, T> {
             self.write_service(pass, &version.version, service).await?;
         }
         pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
-        // A version without a blob exists only in its configs, so do not rewrite them.
+        // If a version has no blob, its configs are the only copy, so do not rewrite them.
         if version.content.is_none() {
             return Ok(());
         }
@@ -228,7 +228,7 @@ impl<T: ResourceType> Resources<'_, T> {
             if outdated.is_empty() {
                 continue;
             }
-            // The MD5s were read first, so the CAS fails if a later state is written meanwhile.
+            // The MD5s were read before this check, so the CAS fails if a newer state is written.
             self.begin_write(pass)?;
             pass.work.stale.extend(outdated.iter().map(|(file, ..)| file.key.clone()));
             let writes = outdated
@@ -251,7 +251,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    /// Removes a retired version's configs, and then its blob, which determines their names.
+    /// Removes a retired version's configs, then its blob, from which the config names are derived.
     async fn remove_retired(
         &self,
         pass: &mut ReconcilePass<'_>,

@@ -1,4 +1,4 @@
-//! The content of an MCP server's version, and its validation.
+//! Parses and validates the specification of one version of an MCP server.
 
 use super::endpoints;
 use crate::document::JsonType::{self, Bool, List, Map, Object, Str};
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// Nacos' schema limits a tag, here `mcpServerName=NAME`, to 128 characters.
 const NAME_CHARS_MAX: usize = 114;
 
-/// Each frontend endpoint may cost a service lookup per query.
+/// Limits the frontend endpoints of a server, since each may cost a service lookup per query.
 const FRONT_ENDPOINTS_MAX: usize = 32;
 
 const REPOSITORY: JsonType =
@@ -88,7 +88,7 @@ const COMPUTED_FIELDS: &[&str] = &[
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Content {
-    /// The server specification without the computed members; always an object.
+    /// The server specification without the fields that the registry computes; always an object.
     pub server: Value,
     pub tools: Option<Value>,
     pub resources: Option<Value>,

@@ -19,8 +19,7 @@ pub async fn reject_disabled_route(route: &Route, module: Module) -> Reply {
     response::rejection_reply(&unsupported_error(module.disabled_message()), route.version())
 }
 
-/// The parameter that makes an admin route fail, like client routes, if instance lists are
-/// incomplete.
+/// Request parameter that makes an admin route fail if this node's instance lists are incomplete.
 pub const REQUIRE_COMPLETE: &str = "requireComplete";
 
 /// Rejects a read of services or instances while this node's lists are incomplete and another

@@ -25,7 +25,6 @@ const KINDS: [&str; 6] = [
 
 const _: () = assert!(KINDS.len() == Kind::ALL.len());
 
-/// Streams events until the tool disconnects.
 pub async fn stream_events(
     handler: &AdminHandler,
     request: &EventSelection,
@@ -108,7 +107,6 @@ fn event_json(event: &Event) -> Value {
     value
 }
 
-/// Prints events as they arrive, one per line, optionally as JSON.
 pub struct EventPrinter<W> {
     out: W,
     as_json: bool,

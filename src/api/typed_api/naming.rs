@@ -1,4 +1,4 @@
-//! Services and their instances.
+//! The typed API's handlers for services and their instances.
 
 use super::access::Caller;
 use super::deltas::Position;
@@ -33,7 +33,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The default lease, which is the same as for HTTP clients.
+/// The default instance lease, equal to the heartbeat expiry of HTTP clients.
 const LEASE_MS_DEFAULT: u32 = 30_000;
 const LEASE_RANGE_MS: RangeInclusive<u32> = 1_000..=3_600_000;
 
@@ -63,7 +63,7 @@ impl InstanceRequest {
     }
 
     fn parse(message: &[u8]) -> RpcResult<Self> {
-        // The requests to deregister, renew and hold have the same fields, except `lease_ms`.
+        // Deregister, renew and hold requests are register requests without `lease_ms`.
         let request: RegisterInstanceRequest = decode(message)?;
         let name = parse_name(request.service)?;
         let instance = required("instance", request.instance)?;
@@ -124,7 +124,7 @@ impl InstanceRequest {
     }
 }
 
-/// Converts the reply to an instance write. Persistent instances go through the Raft log.
+/// Maps the reply of an instance write to a result. Persistent instances go through the Raft log.
 fn check_committed(reply: CallResult) -> RpcResult<()> {
     match reply {
         CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
@@ -189,7 +189,7 @@ pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     }
 }
 
-/// Returns false if the instance is not registered.
+/// Renews the instance's lease. Returns false if the instance is not registered.
 async fn send_heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> RpcResult<bool> {
     let call =
         Call::Heartbeat { name: request.name.clone(), address: request.address(), instance: None };
@@ -233,7 +233,7 @@ struct HoldGuard<'a> {
 impl Drop for HoldGuard<'_> {
     fn drop(&mut self) {
         let api = self.caller.api;
-        // If this node is stopping, the client is still alive and registers on another node.
+        // Do not deregister on shutdown: the client is alive and will register on another node.
         if !api.is_stopping() {
             let (name, address) = (self.request.name.clone(), self.request.address());
             drop(api.shard_client.call(Call::Deregister { name, address, ephemeral: true }));
@@ -269,7 +269,7 @@ pub async fn query(
     encoder.encode(caller.api, caller.api.call_shard(call).await?)
 }
 
-/// The next message for a subscriber: a delta, or else the view's full list.
+/// The next message for a subscriber: a delta, or else the full instance list.
 struct Update {
     view: Arc<View>,
     delta: Option<Bytes>,
@@ -286,8 +286,8 @@ pub async fn subscribe(
     let (feed, filter, mut after, accepts_deltas) = open_feed(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
     let mut position = None;
-    // Withhold an empty list from a client that already has one while this node has just started,
-    // because providers may not have re-registered yet.
+    // Shortly after this node starts, providers may not have re-registered yet. So do not send an
+    // empty instance list to a client that already has a list.
     let has_list = after > 0;
     let is_withheld =
         |view: &View| has_list && view.is_empty() && !caller.api.redo_window.is_over();
@@ -322,8 +322,7 @@ pub async fn subscribe(
     }
 }
 
-/// Parses a subscribe request. Returns the service's feed, the filter, `after_revision` and
-/// `deltas`.
+/// Parses a subscribe request, and returns (service feed, filter, `after_revision`, `deltas`).
 fn open_feed(caller: &Caller<'_>, message: &[u8]) -> RpcResult<(Rc<Feed>, Filter, u64, bool)> {
     let request: SubscribeRequest = decode(message)?;
     let filter = filter(&request);

@@ -21,12 +21,12 @@ pub enum Protocol {
     Http,
 }
 
-/// The caller's identity, shared by all checks of a request.
+/// The caller's identity, shared by all authorization checks of a request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Principal {
     /// The user name; empty if client authentication is off.
     pub name: Box<str>,
-    /// Comma-separated.
+    /// The user's roles, separated by commas.
     pub roles: Box<str>,
 }
 
@@ -38,12 +38,12 @@ pub struct AuthzCheck {
     namespace: Box<str>,
     group: Box<str>,
     name: Box<str>,
-    /// The checks for the resource's linked sources, which must pass as well.
+    /// The checks for the source services that this resource links to; they must pass as well.
     pub(super) additional_checks: Vec<Self>,
 }
 
 impl AuthzCheck {
-    /// `None` for a resource that is not in a namespace.
+    /// Builds the check of `action` on `resource`; `None` if the resource is not in a namespace.
     pub fn new(principal: &Rc<Principal>, action: Action, resource: &Resource<'_>) -> Option<Self> {
         let Resource::Item { namespace, group, kind, name } = *resource else { return None };
         let kind = match kind {

@@ -26,7 +26,6 @@ const CONNECT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const RESOLVE_TIMEOUT_MS: u64 = 60_000;
 const RESOLVE_POLL: Duration = Duration::from_millis(100);
 
-/// The state file with the last resolved addresses of the old server.
 const OLD_ADDRESSES_FILE: &str = "old-addresses.json";
 
 /// The options of `nacre bridge`.
@@ -209,8 +208,8 @@ fn connect_servers(
     let login = command.servers.source_login(environment)?;
     let (new_id, new) = wait_for(&command.servers.to, &command.servers.target_login(environment)?)?;
     let is_new = |id| new_id.is_some() && id == new_id;
-    // Probe without credentials: the old name may lead to the new server, which may reject that
-    // user.
+    // Probe without credentials: the old server's host name may now resolve to the new server,
+    // which may reject the old server's user.
     if !is_new(wait_for(&command.source, &Login::None)?.0) {
         let (_, old) = wait_for(&command.source, &login)?;
         if let (false, Ok(addresses)) = (command.dry_run, old.http.resolver().addresses()) {

@@ -28,7 +28,7 @@ pub enum Service {
     Distro = 2,
     /// A forwarded HTTP client call for which the receiving node is responsible.
     Call = 3,
-    /// Turns the connection into a core link.
+    /// Turns the connection into a core link: a direct connection between cores of two nodes.
     Link = 4,
 }
 
@@ -61,7 +61,7 @@ impl Links {
         self.get_or_spawn_link(address, channel).call(None, service, request, timeout).await
     }
 
-    /// Fetches the current hello of the node at `address`, even if it belongs to another cluster.
+    /// Fetches the handshake message of the node at `address`, even if it is in another cluster.
     pub async fn fetch_hello(&self, address: &str) -> Option<Hello> {
         let link = self.get_or_spawn_link(address, PeerChannel::Control);
         match link.call(None, Service::Hello, &[], HELLO_TIMEOUT).await {
@@ -70,7 +70,7 @@ impl Links {
         }
     }
 
-    /// The last hello of the node at `address`, if connected.
+    /// The last handshake message of the node at `address`, if it is connected.
     pub fn last_hello(&self, address: &str, channel: PeerChannel) -> Option<Hello> {
         let links = self.links.borrow();
         links.get(&(address.to_owned(), channel))?.hello.borrow().clone()
@@ -83,12 +83,11 @@ impl Links {
         channels.filter_map(|(_, link)| link.last_attempt.get()).max_by_key(|(at, _)| *at)?.1
     }
 
-    /// The cluster version, as far as this node has applied the log.
+    /// The cluster version according to the log entries that this node has applied.
     pub fn cluster_version(&self) -> u16 {
         self.local.cluster_version.get()
     }
 
-    /// Opens a dedicated connection, which the caller owns.
     pub(super) async fn open_dedicated(
         &self,
         address: &str,
@@ -144,9 +143,9 @@ struct Link {
     calls: RefCell<HashMap<u32, LocalOneshotSender<Result<Bytes, CallError>>>>,
     next_call: Cell<u32>,
     hello: RefCell<Option<Hello>>,
-    /// The hello of the last connection attempt, if it came from another cluster.
+    /// The handshake message of the last connection attempt, if the peer was in another cluster.
     foreign_hello: RefCell<Option<Hello>>,
-    /// When the last connection attempt ended, and its error.
+    /// When the last connection attempt ended, and its error if it failed.
     last_attempt: Cell<Option<(Instant, Option<io::ErrorKind>)>>,
 }
 
@@ -192,7 +191,7 @@ impl Link {
         Err(CallError::NoResponse(reason))
     }
 
-    /// Fails all pending calls. Those still queued fail as not sent.
+    /// Fails all pending calls. Calls that are still queued get [`CallError::NotSent`].
     fn fail_all(&self, reason: &str) {
         let calls = self.calls.take();
         for (number, done) in calls {
@@ -210,7 +209,7 @@ impl Link {
             match reader.read(stream).await {
                 Ok((number, response)) => {
                     let call = self.calls.borrow_mut().remove(&number);
-                    // The call may have timed out already.
+                    // The caller may have timed out already, so ignore a failed send.
                     call.map(|done| done.try_send(Ok(response)));
                 }
                 Err(error) => return error,

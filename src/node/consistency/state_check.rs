@@ -29,7 +29,6 @@ const DIVERGED_ALERT: &str = "diverged";
 const DIVERGED_MESSAGE: &str = "this node's state differs from that of a quorum, so it is out of service; \
                         back it up, then start it with an empty data directory";
 
-/// While this node is the leader, proposes a state check at each interval.
 pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, interval: Duration) {
     let command = Command::CheckState;
     loop {
@@ -43,7 +42,6 @@ pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, i
     }
 }
 
-/// Compares this node's digests with those of the other members, and reports the result.
 pub struct StateChecker {
     pub group: Group<Replica>,
     pub dir: PathBuf,
@@ -60,7 +58,6 @@ struct DigestComparison {
 }
 
 impl DigestComparison {
-    /// Whether a quorum agrees on a digest that differs from this node's.
     fn quorum_disagrees(&self, roster: &MemberList) -> bool {
         self.peer_digests.values().filter(|digest| **digest != self.local).any(|digest| {
             let agreeing = self.peer_digests.iter().filter(|(_, other)| *other == digest);
@@ -83,7 +80,7 @@ impl StateChecker {
     pub async fn run(self, interval: Option<Duration>, mut is_diverged: bool) {
         let pause = interval.map_or(QUERY_INTERVAL, |interval| QUERY_INTERVAL.min(interval / 2));
         let mut current: Option<DigestComparison> = None;
-        // A member stays in this set, even while unreachable, until it matches or is removed.
+        // Members stay in this set, even if unreachable, until their digest matches or they leave.
         let mut mismatched = BTreeSet::new();
         loop {
             sleep(pause).await;
@@ -108,7 +105,7 @@ impl StateChecker {
         }
     }
 
-    /// Queries the members whose digests are still missing from this check.
+    /// Requests the state digests that are still missing from this comparison from their members.
     async fn collect_digests(&self, round: &mut DigestComparison, mismatched: &mut BTreeSet<u64>) {
         let mut missing = self.group.member_list().peers;
         missing.retain(|node, _| !round.peer_digests.contains_key(node));
@@ -164,7 +161,7 @@ fn marker_text(identity: Identity) -> String {
     format!("{:032x}\n", identity.cluster)
 }
 
-/// Writes the divergence marker. Blocks the core for two fsyncs, once per data directory.
+/// Writes the file that marks this node as diverged. Blocks the core once, for two fsyncs.
 fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
     let mut file = File::create(dir.join(MARKER_FILE))?;
     file.write_all(marker_text(identity).as_bytes())?;

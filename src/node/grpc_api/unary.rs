@@ -30,7 +30,7 @@ pub enum UnaryOutcome<'a> {
     Response(Body),
     /// The password thread must verify these credentials; then the payload is translated again.
     NeedsPasswordCheck(OwnedCredentials),
-    /// The policy service must decide these checks; then the payload is translated again.
+    /// The policy service must decide these checks, and the payload is then translated again.
     NeedsPolicyCheck(Vec<Option<AuthzCheck>>),
     /// A request of the AI registry, handled by a task.
     Ai,
@@ -41,9 +41,9 @@ pub enum UnaryOutcome<'a> {
 #[derive(Debug, Clone, Copy)]
 pub enum AuthGate<'g> {
     Authenticator(&'g Authenticator, Now),
-    /// The authenticator decides, using these decisions of the policy service.
+    /// The authenticator authorizes, given these decisions of the external policy service.
     PolicyChecked(&'g Authenticator, Now, &'g [bool]),
-    /// Already denied: the password is wrong or could not be verified.
+    /// The request is already denied: the password is wrong or could not be verified.
     Denied(Denial),
 }
 
@@ -184,7 +184,6 @@ fn is_registration(kind: Kind) -> bool {
     matches!(kind, Kind::Instance | Kind::BatchInstance)
 }
 
-/// Builds the message that reports the user to the shard for [`UnaryOutcome::MessageWithUser`].
 pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     let user = &claims.user;
     if is_registration(kind) {
@@ -244,8 +243,7 @@ mod tests {
         }
     }
 
-    /// Cluster-only types are rejected even before startup completes; unknown types have no handler
-    /// (`grpc-protocol.md` 4).
+    /// Cluster-only request types are rejected even during startup (`grpc-protocol.md` 4).
     #[test]
     fn connection_independent_rejections_apply_in_order() {
         let (code, text) =

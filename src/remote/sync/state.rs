@@ -14,21 +14,21 @@ const BYTES_MAX: u64 = 256 * 1024 * 1024;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SyncState {
     format: u32,
-    /// The source name used by the last command. Outside Git, it keeps the name stable if the
-    /// directory is moved.
+    /// The sync source name that the last command used. Outside Git, storing it keeps the name
+    /// stable if the directory is moved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// The digest of the files of the last apply.
+    /// The digest of the files that the last `config apply` submitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied: Option<String>,
-    /// The records, keyed by `CLUSTER_ID/NAMESPACE` and then by file path.
+    /// The MD5s of each config, keyed by `CLUSTER_ID/NAMESPACE` and then by file path.
     pub targets: BTreeMap<String, BTreeMap<String, Record>>,
 }
 
 /// The recorded versions of one config, as MD5s.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The MD5 when the file and the config were last equal.
+    /// The MD5 that the local file and the server's config had when they were last equal.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base: Option<String>,
     /// The server's MD5 at the last diff after `base` was set; empty if the config did not exist.

@@ -10,14 +10,12 @@ use super::limits::{POOL_BYTES_MAX, POOLED_BUFFER_BYTES_MAX, SEND_BUFFER_BYTES};
 pub(super) struct Outbox {
     /// The bytes being sent. They must not change before the send completes.
     pub in_flight: Vec<u8>,
-    /// The number of bytes of `in_flight` already sent.
     pub sent: usize,
     /// The bytes written since the current send started.
     pub queued: Vec<u8>,
 }
 
 impl Outbox {
-    /// The number of bytes that the kernel has not accepted yet.
     pub fn backlog(&self) -> usize {
         self.in_flight.len() - self.sent + self.queued.len()
     }
@@ -28,11 +26,11 @@ pub(super) struct OutboxPool {
     free: Vec<u32>,
     pool: Vec<Vec<u8>>,
     pool_bytes: usize,
-    /// Sum of all backlogs, in bytes.
+    /// Total unsent bytes of all outboxes.
     outstanding: usize,
 }
 
-/// Maximum size of the `boxes` table that is kept once all outboxes are free.
+/// Maximum entries that `OutboxPool::boxes` keeps once all outboxes are free.
 const IDLE_OUTBOXES_MAX: usize = 1_024;
 
 impl OutboxPool {
@@ -46,12 +44,10 @@ impl OutboxPool {
         }
     }
 
-    /// The unsent bytes of all connections.
     pub fn outstanding(&self) -> usize {
         self.outstanding
     }
 
-    /// Assigns an outbox to a connection that has none. Returns its index.
     pub fn acquire(&mut self) -> u32 {
         if let Some(index) = self.free.pop() {
             return index;
@@ -159,7 +155,6 @@ mod tests {
         assert_eq!(length, 3);
         assert_eq!(pool.write(index, |b| b.extend_from_slice(b"four")), 7);
         assert_eq!(pool.record_sent(index, 1), 6);
-        // A partial send continues where it stopped, in the same buffer.
         let second = pool.next_chunk(index).unwrap();
         let (second, length) = (second.as_ptr(), second.len());
         assert_eq!((second as usize, length), (first as usize + 1, 2));

@@ -3,7 +3,7 @@
 use super::{current, now, yield_now};
 use std::time::Duration;
 
-/// The time that all sliced work of a thread shares in one round of its executor.
+/// The time budget that all sliced tasks of a thread share in one round of its executor.
 const TIME_SLICE: Duration = Duration::from_micros(500);
 
 /// Number of items processed between two checks of the clock.
@@ -22,7 +22,7 @@ pub async fn yield_if_slice_ended() {
     }
 }
 
-/// Returns true if this round's slice has ended. The first call in a round starts the slice.
+/// Whether this executor round's time slice has ended. The round's first call starts the slice.
 fn has_slice_ended() -> bool {
     let (local, now) = (current(), now());
     let end = local.slice_end.get().unwrap_or(now + TIME_SLICE);

@@ -2,8 +2,8 @@
 
 use crate::settings::keys::{self, Key};
 
-/// The Nacos 3.3 names and their keys. As in Nacos, they take precedence over older names in the
-/// same source. If a key has two, the first wins.
+/// Maps the setting names of Nacos 3.3 to their keys. As in Nacos, they override older names in the
+/// same source. If a key has two such names, the first one wins.
 pub const NACOS_3_3_NAMES: &[(&str, &Key)] = &[
     ("nacos.plugin.auth.type", &keys::AUTH_TYPE),
     ("nacos.plugin.auth.ldap.url", &keys::LDAP_URL),

@@ -16,12 +16,12 @@ pub enum StoreError {
     Corrupt(String),
     /// The log or a snapshot has data of a newer release: the node halts.
     Unsupported(String),
-    /// The request was invalid; the disk is fine.
+    /// The storage request was invalid; the disk itself is healthy.
     Rejected(String),
 }
 
 impl StoreError {
-    /// Builds the error for data of a newer release. `what` names the data.
+    /// Builds the error for data that a newer release has written. `what` names the data.
     pub fn unsupported(what: impl fmt::Display) -> Self {
         StoreError::Unsupported(format!(
             "{what}; it was written by a newer nacre: upgrade this node and start it on the same \
@@ -46,7 +46,6 @@ impl From<StoreError> for io::Error {
     }
 }
 
-/// Whether an error means that the file system or the user's quota is full.
 pub fn is_disk_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

@@ -18,15 +18,13 @@ use openraft::vote::RaftVote;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The data to restore, except for the snapshot chunks.
 #[derive(Debug, Clone)]
 pub struct RestoreMeta {
-    /// Term and index of the last entry that the backup contains.
+    /// Term and index of the last Raft log entry that the backup contains.
     pub term: u64,
     pub index: u64,
     /// The expected totals of the chunks' records, verified before the restore is committed.
     pub totals: Totals,
-    /// Address at which other members will reach this one.
     pub address: String,
 }
 

@@ -31,11 +31,11 @@ pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Bytes, CallError>>>
 /// Which connection to a member carries a request. Heartbeats never wait behind snapshots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PeerChannel {
-    /// Short requests, handled concurrently.
+    /// Carries short requests, which the peer handles concurrently.
     Control,
-    /// Large requests and snapshots.
+    /// Carries large requests and snapshots.
     Bulk,
-    /// Changes of ephemeral instances, handled in order.
+    /// Carries changes of ephemeral instances, which the peer handles in order.
     Changes,
 }
 
@@ -81,11 +81,10 @@ impl Transport for StandaloneTransport {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MemberRoutes {
     pub addresses: BTreeMap<u64, String>,
-    /// Nodes that use the id of a member which is running at another address.
+    /// The ID and address of each node that claims the ID of a member running at another address.
     pub duplicates: BTreeSet<(u64, String)>,
 }
 
-/// Creates a [`PeerClient`] for each member. Clones share their state.
 #[derive(Clone)]
 pub struct PeerClients(Rc<NetworkState>);
 

@@ -7,7 +7,6 @@
 use super::Request;
 use hyper::{Method, Version, header};
 
-/// Whether a connection stays open after a deferred response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KeepAliveMode {
     KeepAlive,

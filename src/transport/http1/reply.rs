@@ -16,7 +16,7 @@ use std::task::{Context, Poll, ready};
 pub struct ResponseBody {
     full: Option<Bytes>,
     chunks: Option<Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>>,
-    /// Set in the placeholder that [`deferred`] returns.
+    /// The pending response; set only in the placeholder that [`deferred`] returns.
     deferred: Option<DeferredReply>,
 }
 
@@ -36,7 +36,6 @@ impl ResponseBody {
         self.chunks.is_some()
     }
 
-    /// Converts the body into a stream of chunks. A complete body yields a single chunk.
     pub fn into_stream(self) -> impl Stream<Item = io::Result<Bytes>> + Unpin {
         stream::iter(self.full.map(Ok)).chain(stream::iter(self.chunks).flatten())
     }

@@ -21,7 +21,7 @@ pub enum UrlError {
 pub struct Endpoint {
     /// The scheme, in lower case.
     pub scheme: String,
-    /// The host name or address. An IPv6 address has no brackets.
+    /// The host name or IP address; an IPv6 address is stored without brackets.
     pub host: String,
     /// The explicit port, if any. The scheme's default is not filled in.
     pub port: Option<u16>,
@@ -73,13 +73,12 @@ impl Endpoint {
         authority(&self.host, self.port)
     }
 
-    /// The URL without credentials and fragment.
+    /// The URL without its credentials and fragment.
     pub fn url(&self) -> String {
         format!("{}://{}{}", self.scheme, self.authority(), self.target)
     }
 }
 
-/// Formats `host:port`, with an IPv6 address in brackets.
 pub fn authority(host: &str, port: Option<u16>) -> String {
     let port = port.map(|port| format!(":{port}")).unwrap_or_default();
     match host.contains(':') && !host.starts_with('[') {

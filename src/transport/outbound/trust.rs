@@ -44,7 +44,6 @@ impl PartialEq for TrustRoots {
 impl Eq for TrustRoots {}
 
 impl TrustRoots {
-    /// Trusts the CAs in the content of a PEM or DER file.
     pub fn from_file_content(content: &[u8]) -> Result<Self, ConfigError> {
         Self::new(parse_certificates(content)?)
     }
@@ -71,12 +70,11 @@ impl TrustRoots {
         &self.roots
     }
 
-    /// The rustls configuration, for libraries that open their own connections.
     pub fn client_config(&self) -> Arc<ClientConfig> {
         self.client_config.clone()
     }
 
-    /// A client configuration that verifies `address` instead of the name that the library passes.
+    /// Returns a TLS client config that verifies `address` instead of the requested server name.
     pub fn config_for_address(&self, address: IpAddr) -> Arc<ClientConfig> {
         let mut config = (*self.client_config).clone();
         let verifier = AddressVerifier { address, inner: self.verifier.clone() };
@@ -84,7 +82,6 @@ impl TrustRoots {
         Arc::new(config)
     }
 
-    /// Performs the TLS handshake with `host`, offering HTTP/2 through ALPN.
     pub async fn connect_h2<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         host: &str,

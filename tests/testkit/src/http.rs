@@ -30,7 +30,7 @@ const EAGER_BYTES_MAX: usize = 64 * 1024;
 const DEBUG_BYTES_MAX: usize = 2_000;
 /// The maximum number of headers that the mock server or a raw connection parses.
 const HEADERS_MAX: usize = 128;
-/// Everything but the unreserved characters of RFC 3986.
+/// The characters to percent-encode: all but the unreserved characters of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The address of an HTTP server. A port number stands for that port on 127.0.0.1.
@@ -68,12 +68,11 @@ impl<T: Address> Address for Arc<T> {
     }
 }
 
-/// Builds a request that uses a connection of its own.
+/// Builds a request that is sent over a new connection.
 pub fn request(to: impl Address, method: &str, target: &str) -> Request {
     Client::new(to, WAIT).request(method, target).header("connection", "close")
 }
 
-/// Sends a request without a body. Panics if there is no response.
 #[track_caller]
 pub fn send(to: impl Address, method: &str, target: &str) -> Response {
     request(to, method, target).send()
@@ -92,7 +91,6 @@ pub fn send_with(
     request(to, method, target).headers(&headers.collect::<Vec<_>>()).body(body).send()
 }
 
-/// Sends a request without a body. Panics unless the status is 200.
 #[track_caller]
 pub fn send_ok(to: impl Address, method: &str, target: &str) -> Response {
     request(to, method, target).send_ok()
@@ -237,7 +235,7 @@ impl Request {
         }
     }
 
-    /// Panics unless the status is 200.
+    /// Sends the request, and panics unless the response status is 200.
     #[track_caller]
     pub fn send_ok(&self) -> Response {
         let response = self.send();
@@ -273,7 +271,6 @@ impl Response {
         String::from_utf8_lossy(&self.body)
     }
 
-    /// The body, if the status is 200 and the body is UTF-8.
     pub fn ok_text(self) -> Option<String> {
         String::from_utf8(self.body).ok().filter(|_| self.status == 200)
     }
@@ -286,14 +283,14 @@ impl Response {
         }
     }
 
-    /// `code` of Nacos' response envelope.
+    /// The `code` field of Nacos' JSON response envelope.
     #[track_caller]
     pub fn code(&self) -> i64 {
         let Some(code) = self.json()["code"].as_i64() else { panic!("no envelope: {self:?}") };
         code
     }
 
-    /// `data` of Nacos' response envelope, which must report success.
+    /// The `data` field of Nacos' JSON response envelope. Panics unless it reports success.
     #[track_caller]
     pub fn data(&self) -> Value {
         assert_eq!((self.status, self.code()), (200, 0), "{self:?}");

@@ -8,7 +8,7 @@ const NO_CONTENT: u32 = u32::MAX;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     Idle,
-    /// Sends the listener's current version, if any, to check for a newer one.
+    /// Sends a listen request with the listener's version, if any, to check for a newer one.
     Listen(Option<u64>),
     Query,
 }
@@ -20,7 +20,6 @@ enum Phase {
     Querying,
 }
 
-/// The state of one client for one config.
 #[derive(Debug, Clone, Copy)]
 struct Listener {
     sequence: u32,
@@ -40,18 +39,16 @@ struct PendingChange {
     notified: Vec<bool>,
     received: Vec<bool>,
     remaining: usize,
-    /// Listeners that have neither been notified nor found the change with a listen request.
+    /// Number of listeners that have not yet learned of the change by a push or a listen request.
     unaware: usize,
 }
 
-/// The delivery of a change to one listener.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Delivery {
     pub(super) started_ns: u64,
     pub(super) was_last: bool,
 }
 
-/// The state of all listeners, and the newest version of each config.
 #[derive(Debug)]
 pub(super) struct Listeners {
     per_client: usize,
@@ -74,22 +71,20 @@ impl Listeners {
         }
     }
 
-    /// Discards the contents of a client that restarts.
+    /// Resets a client's listeners when it restarts, so that they have no config content.
     pub(super) fn reset_client(&mut self, client: usize) {
         self.listeners[client * self.per_client..][..self.per_client].fill(Listener::NEW);
     }
 
-    /// Returns the config that a client's `at`-th listener watches.
     pub(super) fn config_number(&self, client: usize, at: usize) -> usize {
         (client * self.per_client + at) % self.configs
     }
 
-    /// Returns the index of the client's listener for `config`, if it has one.
     pub(super) fn find_listener(&self, client: usize, config: usize) -> Option<usize> {
         (0..self.per_client).find(|at| self.config_number(client, *at) == config)
     }
 
-    /// The index of a client among the listeners of a config.
+    /// The position of a client among all clients that listen to the same config.
     fn listener_index(&self, client: usize, at: usize) -> usize {
         (client * self.per_client + at) / self.configs
     }
@@ -121,7 +116,6 @@ impl Listeners {
         self.pending.insert(config, pending);
     }
 
-    /// The configs whose publish has no response yet.
     pub(super) fn unacked_configs(&self) -> impl Iterator<Item = usize> {
         self.pending.iter().filter(|(_, change)| !change.acked).map(|(config, _)| *config)
     }
@@ -208,7 +202,7 @@ impl Listeners {
         }
     }
 
-    /// Counts the listeners of connected clients that lack the newest content.
+    /// Counts the listeners that lack the newest config content, ignoring disconnected clients.
     pub(super) fn count_stale(&self, mut is_connected: impl FnMut(u32) -> bool) -> usize {
         let mut behind = 0;
         for client in 0..self.clients {

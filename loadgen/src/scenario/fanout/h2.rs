@@ -15,7 +15,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// The client that changes the service; only the first thread has one.
+/// The client that changes the service; only the first load thread has a publisher.
 struct Publisher<'a> {
     plan: &'a Plan,
     team: &'a ThreadGroup,
@@ -70,7 +70,7 @@ pub(super) fn run(
         let all = || subscribers.iter().chain(publisher.iter().map(|it| &it.connection));
         let (lost, reasons) = h2_driver::count_lost_connections(all());
         report_losses(lost, &reasons, report);
-        // The publisher's disconnect changes the list, so all threads must have reported.
+        // Wait until all threads have reported, since the publisher's disconnect changes the list.
         barrier(team).await?;
         for connection in all() {
             connection.close().await;

@@ -8,7 +8,7 @@ use crate::scenario::feed::{self, RequestSource, WriteRequests};
 pub(super) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 pub(super) const RANGE_PATH: &str = "/etcdserverpb.KV/Range";
 
-/// Protobuf tags of a request's `key`, `PutRequest.value`, `KeyValue.value`, a response's `header`.
+/// Protobuf tags: a request's `key`, `PutRequest.value`, `KeyValue.value`, a response's `header`.
 const KEY: u8 = 1 << 3 | 2;
 const PUT_VALUE: u8 = 2 << 3 | 2;
 const STORED_VALUE: u8 = 5 << 3 | 2;
@@ -20,7 +20,6 @@ const SERIALIZABLE: [u8; 2] = [7 << 3, 1];
 /// The encoding of `count = 1`, the last field of a `RangeResponse`.
 const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 
-/// Returns `Put` requests that write the run's keys round-robin, and their response checker.
 pub(super) fn put_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let key = feed::service_name(&plan.run, 0);
     let value = format!("{:x<CONTENT_BYTES$}", feed::format_sequence(0));
@@ -34,7 +33,6 @@ pub(super) fn put_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     (RequestSource::Register(feed), ResponseChecker::raw(Box::new(test)))
 }
 
-/// Returns `Range` requests that read one key each, and their response checker.
 pub(super) fn range_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let range = |at| {
         encode_grpc_message(&[
@@ -48,7 +46,6 @@ pub(super) fn range_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     )
 }
 
-/// Checks that a `RangeResponse` has one key, with a value of the written length.
 fn check_value(response: &[u8]) -> Result<(), String> {
     let before_value = response
         .strip_suffix(&COUNT_ONE)

@@ -20,7 +20,7 @@ pub fn normalize(addresses: &str) -> Result<String, AddressError> {
     Ok(list::words_or_whole_input(addresses).map(checked).collect::<Result<Vec<_>, _>>()?.join(","))
 }
 
-/// Whether the list contains the client. Also accepts unnormalized lists stored by other servers.
+/// Whether `addresses` contains `client`. Also accepts unnormalized lists from other servers.
 pub(super) fn contains(addresses: &str, client: &str) -> bool {
     let address = parse(client);
     // Compare parsed addresses only for IPv6, since an IPv4 address has a single spelling.

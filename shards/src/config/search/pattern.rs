@@ -6,7 +6,7 @@ use memchr::memmem::Finder;
 #[derive(Debug, Clone, Default)]
 pub struct Pattern {
     text: String,
-    /// The text between the wildcards; `None`: no wildcards.
+    /// The literal parts between the wildcards; `None` if the pattern has no wildcards.
     segments: Option<Segments>,
     /// If set, `text` and `segments` are in ASCII lower case.
     ignores_case: bool,
@@ -15,7 +15,7 @@ pub struct Pattern {
 #[derive(Debug, Clone)]
 struct Segments {
     first: Box<[u8]>,
-    /// Never contains an empty segment.
+    /// The literal parts between the first and the last wildcard; none of them is empty.
     between: Box<[Finder<'static>]>,
     last: Box<[u8]>,
 }

@@ -157,8 +157,8 @@ type ClientState = [bool; 3];
 const HEALTHY_CLIENT: ClientState = [true; 3];
 const EXITED_CLIENT: ClientState = [false; 3];
 
-/// Runs a rollout from the start of stage 1. Returns the time in seconds of the gate's first step,
-/// and that step. `state` is called with the time and whether the client is selected.
+/// Runs a rollout from stage 1 until its health gate first acts. Returns the elapsed seconds and
+/// the action. `state` gets the time and whether the rollout has selected the client.
 fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, Step) {
     let mut replicas = Replicas::new(&["a"], policy(1));
     let mut change = start_rollout(&mut replicas, "a").unwrap();

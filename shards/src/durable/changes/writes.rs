@@ -1,4 +1,4 @@
-//! How config writes interact with changes: approval policies, rollouts and outdated drafts.
+//! How direct config writes interact with reviewed changes: policies, rollouts and stale drafts.
 
 use crate::auth::api_token::USER_PREFIX;
 use crate::config::change::limits::EVENTS_MAX;
@@ -28,7 +28,6 @@ pub(super) struct TransitionCause<'a> {
 }
 
 impl Change {
-    /// Records an event, and enters the state that it leads to.
     pub(super) fn transition(&mut self, kind: EventKind, cause: TransitionCause<'_>) {
         use EventKind::*;
         self.state = match kind {
@@ -57,7 +56,7 @@ impl Change {
 }
 
 impl<'a> Command<'a> {
-    /// The config, time and authenticated user of a single publish or deletion.
+    /// The config name, time and authenticated user, if this is a single publish or deletion.
     pub fn config_write(&self) -> Option<(ConfigName<'a>, u64, &'a str)> {
         match self {
             Self::Publish(it) if it.is_author_verified => {
@@ -88,7 +87,7 @@ impl ChangeTable {
 }
 
 impl Configs {
-    /// Applies a direct write with `write`, unless a policy forbids it.
+    /// Calls `write` to apply an unreviewed config write, unless an approval policy forbids it.
     pub(in crate::durable) fn write_directly(
         &mut self,
         command: &Command<'_>,
@@ -102,7 +101,7 @@ impl Configs {
         let (mut names, mut at_ms) = (BTreeSet::new(), 0);
         for single in command.flatten() {
             let Some((name, time, _)) = single.config_write() else { continue };
-            // Only the AI registry writes without history, and policies do not cover its configs.
+            // Only the AI registry writes without history; approval policies skip its configs.
             let is_user_config = self.entries.get(name).is_some_and(|it| it.class().is_user());
             if (single.keeps_history() || is_user_config)
                 && let Err(rejection) = self.changes.table.check_write(&single)
@@ -124,8 +123,8 @@ impl Configs {
         cx.done_reply()
     }
 
-    /// After a write of `names`, ends their rollouts and revokes the approvals of drafts that were
-    /// based on the old content. `writer` is the change that made the write.
+    /// After a write of the configs `names`, ends their rollouts and revokes the approvals of
+    /// drafts based on the old content. `writer` is the ID of the change that made the write.
     pub(super) fn invalidate_changes(
         &mut self,
         namespace: &str,
@@ -144,7 +143,7 @@ impl Configs {
         let affected: Vec<_> = all.filter(|it| is_affected(&it.change)).cloned().collect();
         let mut modified = Vec::new();
         for stored in affected {
-            // Republishing the old content also ends a rollout: the writer wants it served.
+            // Republishing the old content also ends a rollout, since the writer wants it served.
             let change = &stored.change;
             let written =
                 change.items.iter().find(|item| names.contains(&change.config_name(item)));
@@ -182,7 +181,7 @@ impl Configs {
         let voided = drafts.filter_map(|stored| {
             let approval = stored.change.approvals.iter().find(|it| is_removed(&it.approver))?;
             let text = &format!("{} can no longer approve", approval.approver.user);
-            // User and role commands carry no timestamp.
+            // Reuse the last event's time, because user and role commands carry no timestamp.
             let at_ms = stored.change.events.last()?.at_ms;
             let mut stored = StoredChange::clone(stored);
             let cause = TransitionCause { at_ms, user: "", reason: Reason::ApproverRemoved, text };
@@ -196,7 +195,7 @@ impl Configs {
         self.entries.get(name)?.formal.as_ref()
     }
 
-    /// The first item whose config has changed since the draft was saved.
+    /// The first item of `change` whose config has been modified since the draft was saved.
     pub(super) fn stale_item<'c>(&self, change: &'c Change) -> Option<&'c ChangeItem> {
         let md5 = |item| self.formal_variant(change.config_name(item)).map(|formal| formal.md5);
         change.items.iter().find(|item| md5(item) != item.base)

@@ -1,4 +1,4 @@
-//! `ConfigPublishRequest` and `ConfigRemoveRequest`: commands for the Raft core.
+//! Turns `ConfigPublishRequest` and `ConfigRemoveRequest` into commands for the Raft core.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::config_permission;

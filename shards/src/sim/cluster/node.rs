@@ -28,9 +28,7 @@ const QUEUE_MS_MAX: u64 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
-    /// The node loads the instances of its last run.
     Loading,
-    /// The node has been waiting for the initial sync from its peers since `since_ms`.
     Syncing {
         since_ms: u64,
     },
@@ -42,15 +40,14 @@ pub enum Phase {
 
 #[derive(Debug)]
 pub enum Requester {
-    /// A job of the node's peer management.
+    /// A job started by [`Peers`], which manages the node's Distro peers.
     Job { job: u32, core: Core, request: Request },
-    /// The task of a core link.
     Link { connection: Connection, core: Core, request: Request },
-    /// A task on the node's instances file.
+    /// A task that loads, saves or purges the node's `instances` file.
     FileTask { core: Core, request: Request },
-    /// An HTTP client, and the number of its call.
+    /// An HTTP client's index, and the sequence number of its call.
     HttpClient(usize, u64),
-    /// The redirect of a core's clients.
+    /// The task that redirects a core's clients to other nodes.
     Redirect,
 }
 
@@ -58,10 +55,10 @@ pub enum Requester {
 #[derive(Debug, Default)]
 pub struct FileTask {
     pub steps: VecDeque<(Core, Request)>,
-    /// The pages read for the `instances` file.
+    /// The pages of publications that were read from the cores for the `instances` file.
     pub pages: Vec<Items>,
     pub writes: bool,
-    /// Number of publications from the previous run that the sweep retained.
+    /// Number of publications of the node's previous run that survived the purge.
     kept: u32,
 }
 
@@ -76,7 +73,7 @@ pub struct Node {
     pub assessment: Assessment,
     pub uses_core_links: bool,
     pub phase: Phase,
-    /// The expiry state of the last run's instances, while any are still listed.
+    /// The expiry state of the instances from the node's last run, while any are still listed.
     pub last_run: Option<Departure>,
     pub serving_since_ms: u64,
     /// The scope of the current or latest purge of the last run's instances.
@@ -88,7 +85,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Creates a node. `revision` is the highest one that its last run may have served.
+    /// Creates a node whose last run may have served service revisions up to `revision`.
     pub fn new(
         run: RunId,
         cores: u16,
@@ -126,7 +123,6 @@ impl Node {
         }
     }
 
-    /// Converts simulated time to the node's monotonic and wall clocks.
     pub fn now(&self, now_ms: u64) -> Now {
         Now { tick_ms: now_ms - self.started_ms, unix_ms: EPOCH_MS + now_ms + self.ahead_ms }
     }
@@ -144,7 +140,7 @@ impl Node {
         self.wakeups.push((core, now_ms));
     }
 
-    /// Sends a call like the server's tasks do: via the Raft core, or via the core of a link.
+    /// Sends a call as the server does: via the requesting link's core, or else the Raft core.
     pub fn send_call(&mut self, requester: Requester, call: Call, now_ms: u64) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
@@ -184,7 +180,6 @@ impl Node {
         self.send_call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
     }
 
-    /// Begins to purge the expired instances of the last run.
     pub fn expire_last_run(&mut self, now_ms: u64) {
         let (elapsed_ms, conditions) = (now_ms - self.serving_since_ms, self.peers.conditions());
         if let Some(scope) =
@@ -194,7 +189,6 @@ impl Node {
         }
     }
 
-    /// Begins to purge the instances of the last run within `scope`.
     pub fn purge_last_run(&mut self, scope: PurgeScope, now_ms: u64) {
         self.purge_scope = scope;
         let purge = Request::Purge { peer: PeerId::PREVIOUS_RUN, from: 0, scope };

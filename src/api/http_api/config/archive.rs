@@ -36,7 +36,6 @@ const CONTENTS_BYTES_MAX: u64 = 64 * 1024 * 1024;
 const METADATA: &str = ".metadata.yml";
 const OLD_METADATA: &str = ".meta.yml";
 
-/// The reason given for entries that are neither configs nor metadata.
 const INVALID_PATH: &str = "invalid path: expected GROUP/DATA_ID";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -52,9 +51,9 @@ pub struct Item {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MetadataFormat {
-    /// `.meta.yml`: application names only.
+    /// `.meta.yml`, the older format, which holds only application names.
     Old,
-    /// `.metadata.yml`.
+    /// `.metadata.yml`, the format of current Nacos releases.
     New,
 }
 
@@ -65,7 +64,6 @@ pub struct UnpackedArchive {
     pub unrecognized: Vec<UnrecognizedEntry>,
 }
 
-/// An entry that is not a config or cannot be read as one.
 #[derive(Debug, PartialEq, Eq)]
 pub struct UnrecognizedEntry {
     pub name: String,
@@ -81,7 +79,7 @@ pub enum MissingFrom {
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ArchiveError {
-    /// Not a zip file, or too large.
+    /// The upload is not a zip file, or is too large.
     #[error("{0}")]
     Zip(String),
     #[error("{0}")]
@@ -90,7 +88,6 @@ pub enum ArchiveError {
     Memory,
 }
 
-/// Sends the output of the zip writer to a channel, in chunks.
 #[derive(Debug)]
 struct ChunkSender(mpsc::SyncSender<Vec<u8>>);
 
@@ -110,7 +107,7 @@ impl Write for ChunkSender {
 /// metadata, so they are never all in memory. Only the central directory grows with their number.
 pub struct ArchiveWriter<I> {
     chunks: mpsc::Receiver<Vec<u8>>,
-    /// `None` when everything is written.
+    /// The zip writer; `None` once the whole archive is written.
     zip: Option<ZipWriter<StreamWriter<BufWriter<ChunkSender>>>>,
     contents: I,
     metadata_items: I,
@@ -182,13 +179,12 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
 
 #[derive(Debug, PartialEq, Eq)]
 struct ZipEntry {
-    /// The name as stored in the zip.
     name: String,
-    /// The file's text, or why it cannot be decoded.
+    /// The entry's text, or the reason why it cannot be decoded.
     text: Result<String, String>,
 }
 
-/// Files by path, with slashes even if the zip has backslashes.
+/// The files of a zip, by path. Paths use slashes even if the zip has backslashes.
 type Entries = BTreeMap<String, ZipEntry>;
 
 /// Reads an archive. Without `allow_old`, only [`MetadataFormat::New`] is accepted.
@@ -268,7 +264,7 @@ fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchiv
     unpacked
 }
 
-/// Splits an entry's path into group and dataId. The path must have exactly one slash.
+/// Splits an entry's path into group and dataId; `None` unless it has exactly one slash.
 fn split_path(path: &str) -> Option<(&str, &str)> {
     let (group, data_id) = path.split_once('/')?;
     (!group.is_empty() && !data_id.is_empty() && !data_id.contains('/')).then_some((group, data_id))
@@ -302,7 +298,7 @@ fn invalid_zip_error(error: ZipError) -> ArchiveError {
 /// Opens an archive, if the sizes that it declares are within the limits.
 fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
     let reject = |reason| Err(ArchiveError::Zip(reason));
-    // Count signatures first: `zip` loads the whole central directory again for each end record.
+    // Limit zip signatures before parsing: `zip` reloads the central directory for each end record.
     let count = |signature: &[u8; 4]| bytes.windows(4).filter(|part| *part == signature).count();
     let too_many = || format!("the archive has more than {ENTRIES_MAX} entries");
     if count(b"PK\x01\x02") > 2 * ENTRIES_MAX {
@@ -369,7 +365,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
     Ok(entries)
 }
 
-/// Decodes an entry, without copying plain UTF-8.
+/// Decodes the text of a zip entry. Plain UTF-8 is not copied.
 fn into_text(bytes: Vec<u8>) -> Result<String, String> {
     match encoding::decode_text(&bytes).map_err(|error| error.to_string())? {
         Cow::Borrowed(text) if text.len() == bytes.len() => {}

@@ -51,7 +51,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let shard_reply = api.call_shard(Call::Config(call)).await?;
     match commit_result(shard_reply) {
         Ok(()) => Ok(success_response(input.version)),
-        // In v1 a rejected publish only returns `false`.
+        // In the v1 API, the body of a rejected publish is just `false`.
         Err(rejection)
             if input.version == Version::V1
                 && !matches!(rejection.reason, ErrorKind::Busy | ErrorKind::Forbidden) =>
@@ -145,7 +145,7 @@ fn parse_addition_map(input: &Input<'_>) -> Result<Pairs<'static>, CallError> {
     let mut pairs = Vec::new();
     for (member, names) in ADDITION_FIELDS {
         let value = names.iter().find_map(|name| input.get(name));
-        // For these two fields, a blank value clears the field and an absent one keeps it.
+        // For `appName` and `config_tags`, a blank value clears the field; an absent one keeps it.
         let is_clearable = matches!(member, "appName" | "config_tags");
         let blank = || names.iter().find_map(|name| input.form.get(name)).filter(|_| is_clearable);
         if let Some(value) = value.or_else(blank) {
@@ -166,7 +166,7 @@ fn owned_text(text: &str) -> Text<'static> {
     text.to_owned().into()
 }
 
-/// Removes the formal config, or the variant of a tag. Succeeds if there is none.
+/// Removes the formal (non-gray) config or a tag's gray variant. Succeeds if it does not exist.
 pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
     let mut request = NameParams::from_input(input)?.remove_request();
     request.tag = input.get("tag").map(owned_text);

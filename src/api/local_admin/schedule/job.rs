@@ -1,4 +1,4 @@
-//! One run of the schedule: write a backup, verify it, and only then apply retention.
+//! One scheduled backup: writes the backup, verifies it, and only then deletes expired ones.
 
 use super::BackupSchedule;
 use super::error::{BackupError, FileError};
@@ -21,7 +21,6 @@ pub struct BackupJob<'a> {
     pub is_resuming: bool,
 }
 
-/// The fields of the response to [`Request::Store`] that a backup needs.
 #[derive(Deserialize)]
 struct StoreStatus {
     #[serde(flatten)]

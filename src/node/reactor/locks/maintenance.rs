@@ -18,14 +18,14 @@ pub(super) struct LockOffer {
     pub session: Session,
     pub key: LockKey,
     pub owner: Box<str>,
-    /// The version of the waiter's claim.
+    /// The version of the waiter's entry in the lock table.
     pub version: u64,
-    /// Ticks since the first notification.
+    /// Maintenance ticks since the offer was first sent.
     pub age: u64,
 }
 
 impl LockService {
-    /// Repeats offers and, on the leader, expires leases. Returns when there are no locks.
+    /// Resends lock offers and, on the leader, expires leases. Returns once no locks are left.
     pub(super) async fn run_maintenance(self: Rc<Self>) {
         let (mut timers, mut term, mut last_tick) = (LeaseTimers::default(), None, now());
         loop {
@@ -39,7 +39,7 @@ impl LockService {
                 timers = LeaseTimers::default();
             }
             let expired = self.with_locks(|locks| {
-                // Repeat offers with exponential backoff, because the Java client drops a
+                // Resend lock offers with exponential backoff, because the Java client drops a
                 // notification that arrives before it starts waiting.
                 self.offers.borrow_mut().retain_mut(|offer| {
                     offer.age += 1;
@@ -68,7 +68,7 @@ impl LockService {
         (is_serving && status.leader == Some(status.node)).then_some(status.term)
     }
 
-    /// Sends an offer to its waiter. False if the offer has ended or the waiter is not local.
+    /// Pushes a lock offer to its waiter. Returns false if it has ended or the waiter is remote.
     pub(super) fn push_offer(&self, offer: &LockOffer, locks: &Locks) -> bool {
         let waiter = self.sessions.borrow().connection_waiter(offer.session);
         let Some(waiter) = waiter.filter(|_| locks.table().key_by_version(offer.version).is_some())

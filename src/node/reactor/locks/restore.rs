@@ -45,7 +45,6 @@ impl LockService {
         Ok(true)
     }
 
-    /// Updates the `locks-blocked` alert and the gauge of remaining seconds.
     pub fn report_blocked(&self, members: &Members) {
         let seconds = self.blocked_seconds().ok().flatten().unwrap_or(0);
         self.metrics.set_gauge(Gauge::LocksBlockedSeconds, seconds);
@@ -69,8 +68,8 @@ impl LockService {
         members.set_alert(ALERT, alert);
     }
 
-    /// Reports blocked locks and commits the end of the wait, so that a restart does not block them
-    /// again. Runs as long as the core does, because a joining node receives the state later.
+    /// Reports locks blocked by a restore, and commits their unblocking after the wait, so that a
+    /// restart does not repeat it. Never returns, because a joining node receives the state later.
     pub async fn monitor_blocked(self: Rc<Self>, members: Members) {
         loop {
             self.report_blocked(&members);

@@ -11,7 +11,6 @@ use std::task::{Poll, Waker};
 
 pub type InboxBytes = Rc<Cell<usize>>;
 
-/// An inbox limit was reached. The message says which one.
 #[derive(Debug, PartialEq, Eq)]
 pub struct InboxFullError(pub String);
 
@@ -25,7 +24,7 @@ struct InboxMessages {
     queue: VecDeque<Vec<u8>>,
     bytes: usize,
     has_ended: bool,
-    /// A limit was reached, so the call has failed.
+    /// True once an inbox limit was reached, which fails the call.
     has_failed: bool,
     waker: Option<Waker>,
 }
@@ -37,7 +36,7 @@ impl Default for InboxQueue {
 }
 
 impl InboxQueue {
-    /// Adds a message. It is dropped if the task has dropped its inbox, or after a rejection.
+    /// Adds a message, unless the task has dropped its inbox or an earlier message was rejected.
     pub fn put(&self, message: Vec<u8>, total: &InboxBytes) -> Result<(), InboxFullError> {
         self.modify_and_wake(|messages| {
             if messages.has_failed {
@@ -87,7 +86,6 @@ impl InboxMessages {
     }
 }
 
-/// The task's side of the queue of client messages.
 #[derive(Debug)]
 pub struct Inbox {
     queue: Rc<InboxQueue>,

@@ -32,9 +32,9 @@ pub enum ProposeError {
     /// The disk may have lost data; an operator must check it and restart the node.
     Latched(Arc<str>),
     Starting,
-    /// Another member is the leader, or there is none; the leader's id if known.
+    /// This node is not the leader. Holds the leader's ID, if known.
     NoLeader(Option<u64>),
-    /// Storage or leadership was lost while the command was written: it may or may not be applied.
+    /// Storage failed or leadership was lost during the write; the command may or may not apply.
     Interrupted(Arc<str>),
     Stopped,
 }
@@ -148,7 +148,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Returns and counts the error with which commands are currently rejected, if any.
+    /// If commands are currently rejected, counts one rejection and returns its error.
     pub(super) fn count_rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, cause) = match &*self.state.borrow() {
@@ -229,7 +229,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Commits and applies a batch. Returns `None` and writes nothing if not the active leader.
+    /// Commits and applies a batch. Writes nothing and returns `None` unless this node is leading.
     pub(super) async fn write_as_leader(
         &self,
         raft: &OpenRaft<M>,

@@ -1,4 +1,4 @@
-//! Integers with an N-bit prefix (RFC 7541, 5.1).
+//! HPACK integers with an N-bit prefix (RFC 7541, 5.1).
 
 /// Maximum bytes after the prefix. Four encode 28 bits, far more than any valid length or index.
 const CONTINUATION_BYTES_MAX: usize = 4;
@@ -46,7 +46,7 @@ mod tests {
 
     #[test]
     fn reads_rfc_examples() {
-        // RFC 7541, C.1.
+        // The examples of RFC 7541, appendix C.1.
         assert_eq!(read(&[0b0000_1010], 5), Some((10, 1)));
         assert_eq!(read(&[0b0001_1111, 0b1001_1010, 0b0000_1010], 5), Some((1337, 3)));
         assert_eq!(read(&[42], 8), Some((42, 1)));

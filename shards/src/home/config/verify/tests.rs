@@ -88,7 +88,7 @@ fn notified_ids(effects: &[Effect]) -> Vec<String> {
     pushes(effects).iter().map(|push| data_id(&push.2)).collect()
 }
 
-/// The changed data ids in the response to a long poll; `None` if there is no response.
+/// The changed data IDs in the response to a long poll; `None` if there is no response.
 fn poll_result(effects: &[Effect]) -> Option<Vec<&str>> {
     effects.iter().find_map(|effect| match effect {
         Effect::ApiReply { result: CallResult::Changed(changed), .. } => {

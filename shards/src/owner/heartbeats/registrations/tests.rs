@@ -37,7 +37,6 @@ fn send_distro_request(owner: &mut OwnerState, at_ms: u64, request: Request) -> 
     owner.handle_distro(now(at_ms), Core(0), waiter, request, &mut Vec::new())
 }
 
-/// A host at the client's address, with a label that distinguishes its registrations.
 fn host(label: &str) -> Host {
     let cluster_name = Some(label.to_owned().into());
     let instance = Instance { ip: Some(IP.into()), port: 80, cluster_name, ..Instance::default() };
@@ -150,8 +149,7 @@ fn late_heartbeat_does_not_restore_stale_data() {
     }
 }
 
-/// The first node's clock is an hour ahead. The last node has seen its clock, but not yet its
-/// registration.
+/// Node 1's clock is an hour ahead. Node 3 has received that clock, but not node 1's registration.
 #[test]
 fn latest_registration_wins_despite_clock_skew() {
     let mut nodes = [node(1), node(2), node(3)];
@@ -190,7 +188,7 @@ fn late_heartbeat_does_not_undo_deregistration() {
     }
 }
 
-/// The third node receives the first node's removal before the second node's takeover.
+/// Node 3 receives node 1's removal of the instance before node 2's takeover of it.
 #[test]
 fn instance_stays_listed_while_moving_between_nodes() {
     let mut nodes = three_nodes();

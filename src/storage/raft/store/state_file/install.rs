@@ -39,7 +39,7 @@ impl StateFile {
         Ok(())
     }
 
-    /// Writes one chunk. A disk error or a checksum mismatch aborts the installation.
+    /// Writes one snapshot chunk. A disk error or a checksum mismatch aborts the installation.
     pub fn install_chunk(&mut self, chunk: Bytes) -> Result<(), StoreError> {
         let Some(mut install) = self.install.take() else {
             return Err(StoreError::Rejected("the snapshot installation was aborted".to_owned()));
