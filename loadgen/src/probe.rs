@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::{fs, io};
 
-/// A process whose CPU time and memory are measured.
 #[derive(Debug, Clone)]
 pub struct ProcessProbe(Source);
 
@@ -19,7 +18,6 @@ enum Source {
 }
 
 impl ProcessProbe {
-    /// Creates a probe for a process id. Fails if the process does not exist.
     pub fn from_pid(pid: u32) -> io::Result<Self> {
         let probe = Self(Source::ProcDir(format!("/proc/{pid}")));
         let context = |error| io::Error::other(format!("process {pid}: {error}"));
@@ -27,8 +25,8 @@ impl ProcessProbe {
         Ok(probe)
     }
 
-    /// Parses a process id, or `@FILE` containing one (the file may change when the server
-    /// restarts). Commas separate the processes of a cluster.
+    /// Parses a process ID, or `@FILE` for a PID file, which may change when the server restarts.
+    /// Commas separate the processes of a cluster.
     pub fn parse(text: &str) -> io::Result<Self> {
         if text.contains(',') {
             let probes = text.split(',').map(Self::parse).collect::<io::Result<_>>()?;
@@ -60,8 +58,7 @@ impl ProcessProbe {
         }
     }
 
-    /// CPU time, user and system, of all living threads. More precise than the ticks of `stat`, but
-    /// the time of threads that have ended is missing.
+    /// User plus system CPU time of all live threads. Finer than `stat`, but omits exited threads.
     pub fn cpu_ns(&self) -> io::Result<u64> {
         self.sum_schedstat_field(0)
     }

@@ -36,8 +36,7 @@ pub fn escaped_len(text: &str) -> usize {
     text.len() + chunks.iter().map(|chunk| sum(chunk)).sum::<usize>() + sum(rest)
 }
 
-/// Reverses [`write_escaped`]; borrows when there are no escapes. For other input the result is
-/// unspecified, but it does not panic.
+/// Reverses [`write_escaped`], borrowing if possible. Other input gives garbage, but no panic.
 pub fn unescape(escaped: &str) -> Cow<'_, str> {
     let Some(first) = escaped.find('\\') else { return Cow::Borrowed(escaped) };
     let mut out = String::with_capacity(escaped.len());
@@ -95,7 +94,7 @@ pub fn write_i64(out: &mut Vec<u8>, value: i64) {
     write_u64(out, value.unsigned_abs());
 }
 
-/// Appends an integer, two digits per step from the right.
+/// Appends an integer in decimal, producing two digits per step from the right.
 pub fn write_u64(out: &mut Vec<u8>, mut value: u64) {
     let mut digits = [0; 20];
     let mut at = digits.len();
@@ -125,8 +124,8 @@ const DIGIT_PAIRS: [[u8; 2]; 100] = {
     pairs
 };
 
-/// Appends a double as Java's `Double.toString` formats it: `1.0`, `0.5`, `1.0E10`, with the fewest
-/// digits that round-trip. Non-finite values are quoted, as Jackson does: `"NaN"`, `"Infinity"`.
+/// Appends a double like Java's `Double.toString` (`1.0`, `0.5`, `1.0E10`; shortest round-trip
+/// digits). Non-finite values are quoted, as Jackson does: `"NaN"`, `"Infinity"`.
 pub fn write_f64(out: &mut Vec<u8>, value: f64) {
     /// Java uses scientific notation for magnitudes of at least this value.
     const DECIMAL_NOTATION_MAX: f64 = 1e7;

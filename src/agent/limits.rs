@@ -1,7 +1,7 @@
 //! Size and count limits. `agent.md` ("Limits") lists what happens when each is reached.
 
-/// Maximum watched configs and services. A server connection carries 256 concurrent calls, which
-/// must also cover one call per registered service, and the keepalive.
+/// Maximum watched configs and services. With one call per registered service and the keepalive,
+/// they must fit in a connection's 256 concurrent calls.
 pub const WATCHES_MAX: usize = 200;
 pub const SERVICES_MAX: usize = 50;
 
@@ -29,7 +29,7 @@ pub const REDIS_SUBSCRIPTIONS_MAX: usize = 256;
 /// Maximum total size of the variables from a config. Linux accepts this under any stack limit.
 pub const ENVIRONMENT_BYTES_MAX: usize = 128 << 10;
 
-/// Maximum size of a YAML or JSON config for variables, because it is parsed on the main thread.
+/// Maximum size of a YAML or JSON config that the main thread parses into environment variables.
 pub const ENVIRONMENT_DOCUMENT_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum nesting depth of a YAML config, because the parser is recursive.

@@ -38,8 +38,8 @@ use tokio::time::timeout;
 const LEASE_MIN: Duration = Duration::from_secs(1);
 const LEASE_MAX: Duration = Duration::from_millis(LOCK_LEASE_MS_MAX as u64);
 
-/// Time allowed for a release, or for an acquisition beyond `--wait-timeout`, in request timeouts:
-/// enough for one failover.
+/// Number of request timeouts allowed for releasing the lock, or for acquiring it on top of
+/// `--wait-timeout`. Enough for one server failover.
 const FAILOVER_TIMEOUTS: u32 = 3;
 
 const EXPIRED_REASON: &str = "its lease could not be renewed in time";

@@ -37,7 +37,7 @@ pub struct Config {
 
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Instance {
-    /// The service name. Set only in the list of a whole group, which is sorted by this field.
+    /// The service name. Set only when all instances of a group are listed, sorted by this field.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub service: String,
     pub ip: String,
@@ -49,7 +49,6 @@ pub struct Instance {
     pub metadata: BTreeMap<String, String>,
 }
 
-/// Converts the enabled instances and sorts them in a stable order.
 pub fn enabled_instances(received: Vec<naming::Instance>) -> Vec<Instance> {
     let convert = |it: naming::Instance| {
         Some(Instance {
@@ -71,8 +70,7 @@ pub fn enabled_instances(received: Vec<naming::Instance>) -> Vec<Instance> {
     instances
 }
 
-/// The instances that may receive traffic, one per address. Omits invalid `HOST:PORT` pairs, which
-/// would make a rendered file invalid.
+/// The instances that may get traffic, one per address. Omits malformed `HOST:PORT` pairs.
 pub fn routable_instances(instances: &[Instance]) -> Vec<&Instance> {
     let is_host = |byte: u8| byte.is_ascii_alphanumeric() || b".:-_%".contains(&byte);
     let is_valid = |it: &&Instance| it.port > 0 && !it.ip.is_empty() && it.ip.bytes().all(is_host);
@@ -114,16 +112,16 @@ pub struct Values {
 }
 
 pub struct Store {
-    /// A config that does not exist is `None`.
+    /// The watched configs. The value is `None` if the config does not exist.
     pub configs: BTreeMap<Key, Slot<Option<Config>>>,
     pub services: BTreeMap<Key, Slot<Vec<Instance>>>,
-    /// The last values that resulted in a valid file or environment.
+    /// The last configs and services from which a valid file or environment was rendered.
     pub accepted: RefCell<Values>,
     /// Signals a change of any slot, or of the accepted values.
     pub changes: watch::Sender<()>,
     /// The number of watches, including those for the services of a group.
     pub watches: Cell<usize>,
-    /// Watches that have received the current state on a stream that is still open.
+    /// Number of watches that have received the current state on a stream that is still open.
     pub live_watches: Cell<usize>,
     /// The last time at which all watches were live. Used only to report the data's age.
     current_at_unix_ms: Cell<Option<u64>>,
@@ -165,8 +163,7 @@ impl Store {
         }
     }
 
-    /// Whether `current` is at least as new as `base`: each value is confirmed by a server or equal
-    /// to that in `base`.
+    /// Whether `current` is no older than `base`: each value is server-confirmed or equal in both.
     pub fn supersedes(&self, current: &Values, base: &Values) -> bool {
         let confirmed = Some(Source::Confirmed);
         current.configs.iter().all(|(key, value)| {

@@ -1,6 +1,5 @@
-//! The record of a resource and the state machine of its versions. No I/O.
-//!
-//! The format is described in the README, and `testdata/record.json` is its fixture.
+//! An AI resource's stored record, and the state machine of its versions. No I/O. The format is
+//! described in the README, and `testdata/record.json` is its fixture.
 
 use crate::store::{FixedAddressService, Key};
 use crate::{Error, Result, metrics, version};
@@ -101,7 +100,7 @@ impl Transition {
 /// The immutable content of a version, stored in one or more configs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blob {
-    /// `CREATED_MS-RANDOM`. Never reused, so removing a blob cannot affect another write.
+    /// Has the form `CREATED_MS-RANDOM`. Never reused, so a cleanup cannot affect another write.
     pub id: String,
     pub parts: usize,
     pub bytes: usize,
@@ -117,11 +116,11 @@ pub struct Version {
     pub commit_message: String,
     pub create_time: u64,
     pub update_time: u64,
-    /// The time at which the version first went online, or 0.
+    /// The time at which the version first went online; 0 if it never has.
     pub publish_time: u64,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     pub extra: Map<String, Value>,
-    /// `None` if the content exists only in Nacos' layout.
+    /// `None` if the content exists only in Nacos-format configs.
     pub content: Option<Blob>,
 }
 
@@ -129,18 +128,17 @@ pub struct Version {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct RetiredVersion {
     pub version: Version,
-    /// [`Record::extra`] at retirement, from which the version's config names are derived.
+    /// [`Record::extra`] when the version was retired; needed to derive its config names.
     pub extra: Map<String, Value>,
 }
 
-/// A reference to a [`FixedAddressService`] in the record's namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ServiceRef {
     pub group: String,
     pub name: String,
-    /// The metadata key that marks the service as the registry's.
+    /// The metadata key that marks the service as created by the AI registry.
     pub marker: String,
-    /// The hosts and ports that the registry has registered. No other instance is ever removed.
+    /// The addresses that the AI registry has registered; cleanup never removes other instances.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<(String, u16)>,
 }
@@ -153,16 +151,16 @@ impl From<&FixedAddressService> for ServiceRef {
     }
 }
 
-/// Config updates and cleanup still due after a commit. Any later write completes them.
+/// Config updates and cleanup left to do after a record was committed. Any later write does them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PendingWork {
-    /// Versions whose configs in Nacos' layout may be outdated.
+    /// Versions whose Nacos-format configs may be out of date.
     pub versions: BTreeSet<String>,
     pub retired: Vec<RetiredVersion>,
     /// Configs to remove, unless a current version or the index still uses them.
     pub stale: BTreeSet<Key>,
-    /// Fixed addresses to remove, unless a current version uses them or refers to their service.
+    /// Fixed-address services to remove, unless a current version still uses or refers to them.
     pub stale_services: BTreeSet<ServiceRef>,
 }
 
@@ -228,8 +226,8 @@ impl Record {
         }
     }
 
-    /// A copy without pending work, in the state with the longest encoding that disabling, hiding
-    /// or taking versions offline can produce.
+    /// A copy for size checks: it has no pending work, and the longest encoding that disabling or
+    /// hiding the resource, or taking versions offline, can produce.
     pub fn with_largest_encoding(&self) -> Self {
         let mut largest = self.clone();
         (largest.revision, largest.enabled, largest.scope) = (u64::MAX, false, Scope::Private);
@@ -286,7 +284,7 @@ impl Record {
         (self.enabled && resolved.status == Status::Online).then_some(resolved)
     }
 
-    /// The patch release after the greatest semantic version.
+    /// The next patch version after the highest existing semantic version.
     pub fn next_version(&self) -> String {
         let greatest =
             self.versions.iter().filter_map(|it| version::semver_core(&it.version)).max();
@@ -358,7 +356,7 @@ impl Record {
         Ok(())
     }
 
-    /// If the latest version is no longer online, the greatest online version replaces it.
+    /// If the `latest` label's version is not online, moves it to the highest online version.
     fn repair_latest(&mut self) {
         if self.latest().is_some_and(|latest| latest.status == Status::Online) {
             return;

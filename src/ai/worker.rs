@@ -1,7 +1,6 @@
-//! Runs handlers on the node's `ai` thread, so that none of them can stall a core.
-//!
-//! The request's task stays on its core, where it executes the handler's calls to the shard, so
-//! those calls are audited like any other. Dropping that task cancels the handler.
+//! Runs handlers on the node's `ai` thread, so that none of them can stall a core. The request's
+//! task stays on its core and executes the handler's shard calls there, so they are audited like
+//! any other. Dropping that task cancels the handler.
 
 use crate::{Error, Result, cache};
 use futures_util::future::{Either, LocalBoxFuture, select};
@@ -27,13 +26,13 @@ type CoreCall = Box<dyn FnOnce(Rc<Session>) -> LocalBoxFuture<'static, ()> + Sen
 
 static THREAD: OnceLock<mpsc::Sender<StartHandler>> = OnceLock::new();
 
-/// The part of a request that stays on its core.
+/// The request context that stays on the receiving core while the handler runs on the `ai` thread.
 #[derive(Debug)]
 pub struct Session {
     pub backend: Backend,
     pub claims: Option<Rc<Claims>>,
     pub source: IpAddr,
-    /// `None` for HTTP.
+    /// The gRPC connection; `None` for an HTTP request.
     pub connection: Option<ConnectionHandle>,
     /// True for a client's read, which must fail if the instance lists are incomplete.
     pub is_client_read: bool,
@@ -93,7 +92,7 @@ pub async fn run<T: Send + 'static>(
     };
     worker_queue().await?.send(Box::new(start)).await.map_err(|_| cancelled_error())?;
     let session = Rc::new(session);
-    // The stream ends with the handler's task.
+    // The stream of calls ends when the handler's task does.
     let calls = stream::poll_fn(|context| received.poll_recv(context));
     calls.for_each_concurrent(None, |call| call(Rc::clone(&session))).await;
     response.await.map_err(|_| cancelled_error())?
@@ -118,6 +117,6 @@ async fn worker_queue() -> Result<&'static mpsc::Sender<StartHandler>> {
     if !executor::run_blocking(spawn).await || confirmed.await.is_err() {
         return Err(Error::busy("cannot start the AI registry's thread: no memory or descriptors"));
     }
-    // If another request has started a thread first, this one exits when its queue is dropped.
+    // If another request won the race to start the thread, the extra thread exits on its own.
     Ok(THREAD.get_or_init(|| starts))
 }

@@ -6,7 +6,7 @@ use super::side::Server;
 use nacre_shards::config::md5::Md5;
 use std::collections::HashMap;
 
-/// Maximum configs per namespace: 400 MB of memory.
+/// Maximum configs per namespace; an index of this size takes 400 MB.
 const CONFIGS_MAX: usize = 10_000_000;
 
 #[derive(Debug, Default)]
@@ -41,8 +41,8 @@ impl ConfigIndex {
         Ok(index)
     }
 
-    /// Compares a config and removes its entry, so the remaining entries exist only on the indexed
-    /// server. An unknown `kind` matches any type.
+    /// Compares a config with its index entry and removes the entry, so that in the end only
+    /// configs unique to the indexed server remain. If `kind` is `None`, any config type matches.
     pub fn compare_and_remove(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> DiffState {
         let Some(stored) = self.0.remove(&key(name)) else { return DiffState::Missing };
         let is_equal = match kind {

@@ -1,21 +1,19 @@
-//! A line diff that is bounded by work, not by time, so that the same texts always give the same
-//! result. `similar` can be stopped only by a deadline.
-//!
-//! The algorithm is Myers' greedy search over the lines that occur in both texts.
+//! A line diff (Myers' greedy search over the lines that occur in both texts). It is bounded by
+//! work so that results are deterministic; the `similar` crate can be bounded only by time.
 
 use ahash::AHashMap;
 use similar::udiff::UnifiedHunkHeader;
 use similar::{DiffOp, DiffableStr};
 use std::ops::Range;
 
-/// Maximum edits per search round. The next round continues from the furthest point, so the diff
-/// may not be minimal. Memory grows with the square of this number.
+/// Maximum edits per search round; memory grows with its square. The next round continues from the
+/// furthest point reached, so the diff may not be minimal.
 const ROUND_EDITS_MAX: usize = 1_024;
 
 /// Maximum line comparisons per diff. At the limit, all remaining lines become one edit.
 const STEPS_MAX: usize = 8_000_000;
 
-/// Unchanged lines around an edit in a hunk.
+/// Number of unchanged lines shown before and after each edit.
 const CONTEXT_LINES: usize = 3;
 
 /// The lines `old` are replaced by the lines `new`. At most one of the ranges is empty.
@@ -67,7 +65,6 @@ pub fn diff(old: &[&str], new: &[&str]) -> LineDiff {
     LineDiff { edits: edits.collect(), is_coarse }
 }
 
-/// Groups the edits into hunks with context lines, for display.
 pub fn group_into_hunks(edits: &[Edit], old_lines: usize) -> Vec<Vec<DiffOp>> {
     let (mut ops, mut at) = (Vec::new(), (0, 0));
     let equal = |(old_index, new_index): (usize, usize), end: usize| {
@@ -102,7 +99,7 @@ pub fn unified_diff(old: &str, new: &str) -> String {
     text
 }
 
-/// For each text, the ids and positions of the lines that the other text also has.
+/// For each of the two texts, the IDs and positions of its lines that also occur in the other.
 fn shared_lines(texts: [&[&str]; 2]) -> [(Vec<usize>, Vec<usize>); 2] {
     let (mut ids, mut occurs) = (AHashMap::new(), Vec::new());
     let texts = [0, 1].map(|side| {
@@ -119,8 +116,8 @@ fn shared_lines(texts: [&[&str]; 2]) -> [(Vec<usize>, Vec<usize>); 2] {
     texts.map(|ids| ids.into_iter().zip(0..).filter(|(id, _)| occurs[*id] == [true; 2]).unzip())
 }
 
-/// Returns true if `edit`, an insertion or deletion among repeated lines, can be shifted up to join
-/// `last`. Such a pair is usually one changed line.
+/// Whether `edit`, an insertion or deletion among repeated lines, can be shifted up to merge with
+/// the previous edit `last`. Such a pair is usually one changed line.
 fn can_join(last: &Edit, edit: &Edit, [old, new]: [&[&str]; 2], steps: &mut usize) -> bool {
     let (lines, range) = match (edit.old.is_empty(), edit.new.is_empty()) {
         (true, _) => (new, &edit.new),
@@ -137,17 +134,17 @@ struct MyersSearch<'a> {
     old: &'a [usize],
     new: &'a [usize],
     steps: usize,
-    /// The positions of the lines that are kept, in order.
+    /// The pairs of line indexes (old, new) that are unchanged, in order.
     matches: Vec<(usize, usize)>,
 }
 
-/// The furthest point that a number of edits reaches on one diagonal.
+/// The furthest point on one diagonal of the edit graph for a given number of edits.
 #[derive(Clone, Copy)]
 struct SearchPath {
     end: (u32, u32),
     /// The number of equal lines directly before `end`.
     equal: u32,
-    /// The index of the preceding path in the previous row.
+    /// The index of this path's predecessor in the search row with one edit fewer.
     parent: u32,
 }
 
@@ -168,7 +165,7 @@ impl MyersSearch<'_> {
     fn run_round(&mut self, from: (usize, usize)) -> (usize, usize) {
         let goal = (self.old.len() as u32, self.new.len() as u32);
         let progress = |path: &SearchPath| path.end.0 + path.end.1;
-        // Indexed as `rows[edits][deletions]`; `None` marks a path that leaves the texts.
+        // Indexed as `rows[edits][deletions]`; `None` marks a path that runs past a text's end.
         let mut rows = vec![vec![self.extend_path((from.0 as u32, from.1 as u32), 0)]];
         while let Some(last) = rows.last()
             && rows.len() <= ROUND_EDITS_MAX

@@ -48,15 +48,15 @@ const ADMIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct CoreResources {
     pub core: usize,
     pub port: ChannelPort,
-    /// The storage threads, only for the Raft core.
+    /// The storage threads. Only the core that runs Raft has them.
     pub disk: Option<StoreThreads>,
-    /// The admin socket, only for the Raft core.
+    /// The admin socket. Only the Raft core has it.
     pub socket: Option<UnixListener>,
-    /// Listeners of the console's own port, only for the first core.
+    /// Listeners of the console's separate port. Only the first core has them.
     pub console: Vec<TcpListener>,
-    /// Listeners of the port for other nodes, only for the Raft core.
+    /// Listeners for connections from other nodes. Only the Raft core has them.
     pub peers: Vec<TcpListener>,
-    /// The Kubernetes sync, only for the Raft core.
+    /// The Kubernetes sync, which runs only on the Raft core.
     pub kubernetes: Kubernetes,
 }
 
@@ -140,7 +140,7 @@ fn spawn_rollout_driver(api: &Api, replica: Rc<ReplicaHandle>) {
     executor::spawn(api.clone().drive_rollouts(Box::new(leader_term))).detach();
 }
 
-/// On the Raft core: reports locks that are blocked after a restore.
+/// On the Raft core, starts the task that reports locks left blocked by a restore from backup.
 fn spawn_lock_monitor(reactor: &Reactor, shared: &NodeContext) {
     if let Some(locks) = reactor.locks.clone() {
         executor::spawn(locks.monitor_blocked(shared.info.members.clone())).detach();
@@ -182,7 +182,7 @@ fn spawn_background_tasks(
             readiness.set_state(ReadinessState::Stopping);
             let clients = node.connections();
             core_waker.wake();
-            // Any core may log this, because a core without clients can exit before this task runs.
+            // Whichever core comes first logs this, since an idle core may exit before it could.
             if clients > 0 && stop.phase() == StopPhase::Drain && DRAIN_LOGGED.set(()).is_ok() {
                 tracing::info!(
                     target: "nacre::start",
@@ -253,8 +253,7 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
     shed_streams_while_incomplete(shared, move |_| xds.wake_streams());
 }
 
-/// Starts the tasks that run on one core only: the memory and open-files monitors, metrics history,
-/// removal of dead Consul API instances, and reloading of rate limits and certificates.
+/// Starts the tasks that run on only one core of the node.
 fn start_node_tasks(shared: &NodeContext, api: &Api) {
     executor::spawn(consul::remove_dead_instances(api.clone())).detach();
     let (budget, members) = (shared.tables.budget().clone(), shared.info.members.clone());

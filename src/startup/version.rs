@@ -4,7 +4,7 @@ use nacre_storage::raft::store::{log_file, redb_file};
 use std::fmt;
 use std::sync::LazyLock;
 
-/// The commit of a release build; `unknown` for other builds or without Git history.
+/// The Git commit of a release build; `unknown` for other builds or without Git history.
 pub const BUILD: &str = env!("COMMIT_BUILT");
 
 /// The formats of the store's two files. An older binary rejects a newer format.

@@ -13,7 +13,7 @@ pub struct Resource {
     pub content: Bytes,
 }
 
-/// A hash of name and content, so it is stable across restarts, cores and protocols.
+/// A hash of an xDS resource's name and content, stable across restarts, cores and protocols.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Version(pub u64);
 
@@ -49,7 +49,7 @@ impl UnnamedResource {
             return Rc::clone(cached);
         }
         let mut bytes = Vec::with_capacity(name.len() + self.fields.len() + 4);
-        // Field 1, length-delimited.
+        // The protobuf tag of field 1 (the name), with the length-delimited wire type.
         bytes.push(1 << 3 | 2);
         write_varint(&mut bytes, name.len());
         bytes.extend_from_slice(name.as_bytes());

@@ -1,4 +1,4 @@
-//! `nacre lock`.
+//! Tests of the `nacre lock` command.
 
 use crate::agent::connection::{AUTH_FLAGS, PASSWORD, create_admin};
 use crate::agent::support::{assert_contains, child_pids};
@@ -19,14 +19,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering::SeqCst};
 use std::time::Duration;
 
-/// A script that runs until the file `done` exists. It also exits when `$0` is gone, so it does not
-/// outlive a failed test.
+/// Runs until the file `done` exists, or until the script itself is deleted after a failed test.
 const HOLD_SCRIPT: &str = r#"
 echo $NACRE_LOCK_NAME $NACRE_LOCK_TOKEN >> grants
 while [ ! -e done ] && [ -e $0 ]; do sleep 0.05; done
 "#;
 
-/// A script that records and ignores SIGTERM, as does its orphaned descendant in another session.
+/// A script that logs and ignores SIGTERM, and starts a copy of itself as a detached daemon.
 const IGNORE_TERM_SCRIPT: &str = r#"
 trap 'echo term >> signals' TERM
 [ "$1" ] || (setsid sh $0 daemon &)
@@ -248,7 +247,7 @@ fn command_of_suspended_holder_is_killed_before_next_holder_starts() {
 
 #[test]
 fn killing_lock_process_or_watchdog_kills_all_descendants() {
-    // The lease outlasts the test, so its expiry cannot be the cause.
+    // The lease outlasts the test, so lease expiry cannot be what kills the command.
     let start = || MockLockServer::start(600_000, Duration::ZERO);
     let (mock, flags) = (start(), "--lease 10m --stop-timeout 100ms");
     mock.run_ignoring_sigterm(flags).kill();

@@ -81,7 +81,7 @@ fn only_the_first_pull_records_baselines_on_the_server() {
     cli.put("a -g G", "hot fix");
     cli.put("foreign -g G", "1");
     cli.ok("config pull d");
-    // The pulled files were not committed.
+    // A fresh checkout lacks the pulled changes, because they were not committed.
     write_checkout(&cli, "d", &[("a", "2")]);
     cli.fails(5, "config apply d --prune", "G/a: changed on the server");
     cli.ok("config apply d --prune --force");

@@ -18,7 +18,7 @@ pub fn cluster_version(node: &Server) -> u16 {
     metric(node, "nacre_cluster_version").unwrap_or(1.0) as u16
 }
 
-/// Waits until a new cluster has the highest version that its binary supports, and returns it.
+/// Waits until the cluster version is the highest that the binary supports, and returns it.
 pub fn await_supported_version(nodes: &Nodes) -> u16 {
     let supported =
         metric(&nodes.nodes[0], "nacre_cluster_version_supported").unwrap_or(1.0) as u16;

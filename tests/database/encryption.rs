@@ -1,4 +1,4 @@
-//! TLS to the database.
+//! Tests of TLS connections to the external database.
 
 use crate::database::starts::failed_start_log;
 use crate::database::support::*;
@@ -34,7 +34,7 @@ pub fn connections_use_the_configured_tls_mode(engine: &mut DatabaseServer) {
     if engine.kind() == Kind::MariaDb {
         engine.try_admin_sql("ALTER USER 'nacos'@'%' REQUIRE SSL").expect("require TLS");
     }
-    // The default prefers TLS, like the Java drivers.
+    // By default, TLS is used if the server offers it, as with the Java drivers.
     assert_works(engine, "");
     assert_works(engine, modes[0]);
     assert_works(engine, &format!("{}&{ca_file}", modes[2]));

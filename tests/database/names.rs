@@ -1,4 +1,4 @@
-//! Names that a collation treats as equal, and the author name that marks migrated copies.
+//! Tests of names that a collation treats as equal, and of the author name of migrated copies.
 
 use crate::database::nacos;
 use crate::database::support::*;
@@ -13,7 +13,8 @@ fn history_count(node: &Server, tenant: &str, data_id: &str) -> serde_json::Valu
 
 pub fn names_are_compared_exactly_under_any_collation(engine: &mut DatabaseServer) {
     if engine.kind() == Kind::MariaDb {
-        // Make all columns case-insensitive, and drop the unique keys that reject these names.
+        // Make all columns case-insensitive; drop the unique keys, which would reject the test's
+        // names.
         for (table, key) in [
             ("config_info", "uk_configinfo_datagrouptenant"),
             ("his_config_info", "idx_did"),

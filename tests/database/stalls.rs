@@ -19,7 +19,7 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut DatabaseServer) {
     thread::scope(|scope| {
         let lock = engine.open_session(LOCK_ROW);
         let waiting = scope.spawn(|| publish_ok(&long_timeout, "locked", "after"));
-        // By the time this write times out, the other one is waiting for the lock too.
+        // By the time this write times out, the spawned write is also waiting for the row lock.
         let rejected = publish(&short_timeout, "locked", "never", "");
         assert_eq!(rejected.status, 503, "{}", rejected.text());
         publish_ok(&long_timeout, "other", "ours");
@@ -65,15 +65,15 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut DatabaseServer)
 pub fn sql_edit_never_sends_listeners_older_content(engine: &mut DatabaseServer) {
     nacos::insert_config(engine, "", "c0", "old");
     nacos::insert_config(engine, "", "c1", "old");
-    // With 2,025 more rows, a pass over the table takes three polls.
+    // With 2,025 more rows, the node needs three polls to scan the whole table.
     engine.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content) \
          WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 45) \
          SELECT CONCAT(a.i, '-', b.i), 'g', 'dev', 'x' FROM n a, n b",
     );
     let node = start_node(engine, &[]);
-    // Simulate a client that has seen each edit on another node. The stale MD5 of `c1` makes the
-    // node respond immediately.
+    // Simulate a client that has seen each edit of config `c0` on another node. The stale MD5 of
+    // config `c1` makes the long poll return immediately.
     let listen = |md5: &str| {
         let form = format!("Listening-Configs=c0%02g%02{md5}%01c1%02g%02{}%01", nacos::md5("x"));
         let lines =

@@ -1,4 +1,4 @@
-//! nacre services are published as Kubernetes Services.
+//! Tests of exporting nacre services as Kubernetes Services.
 
 use crate::kubernetes::support::{
     Namespace, SERVICES, SLICES, healthy_addresses, request_ok, run_command, service_manifest,
@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 const PUBLISH: &str = "publish=prod=NS";
 
-/// Registers a persistent instance. Kubernetes rejects loopback endpoints, so the health check is
-/// turned off first: nothing connects to the address.
+/// Registers a persistent instance with health checks off, because Kubernetes rejects loopback
+/// addresses and the test must not connect to any other.
 pub fn register(node: &Server, service: &str, ip: &str) {
     let service = format!("namespaceId=prod&serviceName={service}");
     request_ok(node, "POST", &format!("ns/instance?{service}&ip=127.0.0.1&port=1&ephemeral=false"));
@@ -84,7 +84,7 @@ fn the_endpoints_of_a_private_mcp_server_are_not_published() {
     };
     let server = json!({"name": "m", "protocol": "stdio", "version": "1"}).to_string();
     send("POST", "ai/mcp", &[("serverSpecification", &server)]);
-    // The instance is ephemeral, so nothing connects to its address.
+    // The instance is ephemeral, so no health check connects to its address.
     let service = [("groupName", "mcp-endpoints"), ("serviceName", "m::1")];
     let instance = [("ip", "192.0.2.1"), ("port", "80"), ("ephemeral", "true")];
     send("POST", "ns/instance", &[&service[..], &instance].concat());

@@ -140,7 +140,7 @@ fn import_skips_a_conflicting_ai_resource_entirely() {
     for policy in ["skip", "overwrite"] {
         assert!(assert_skipped(policy).contains("AI resources that were not imported: 4"));
     }
-    // Remove nacre's records of MCP servers and agents, so that they are stored as in Nacos.
+    // Remove nacre's own records of MCP servers and agents, leaving only Nacos-format configs.
     let records =
         list_configs(&old).into_iter().filter(|[group, ..]| group.starts_with("nacre-ai-"));
     let is_kept = |id: &str| id.starts_with("prompt.") || id.starts_with("skill.");
@@ -182,7 +182,7 @@ fn private_mcp_server_is_never_public_during_an_import() {
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && text.contains("copied: 2 configs"), "{text}");
 
-    // A deletion on the new server is undone for the whole resource or not at all.
+    // An import restores a resource deleted on the new server completely or not at all.
     delete(&new, &ai_path("mcp"), &[("mcpName", "weather")]);
     let remaining = list_configs(&new);
     assert_eq!(import(&old.address(), &new, &["--conflict", "skip"]).1, 1);
@@ -214,7 +214,7 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
     synchronize();
     assert_eq!(stored(&new), stored(&old));
 
-    // These edits change only the prompt's record.
+    // These edits change only the prompt's record, not its content configs.
     put(&new, &ai_path("prompt/scope"), &[prompt, ("scope", "PRIVATE")]);
     delete(&new, &ai_path("prompt/draft"), &[prompt]);
     let expected = stored(&new);
@@ -249,7 +249,7 @@ fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     create_resources(&old);
     assert_eq!(import(&old.address(), &new, &["--state", state.to_str().expect("a path")]).1, 0);
     delete(&new, &ai_path("prompt"), &[("promptKey", "greeting")]);
-    // This deletion leaves no tombstone, so only the import's state records the card.
+    // Deleting an agent card leaves no tombstone; only the import's state shows that it existed.
     delete(&old, &ai_path("a2a"), &[("agentName", "Travel Agent")]);
     let before = [list_configs(&old), list_configs(&new)];
     let reports = |expected: &str| {
@@ -260,7 +260,7 @@ fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     let text = reports("greeting: deleted on the new server before a baseline existed");
     assert!(text.contains("Travel Agent: deleted on the old server before"), "{text}");
 
-    // A baseline that records the deletion under another cluster ID simulates a later restore.
+    // Simulate a restore from backup: the baseline records the deletion under another cluster ID.
     let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
     let write_baselines = |old: &str| {
         let fixture = include_str!("recorded/ai-resources.json");
@@ -270,7 +270,7 @@ fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     write_baselines("\"1\"");
     reports("greeting: nacre was restored or replaced");
     assert_eq!([list_configs(&old), list_configs(&new)], before);
-    // If the cluster ID matches, there was no restore, so the prompt counts as re-created.
+    // A matching cluster ID rules out a restore from backup, so the prompt counts as re-created.
     write_baselines(&id(&old));
     reports("greeting: create on the new server");
 }
@@ -287,7 +287,7 @@ fn ai_config_with_unknown_scope_is_not_copied() {
     }
 }
 
-/// Release 0.1 has no storage API, and serves the records as configs.
+/// Release 0.1 has no AI storage API, and serves the resources' records as ordinary configs.
 #[test]
 fn a_private_resource_of_release_0_1_keeps_its_record() {
     let origin = Server::start();
@@ -374,7 +374,7 @@ fn import_from_mock(old: &MockNacos, new: &Server) -> (String, i32) {
     std::fs::write(&file, "secret").expect("write the password");
     let login = ["--user", "nacos", "--password-file", file.to_str().expect("a path")];
     let (text, exit) = import(&old.address, new, &login);
-    // The mock has no responses for writes, so this also asserts that the import sent it none.
+    // The mock has no write routes, so this also asserts that the import wrote nothing to it.
     assert_eq!(old.unmatched.try_iter().next(), None, "{text}");
     (text, exit)
 }
@@ -488,7 +488,7 @@ fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
 
     post(&new, "/v3/client/ai/mcp", &[name, ("serverSpecification", &second)]);
     let endpoint = [name, ("address", "127.0.0.1"), ("port", "82")];
-    // Renews the endpoint on each poll, or it could expire while the test waits for the mirror.
+    // Renew the endpoint on each poll, or it could expire before the bridge copies it.
     let mirrors = || {
         post_with(&new, "/v3/client/ai/mcp/endpoints", &endpoint, &[("X-Nacos-Client-Id", "x")]);
         count(&old, "weather::2")

@@ -361,7 +361,7 @@ fn legacy_baseline_without_attributes_is_upgraded() {
     };
     publish_yaml("a: 1");
     assert_eq!(once().1, 0);
-    // Earlier releases wrote the digest of the content alone.
+    // Earlier releases stored a digest of the content only, without the attributes.
     let file = state.join("baseline.v1.jsonl");
     let mut records = std::fs::read_to_string(&file).expect("the baseline");
     let at = records.find('+').expect("a digest with attributes");
@@ -410,7 +410,7 @@ fn bridge_logs_in_again_after_its_token_expires() {
     let login = [("username", "nacos"), ("password", &*password)];
     let _bridge =
         Bridge::start_with(&old.address(), &new, &["--user", "nacos", "--password-file", &file]);
-    // Obtain a token after the bridge did: once it has expired, so has the bridge's.
+    // This token is issued after the bridge's, so its expiry implies that the bridge's has expired.
     let response = request(&old, "POST", "/v1/auth/users/login").form(&login).send_ok().json();
     let token = [("accessToken", response["accessToken"].as_str().expect("a token"))];
     old.kill();

@@ -1,4 +1,4 @@
-//! `nacre bridge` between two servers that clients use.
+//! Tests of `nacre bridge` while clients use both the old and the new server.
 
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{WAIT, data, get, run_command, until};
@@ -16,7 +16,6 @@ fn connect(server: &Server) -> Client {
     client
 }
 
-/// Connects a client that registers `10.0.0.1:PORT` as an instance of the service.
 fn register_grpc_client(server: &Server, service: &str, port: u16) -> Client {
     let client = connect(server);
     let instance = client::instance("10.0.0.1", port, &[("zone", "a")]);
@@ -63,8 +62,7 @@ fn mirror_of_a_grpc_client_on_nacos_is_moved_aside_before_removal() {
     let held = proxy.hold_request("DELETE /nacos/v1/ns/instance?");
     let _after = register_grpc_client(&old, "s", 1);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
-    // Nacos deletes a removed instance's override, so the mirror must move to another cluster
-    // first.
+    // Nacos drops an override with its instance, so the bridge's copy changes cluster first.
     until("the mirror has left the client's cluster", || removed()["enabled"] == false);
     drop(handle);
     until("only the client is left", || removed().is_null() && ports(&old, "s") == Some(vec![1]));
@@ -81,7 +79,7 @@ fn check_instances_are_mirrored(old: &Server, address: &str) {
     until("a new service is mirrored", || ports(old, "unknown") == Some(vec![3]));
     assert_eq!(ports(&new, "known"), Some(vec![1, 2]));
 
-    // A client that moves to the new server replaces its mirrored copy.
+    // When a client moves to the new server, its instance replaces the copy made by the bridge.
     let moved = register_grpc_client(&new, "known", 1);
     until("each instance is listed once", || ports(&new, "known") == Some(vec![1, 2]));
     drop(first);
@@ -95,7 +93,7 @@ fn check_instances_are_mirrored(old: &Server, address: &str) {
             until("no instance is left", || ports(server, service) == Some(vec![]));
         }
     }
-    // No instance reappears in later rounds.
+    // No removed instance reappears in later sync rounds.
     let rounds = bridge.status();
     assert_eq!(rounds["old"]["answers"], true, "{rounds}");
     until("no instances differ", || bridge.status()["instances_differ"] == 0);
@@ -104,7 +102,6 @@ fn check_instances_are_mirrored(old: &Server, address: &str) {
     assert_eq!((ports(old, "known"), ports(&new, "known")), (Some(vec![]), Some(vec![])));
 }
 
-/// Polls a service, and asserts that every response lists exactly these ports.
 fn assert_ports_until_stopped(
     server: &Server,
     expected: &[u64],
@@ -173,7 +170,7 @@ fn hung_old_server_does_not_stall_the_bridge() {
         assert_eq!(ports(&new, "held"), Some(vec![1, 2]));
         status["old"]["answers"] == false && status["lag_ms"].as_u64() < Some(9_000)
     });
-    // The bridge must not assume that the new server restarted, or it would keep the instance.
+    // Had the bridge assumed that the new server restarted, it would now keep the instance.
     drop(stopped);
     until("the bridge sees the disconnect", || bridge.status()["new"]["instances"] == 0);
 }
@@ -211,7 +208,7 @@ fn restarted_bridge_uses_saved_address_after_the_name_is_repointed() {
     let (text, exit) = run_command(&mut process::command(&name, &new, &arguments));
     assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
 
-    // Stores the state of an earlier run, when the name still resolved to the old server.
+    // A first run saves the old server's address, as if the DNS name still resolved to it.
     drop(Bridge::start_with(&old.address(), &new, &arguments));
     let _bridge = Bridge::start_with(&name, &new, &arguments);
     let _publishers =

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use nacre_testkit::server::{Directory, Server};
 
-/// Time limit in seconds, passed to `timeout`. A normal run takes only a few seconds.
+/// Time limit for the `timeout` command. A normal run takes only a few seconds.
 const TIMEOUT_SECONDS: &str = "120";
 
 pub fn every_method_works(sdk: &str) {

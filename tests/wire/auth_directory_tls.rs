@@ -87,7 +87,7 @@ impl TestCa {
     }
 }
 
-/// A server that uses this LDAP directory and trusts this CA, or else the system trust store.
+/// Starts a server that uses the LDAP `url` and trusts `ca`, or else the system trust store.
 fn start_server(url: &str, ca: Option<&TestCa>) -> Server {
     start_server_with(url, ca, &[])
 }

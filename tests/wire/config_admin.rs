@@ -1,5 +1,4 @@
-//! The config admin API over HTTP (`http-api.md` 2, 4, 5, 7; `config.md` 11, 12, 15, 19): lists,
-//! details, betas, history, listeners, quotas, namespaces.
+//! Tests of the HTTP config admin API (`http-api.md` 2, 4, 5, 7; `config.md` 11, 12, 15, 19).
 
 use crate::wire::config_files::publish_ok;
 use crate::wire::config_http::{LONG_POLL, send_poll};
@@ -25,8 +24,7 @@ fn data_ids(page: &Value) -> Vec<&str> {
     items.iter().map(|item| item["dataId"].as_str().expect("a dataId")).collect()
 }
 
-/// As in Nacos, a client that does not respond within a second is omitted from the result. The v1
-/// request covers that case; its response has no envelope.
+/// The v1 request checks that, as in Nacos, a client that takes over a second is omitted.
 #[test]
 fn client_metrics_are_requested_and_merged() {
     const METRIC_REQUEST: &str = "ClientConfigMetricRequest";
@@ -484,13 +482,12 @@ fn switch_config_published_over_grpc_shortens_long_polls() {
     let path = format!("{CONFIGS}/listener");
     let response = send_with(&server, "POST", &path, lines, poll.as_bytes());
     assert_eq!((response.status, response.text()), (200, ""));
-    // Without the switch, the poll would be held for ten seconds.
+    // Without the published switch config, the long poll would be held for ten seconds.
     assert!(started_at.elapsed() < std::time::Duration::from_secs(9), "{:?}", started_at.elapsed());
     let path = "/nacos/v1/cs/configs?dataId=com.alibaba.nacos.meta.switch&group=DEFAULT_GROUP";
     assert_eq!(send_ok(&server, "DELETE", path).text(), "true");
 }
 
-/// With the v1 admin variants and the v2 API disabled, requests from 1.x SDKs still work.
 #[test]
 fn compatibility_switches_disable_admin_routes_but_not_sdk_routes() {
     let off = ["admin", "console"]

@@ -1,4 +1,4 @@
-//! The naming checklist (`naming.md` 17); registration, selection and listing (3-5, 12, 15, 18).
+//! Tests of instance registration, selection and listing (`naming.md` 3-5, 12, 15, 17, 18).
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
@@ -7,7 +7,7 @@ use nacre_testkit::server::Server;
 use serde_json::json;
 use std::time::{Duration, Instant};
 
-/// The checklist's time limit for a push after a change or a graceful disconnect.
+/// The time limit of `naming.md` 17 for a push after a change or a graceful disconnect.
 const PUSH_LATENCY_MAX: Duration = Duration::from_millis(700);
 /// Only the fastest attempt must meet a latency limit, because the machine may be busy.
 const LATENCY_ATTEMPTS: usize = 5;
@@ -50,7 +50,7 @@ fn assert_push_format(info: &ServiceInfo, service: &ServiceName) {
 #[test]
 fn disconnect_is_pushed_within_700_ms() {
     let server = shared_server();
-    // Java half-closes and sends GOAWAY, Go only sends FIN.
+    // To disconnect, the Java SDK half-closes and sends GOAWAY; the Go SDK only sends FIN.
     for (style, disconnect) in
         [("java", close_gracefully as fn(Client)), ("go", drop), ("crash", Client::kill)]
     {

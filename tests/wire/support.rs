@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 pub use nacre_testkit::wait::{WAIT, until};
 
-/// How long a test waits to see that nothing arrives: six times the push latency under load.
+/// How long a test waits to confirm that no push arrives: six times the push latency under load.
 pub const QUIET: Duration = Duration::from_millis(300);
 /// The server measures a delay in whole milliseconds from the start of the event-loop iteration
 /// that received the request, so a delayed message may arrive this much earlier.
@@ -59,7 +59,7 @@ pub fn unary_client(server: &Server) -> Client {
     client_as(server, Profile { setup: false, ..Profile::default() })
 }
 
-/// A service in the default namespace. No other test in this process may use its name.
+/// A service in the default namespace. `name` must be unique among the tests of this process.
 pub fn service(name: &str) -> ServiceName {
     ServiceName::public(name)
 }
@@ -112,7 +112,7 @@ pub fn until_metric(server: &Server, series: &str, min: f64) {
     until(series, || metric(server, series) >= min);
 }
 
-/// Returns the value of a metric series once it has been unchanged for a second (ten updates).
+/// Returns a metric's value once it has been unchanged for a second (ten metric refreshes).
 pub fn stable_metric(server: &Server, series: &str) -> f64 {
     let mut last = metric(server, series);
     until(series, || {
@@ -127,8 +127,8 @@ pub fn stable_metric(server: &Server, series: &str) -> f64 {
 /// request after 20 s of silence, and closes a connection whose output is blocked for 30 s.
 pub const SAFE_PAUSE: Duration = Duration::from_secs(19);
 
-/// Resumes reading on a client that has not read since `paused`. It must get the final state or,
-/// after a pause of more than [`SAFE_PAUSE`], may have been disconnected.
+/// Resumes a client that has not read since `paused`, and asserts that it gets the final state.
+/// After a pause longer than [`SAFE_PAUSE`], being disconnected is also accepted.
 pub fn assert_caught_up_or_ejected(client: &Client, paused: Instant, port: i64) {
     let paused = paused.elapsed();
     client.resume_reading();

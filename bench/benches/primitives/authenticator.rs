@@ -1,5 +1,4 @@
-//! The cost of authentication per gRPC request: checking a cached token and the user's permission
-//! to read the requested config. Also measured with authentication off, as a baseline.
+//! Cost per gRPC request of checking a cached token and a config read permission, versus auth off.
 
 use nacre_auth::token::TokenSigner;
 use nacre_auth::{AuthPolicy, Authenticator, worker};
@@ -17,7 +16,7 @@ use nacre_shards::time::Now;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Budget: half of the overhead that authentication may add to a call. Excludes request parsing.
+/// Half of the time that authentication may add to a call. Excludes request parsing.
 const AUTH_ON_BUDGET_NS: u64 = 250;
 
 /// Budget with authentication off, when only one flag is read.

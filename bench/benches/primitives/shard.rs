@@ -1,5 +1,4 @@
-//! The cost of a registration, a query and a subscription on the owner core, with 10,000 services
-//! of ten instances, accessed in an order that defeats the CPU cache.
+//! Benchmarks register, query and subscribe on 10,000 ten-instance services, with a cold CPU cache.
 
 use nacre_bench::gauge::BenchRunner;
 use nacre_proto::naming::{
@@ -16,7 +15,7 @@ use nacre_shards::owner::OwnerState;
 use nacre_shards::time::Now;
 use std::hint::black_box;
 
-/// Budget for validating a changed instance, inserting it in order and marking the subscribers.
+/// Time budget for validating a changed instance, storing it and marking its subscribers.
 const REGISTER_NS: u64 = 3_000;
 
 /// Budget for a lookup that returns a reference to the already encoded instance list.

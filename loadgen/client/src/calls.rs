@@ -21,7 +21,6 @@ pub struct ServiceName {
 }
 
 impl ServiceName {
-    /// A service of namespace `public` and group `DEFAULT_GROUP`.
     pub fn public(name: impl Into<String>) -> Self {
         let (namespace, group) = ("public".into(), "DEFAULT_GROUP".into());
         Self { namespace, group, name: name.into() }
@@ -34,7 +33,6 @@ pub fn instance(ip: &str, port: u16, metadata: &[(&str, &str)]) -> Instance {
     Instance { metadata: Some(metadata), ..Instance::new(ip, port) }
 }
 
-/// `ip:port` of every host, sorted for comparison in tests.
 pub fn addresses(info: &ServiceInfo) -> Vec<String> {
     let mut all: Vec<_> = info.hosts.iter().map(|h| format!("{}:{}", h.ip, h.port)).collect();
     all.sort();
@@ -50,7 +48,6 @@ impl Client {
         self.call_instance_op(service, instance, "registerInstance")
     }
 
-    /// Removes this connection's registration for the service.
     pub fn deregister(
         &self,
         service: &ServiceName,
@@ -198,7 +195,7 @@ impl Client {
         self.call::<NamingFuzzyWatchResponse, _>(&request).map(drop)
     }
 
-    /// Consumes pushes until a `NotifySubscriberRequest` satisfies `predicate`; drops all others.
+    /// Waits for a `NotifySubscriberRequest` that satisfies `predicate`, dropping all other pushes.
     pub fn wait_service(
         &self,
         timeout: Duration,

@@ -81,7 +81,7 @@ fn split_old_and_new(files: &[PathBuf]) -> io::Result<(&[PathBuf], &[PathBuf])> 
     Ok(halves)
 }
 
-/// A Markdown table with one column per target: medians over the rounds.
+/// Formats a Markdown table of the medians over all rounds, with one column per target.
 pub(super) fn format_median_table(reports: &[Vec<Report>]) -> String {
     let mut names: Vec<&str> = Vec::new();
     for name in reports.iter().flatten().flat_map(Report::figure_names) {

@@ -28,11 +28,11 @@ use std::collections::VecDeque;
 use std::io;
 use std::time::Duration;
 
-/// Maximum sends and listener steps between socket reads. All listeners of a config are notified
-/// together; replying to all first (10 µs each) would inflate the latency of later notifications.
+/// Maximum sends and listener steps between socket reads. Replying to all notifications of a config
+/// at once (10 µs each) would inflate the measured latency of later ones.
 const WORK_PER_ITERATION: usize = 8;
 
-/// The generator is reported as the bottleneck if notifications sat unread for more than this
+/// The load generator is reported as the bottleneck if notifications sat unread for more than this
 /// fraction of their latency.
 const UNREAD_SHARE_MAX: f64 = 0.1;
 
@@ -68,7 +68,7 @@ const TAG_LISTEN_ALL: u32 = 7;
 pub struct Plan {
     pub clients: usize,
     pub configs: usize,
-    /// Configs that each client listens to.
+    /// Number of configs that each client listens to.
     pub per_client: usize,
     pub content_bytes: usize,
     /// Publishes and queries per second.
@@ -93,7 +93,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     );
     target.check_one_per_thread(plan.clients, "clients")?;
     target.check_one_per_thread(plan.configs / plan.per_client.max(1), "sets of configs")?;
-    // Each thread has its own configs, with as many listeners each as in a single-threaded run.
+    // Each thread has its own configs. Listeners per config do not depend on the thread count.
     target.run_on_threads("config", workload, |target, report| {
         let team = &target.team;
         let plan = Plan {
@@ -143,8 +143,8 @@ pub(super) struct ConfigClients<'a> {
     queries: Schedule,
     keepalives: Schedule,
     pub(super) deployments: RestartScheduler,
-    /// Number of finished calls of [`ConfigClients::run_for_all_configs`]. Only calls with
-    /// `counted_tag` count, because responses to earlier publishes may arrive during the removal.
+    /// How many calls of [`ConfigClients::run_for_all_configs`] have finished. Only calls tagged
+    /// `counted_tag` count, as late publish responses may arrive while configs are being removed.
     completed: usize,
     counted_tag: u32,
     published: u64,
@@ -215,7 +215,6 @@ impl<'a> ConfigClients<'a> {
         }
     }
 
-    /// Connects the clients, creates the configs, and waits until every listener has its content.
     pub(super) fn set_up(plan: &'a Plan, drive: &mut EventLoop) -> io::Result<Self> {
         let mut clients = Self::new(plan);
         let period = plan.keepalive * SETUP_KEEPALIVE_FACTOR;
@@ -244,7 +243,7 @@ impl<'a> ConfigClients<'a> {
         team.barrier(|| self.run_for(team::POLL_INTERVAL, drive))
     }
 
-    /// The listen request of a client that has no contents yet.
+    /// The listen request of a client that has not fetched any config yet.
     fn initial_listen_request(&self, client: usize) -> Vec<u8> {
         let configs = (0..self.plan.per_client).map(|at| self.listeners.config_number(client, at));
         wire::listen(&self.plan.run, configs.map(|config| (config, String::new())))
@@ -291,7 +290,6 @@ impl<'a> ConfigClients<'a> {
         Ok(())
     }
 
-    /// Sends every client's initial listen request, and waits until all have fetched their configs.
     fn start_listening(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         for client in 0..self.plan.clients {
             let message = self.initial_listen_request(client);
@@ -363,7 +361,7 @@ impl<'a> ConfigClients<'a> {
             self.start_call(client as u32, &message, tag, intended_ns, drive);
         }
         self.send_keepalives(drive);
-        // Skip clients with a publish in flight, whose outcome would become unknown.
+        // Skip clients with a publish in flight, because a restart would lose its outcome.
         let is_eligible = |client| {
             self.listeners
                 .unacked_configs()
@@ -431,8 +429,8 @@ impl<'a> ConfigClients<'a> {
         self.wait_for_contents(self.plan.clients, drive)
     }
 
-    /// Waits until the first `clients` clients have the latest contents. Returns the number of
-    /// listeners that are still stale at the timeout.
+    /// Waits until the first `clients` clients have the latest config contents. Returns the number
+    /// of listeners that are still stale at the timeout.
     fn wait_for_contents(&mut self, clients: usize, drive: &mut EventLoop) -> io::Result<usize> {
         let (mut left, mut progress_ns) = (usize::MAX, drive.now_ns());
         loop {
@@ -476,7 +474,6 @@ impl<'a> ConfigClients<'a> {
         }
     }
 
-    /// Handles the response to a call of a listener, or to a scheduled query.
     fn on_response(&mut self, cx: &mut EventContext<'_>, kind: u32, at: usize, message: &[u8]) {
         let client = cx.client as usize;
         let is_listen = matches!(kind, TAG_LISTEN | TAG_LISTEN_ALL);
@@ -499,8 +496,9 @@ impl<'a> ConfigClients<'a> {
                 }
             }
             _ => {
-                // A scheduled query's tag holds the client's version at send time. Compare with
-                // that, because the client may have received a newer version since.
+                // A scheduled query's tag holds the client's config version at send time. Compare
+                // the response with that version, because the client may have received a newer one
+                // since.
                 let seen = if kind == TAG_SCHEDULED_QUERY {
                     (at >> 8) as u16
                 } else {
@@ -572,7 +570,6 @@ impl<'a> ConfigClients<'a> {
         self.queue_listener_step(cx.client, at, step);
     }
 
-    /// Reports how much of the notification latency may be caused by the generator.
     fn report_generator_latency(&self, report: &mut Report) {
         if self.unread.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! `fleet`: many clients with one instance and one subscription each. They send keep-alives and
-//! change their metadata one after another. At the end every client must have the correct list.
+//! The `fleet` scenario: many clients, each with one instance and one subscription, send
+//! keep-alives and take turns changing metadata. Each must end up with the correct instance list.
 
 use super::Target;
 use super::clients::GroupSettings;
@@ -13,7 +13,7 @@ pub struct Plan {
     pub clients: usize,
     /// Number of clients to connect before the baseline memory measurement.
     pub warmup_clients: usize,
-    /// Instances and subscribers of each service.
+    /// Number of instances, and of subscribers, per service.
     pub per_service: usize,
     pub keepalive: Duration,
     pub settle: Duration,

@@ -6,7 +6,7 @@ use crate::key::{PUBLIC, ServiceKey};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The group of the services with the endpoints of MCP servers, which are named `NAME::VERSION`.
+/// The group of the services that hold MCP server endpoints. Each is named `NAME::VERSION`.
 pub const MCP_SERVICE_GROUP: &str = "mcp-endpoints";
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,14 +34,13 @@ pub struct PrivateClaim {
     pub kind: ResourceKind,
     pub group: Arc<str>,
     pub data_ids: DataIdMatcher,
-    /// Empty if the resource has no owner.
+    /// The owning user's name; empty if the resource has no owner.
     pub owner: Arc<str>,
 }
 
 /// The private configs and services of one namespace, by group.
 type Claims = BTreeMap<Arc<str>, Vec<Arc<PrivateClaim>>>;
 
-/// The configs and services of all private AI resources, by namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PrivateConfigs(BTreeMap<Box<str>, Arc<Claims>>);
 
@@ -61,8 +60,7 @@ impl PrivateConfigs {
         };
     }
 
-    /// Whether the resource is a config or service of a private resource that `user` does not own.
-    /// An anonymous reader owns none.
+    /// Whether the resource is private and not owned by `user`. An anonymous user owns nothing.
     pub(super) fn is_hidden_from(&self, resource: &Resource<'_>, user: Option<&str>) -> bool {
         let Resource::Item { namespace, group, kind, name } = *resource else {
             return false;
@@ -88,14 +86,14 @@ pub fn may_be_private(service: &ServiceKey) -> bool {
     service.group() == MCP_SERVICE_GROUP
 }
 
-/// Whether a service belongs to another user's private MCP server. Its subscribers are then sent an
+/// Whether a service belongs to another user's private MCP server. Its subscribers then get an
 /// empty list, whereas subscribers that lose a permission only stop receiving changes.
 pub fn is_hidden(all: &Identities, user: Option<&Subject>, service: &ServiceKey) -> bool {
     let Some(user) = user else { return all.is_private(&for_service(service)) };
     all.hidden_items(user, service.namespace()).is_some_and(|it| it.has_service(service))
 }
 
-/// Whether an item is hidden as private. Applies to all reads, lists, watches and DNS.
+/// Whether a config or service is private to another user. Applies to reads, lists, watches, DNS.
 fn hides(
     claims: &Claims,
     (kind, group, name): (ResourceKind, &str, &str),

@@ -49,7 +49,6 @@ impl SlotDigests {
         }
         let local = &self.digests[begin - local_first..end - local_first];
         let remote = &remote.digests[begin - first..end - first];
-        // Fast path: nearly always nothing differs.
         if local == remote {
             return Vec::new();
         }

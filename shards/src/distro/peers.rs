@@ -42,7 +42,6 @@ use take_over::RetainedTransfer;
 /// A longer gap between two ticks means that the process stalled.
 const STALL_MS: u64 = 1_000;
 
-/// An effect for the caller to execute, in order.
 #[derive(Debug)]
 pub enum PeerAction {
     /// Send a request to an owner core, retrying while it is busy; then call [`Peers::on_reply`].
@@ -53,17 +52,16 @@ pub enum PeerAction {
     Send { feed: u32, to: String, message: Bytes },
     /// Forward a core's call to the node at this address; then call [`Peers::on_call_response`].
     Call { to: String, core: Core, call: ForwardedCall },
-    /// Respond to a message or a call of another node.
     Respond { number: u64, response: Bytes },
-    /// Open a core link to this peer, pass it to the core, and call [`Peers::on_link_connected`].
+    /// Connect `core` directly to this peer, then call [`Peers::on_link_connected`].
     Connect { link: u32, to: String, run: RunId, core: Core, slots: SlotRange },
-    /// Pass the connection of a requested link to this core; `None` rejects it.
+    /// Hand a peer's incoming link connection to `core`; `None` rejects the connection.
     Admit { connection: u64, core: Option<Core> },
-    /// Log that a link was closed because its queue was full.
+    /// Log that the connection to a peer was closed because its send queue was full.
     Overflowed { to: String },
     /// Log that a departed node's retention was extended because clients are still reconnecting.
     Returning { node: u64, outstanding: u32 },
-    /// Log that a node's purge is deferred, because `services` exceed the sudden-loss limit.
+    /// Log that a node's instances are kept longer, as `services` would lose too many at once.
     Deferred { node: u64, services: u32 },
     /// Log that a node's publications were removed, and how many services lost many instances.
     Dropped { node: u64, services: u32 },
@@ -73,14 +71,14 @@ pub enum PeerAction {
 pub struct MessageSource {
     pub run: RunId,
     pub address: String,
-    /// Increases with each connection that this node accepts.
+    /// The connection's serial number, which increases with each connection that this node accepts.
     pub connection: u64,
 }
 
 /// Whether a starting node has all ephemeral instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InstanceSync {
-    /// Every other node has sent its instances and has run long enough to have them all.
+    /// Every other node has sent its instances, and has been up long enough to know all of them.
     Complete,
     /// Some instances may be missing.
     Partial,
@@ -93,7 +91,7 @@ pub struct Peers {
     /// Outgoing queues by node address.
     feeds: BTreeMap<String, Feed>,
     senders: BTreeMap<PeerId, Sender>,
-    /// True if changes are sent on core links instead of the control connection.
+    /// True if the cores send changes on their own connections, not on the control connection.
     uses_core_links: bool,
     links: BTreeMap<u32, Link>,
     jobs: BTreeMap<u32, Job>,
@@ -102,11 +100,11 @@ pub struct Peers {
     notify_job: Option<u32>,
     members: Members,
     reachability: Reachability,
-    /// The nodes that must not own health checks.
+    /// The nodes that must not run health checks.
     excluded: Vec<u64>,
     /// The nodes whose instances this node polls.
     polled: Vec<u64>,
-    /// `nacre.naming.unreachable-retention-ms`.
+    /// How long to keep unreachable nodes' instances (`nacre.naming.unreachable-retention-ms`).
     retention_ms: u64,
     /// True if this node received every instance from its peers at startup.
     is_complete: bool,
@@ -121,8 +119,7 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Creates the replication state. It accepts messages from other nodes even before
-    /// [`Peers::start`].
+    /// Creates the replication state, which accepts peer messages even before [`Peers::start`].
     pub fn new(map: CoreMap, now_ms: u64, retention_ms: u64) -> Self {
         Self {
             local_node: 0,
@@ -150,7 +147,7 @@ impl Peers {
         }
     }
 
-    /// Starts collecting changes. `local` is the id of this node.
+    /// Starts collecting changes from the cores. `local` is the ID of this node.
     pub fn start(&mut self, local: u64) {
         self.local_node = local;
         for core in (0..self.map.cores).map(Core) {
@@ -163,7 +160,6 @@ impl Peers {
         self.actions.pop_front()
     }
 
-    /// Sets the nodes to which changes are sent.
     pub fn set_addresses(&mut self, now_ms: u64, addresses: &[String]) {
         self.reset_if_stalled(now_ms);
         let mut parked = Vec::new();
@@ -211,7 +207,7 @@ impl Peers {
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.waiting_jobs);
             feed.mark_down(now_ms);
-            // A new feed id invalidates pending responses and any repair in progress.
+            // Assign a new queue ID, which invalidates pending responses and any running repair.
             self.last_id = self.last_id.wrapping_add(1);
             (feed.number, feed.is_repairing) = (self.last_id, false);
         }
@@ -233,8 +229,8 @@ impl Peers {
         }
     }
 
-    /// Handles the response to a [`PeerAction::Send`], with the responder's incarnation; `None` if
-    /// it failed. If the node has restarted, the handshake is repeated.
+    /// Handles the response to a [`PeerAction::Send`] (`None` if it failed). If its incarnation
+    /// number shows that the node has restarted, the handshake is repeated.
     pub fn on_sent(&mut self, now_ms: u64, feed: u32, response: Option<(Bytes, u64)>) {
         self.reset_if_stalled(now_ms);
         let Some(state) = self.feed_mut(feed) else { return };
@@ -260,7 +256,7 @@ impl Peers {
             }
             None => {
                 state.mark_down(now_ms);
-                // Resume the parked jobs so that they can end: the node is unreachable.
+                // The node is unreachable, so resume the jobs that wait for it and let them finish.
                 let parked = std::mem::take(&mut state.waiting_jobs);
                 self.resume_jobs(parked);
             }
@@ -312,8 +308,8 @@ impl Peers {
         self.mark_departed(is_match);
     }
 
-    /// Begins the shutdown. Clients' instances stay published until the clients have moved. Only
-    /// starting nodes still get repairs, since a repair could restore a deregistered instance.
+    /// Begins the shutdown. Instances stay published until their clients have moved to other nodes.
+    /// Only starting nodes still get repairs, since a repair could restore a deregistered instance.
     pub fn begin_shutdown(&mut self) {
         if !std::mem::replace(&mut self.is_stopping, true) {
             self.notify_cores(|| Request::Link(LinkRequest::Stop));
@@ -336,7 +332,6 @@ impl Peers {
         self.planted_bug == Some(bug)
     }
 
-    /// Always false: bugs are injected only in test and simulation builds.
     #[cfg(not(any(test, feature = "sim")))]
     const fn has_bug(&self, _: PlantedBug) -> bool {
         false
@@ -385,7 +380,7 @@ impl Peers {
         });
     }
 
-    /// Sends the next queued message to a node; only one is in flight.
+    /// Sends the next queued message to a node. At most one message per node is in flight.
     fn send_next(&mut self, feed_id: u32) {
         let found = self.feeds.iter_mut().find(|(_, feed)| feed.number == feed_id);
         let Some((address, feed)) = found else { return };
@@ -472,7 +467,7 @@ impl Peers {
 
     /// Marks matching nodes as departed, so their clients' new registrations replace the old ones.
     fn mark_departed(&mut self, is_match: impl Fn(&Sender) -> bool) {
-        // Keep the links of a stopping node: it still sends its clients' changes.
+        // Keep the connections of a stopping node, because it still sends its clients' changes.
         self.revoke_links(|sender| is_match(sender) && !sender.is_stopping);
         let senders =
             self.senders.iter_mut().filter(|(_, sender)| is_match(sender) && !sender.is_departed);
@@ -488,11 +483,11 @@ impl Peers {
         }
     }
 
-    /// Returns the sender's [`PeerId`] id, which is assigned at the first message of each run. `None`
-    /// if the message is stale or there are too many nodes.
+    /// Returns the sender's [`PeerId`], assigned at its first message after each restart. `None` if
+    /// the message is stale or there are too many nodes.
     fn resolve_peer(&mut self, now_ms: u64, from: &MessageSource) -> Option<PeerId> {
         let accepts_stale = self.has_bug(PlantedBug::OldLinkCounts);
-        // A message from an earlier run of the node may arrive long after that run has ended.
+        // A message sent before the node restarted may still arrive long afterwards.
         let is_outdated = |sender: &Sender| {
             sender.run.node == from.run.node && !sender.is_current_connection(from.connection)
         };
@@ -522,7 +517,8 @@ impl Peers {
         Some(peer)
     }
 
-    /// Whether the cores are still applying items that `run` sent on a control connection.
+    /// Whether the cores are still applying changes that the peer `run` sent on a control
+    /// connection.
     fn is_applying_control_items(&self, run: RunId) -> bool {
         self.jobs.values().any(|job| match job.kind {
             JobKind::Apply { peer, .. } | JobKind::ApplyPolled { peer } => {
@@ -558,7 +554,6 @@ impl Peers {
         }
     }
 
-    /// Handles the reply to a [`PeerAction::Request`].
     pub fn on_reply(&mut self, now_ms: u64, number: u32, core: Core, reply: Reply) {
         self.reset_if_stalled(now_ms);
         let Some(mut job) = self.jobs.remove(&number) else { return };
@@ -569,7 +564,8 @@ impl Peers {
                 job.steps.push_back((core, Request::Changes));
             }
             (JobKind::Notify, Reply::Link(reply)) => self.on_link_reply(core, reply),
-            // Abort the repair: no page may be sent after core links were announced.
+            // Abort the repair: once the cores replicate on their own links, no page may be sent
+            // here.
             (JobKind::Repair { .. }, _) if self.uses_core_links => job.steps.clear(),
             (JobKind::Apply { mismatched, .. }, Reply::Applied { mismatched: slots_found }) => {
                 mismatched.extend(slots_found)
@@ -617,7 +613,7 @@ impl Peers {
         }
     }
 
-    /// Queues one page of a repair or transfer job for a node, or ends the job if the node is
+    /// Queues one page of a repair or transfer job for a node; ends the job if the node is
     /// unreachable. Returns true if the job must wait for queue capacity.
     fn send_page(
         &mut self,
@@ -645,7 +641,6 @@ impl Peers {
         })
     }
 
-    /// Handles a core's changes, calls to forward, digests and link reports.
     fn on_changes(&mut self, now_ms: u64, core: Core, reply: Reply) {
         let (items, digests, calls) = match reply {
             Reply::Changes { items, digests, calls } => (items, digests, calls),

@@ -9,17 +9,17 @@ use crate::key::ClientKey;
 use crate::limits::{DISTRO_COMPARE_MS, DISTRO_EXPIRY_MS, MEMBER_TIMEOUT_MS, SLOW_REDO_MS};
 use crate::naming::version::Flags;
 
-/// How much of the cluster this node can reach. A missing client may be on an unreachable member.
+/// How much of the cluster this node can reach. A missing client may be on an unreachable node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Visibility {
     /// This node has the instances of every member that may have clients.
     #[default]
     Complete,
-    /// Some member is unreachable from every node in this node's quorum.
+    /// A cluster member cannot be reached by any node of the quorum that this node belongs to.
     MemberUnreachable,
-    /// The instances of a running member do not arrive, or are being repaired.
+    /// A running member's instances are not being replicated here, or are being repaired.
     Incomplete,
-    /// This node is in contact with a quorum, but does not exchange instances with one.
+    /// This node is in contact with a quorum, but replicates instances with fewer nodes than that.
     Fragmented,
     /// This node has no contact with a quorum, in either direction.
     Isolated,
@@ -27,28 +27,28 @@ pub enum Visibility {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cause {
-    /// The client was redirected and has disconnected.
+    /// The client was told to reconnect to another server and has disconnected.
     Redirect { grace_ms: u64 },
-    /// The client's node has stopped or restarted, or its instances no longer arrive.
+    /// The client's node has stopped or restarted, or no longer replicates its instances here.
     Departure,
-    /// Like `Departure`, but the service would lose more than `nacre.naming.sudden-loss`.
+    /// The client's node departed, and the service would lose more than `nacre.naming.sudden-loss`.
     SuddenLoss,
-    /// An HTTP client that can use other nodes has stopped sending heartbeats.
+    /// An HTTP client that could fail over to other nodes has stopped sending heartbeats.
     HeartbeatTimeout { timeout_ms: u64 },
-    /// An HTTP client was dropped by its node, so another node may have taken it over. If that node
-    /// is unreachable, the client fails over to the quorum within its heartbeat timeout.
+    /// An HTTP client was dropped by its node, so another node may have taken it over. If that
+    /// other node is unreachable, the client reaches the quorum within its heartbeat timeout.
     Handover { timeout_ms: u64 },
-    /// A repair has revealed that a gRPC client has left its node, possibly for another one.
+    /// A replication repair showed that a gRPC client has left its node, possibly for another one.
     Repair,
 }
 
-/// The inputs of [`decide`] that describe one retained publication.
+/// The facts about one retained publication from which [`decide`] computes its expiry.
 #[derive(Debug, Clone, Copy)]
 pub struct Retained {
     pub cause: Cause,
-    /// The client's SDK re-registers only long after it has reconnected.
+    /// Whether the client's SDK re-registers its instances only long after reconnecting.
     pub is_slow_sdk: bool,
-    /// The `elapsed_ms` until which a large number of clients may still be registering again.
+    /// Time since last contact until which many clients may still be re-registering elsewhere.
     pub reconnect_until_ms: u64,
     /// Time since the client was last in contact.
     pub elapsed_ms: u64,
@@ -57,10 +57,10 @@ pub struct Retained {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Conditions {
     pub visibility: Visibility,
-    /// This node has the current instances of every voter, even if `visibility` is still within the
-    /// grace period after an outage.
+    /// Whether this node has the current instances of every voter. May be true while `visibility`
+    /// is still degraded by the grace period after an outage.
     pub is_synced: bool,
-    /// `nacre.naming.unreachable-retention-ms`.
+    /// How long to keep unreachable nodes' instances (`nacre.naming.unreachable-retention-ms`).
     pub retention_ms: u64,
 }
 
@@ -84,7 +84,7 @@ pub fn decide(retained: Retained, conditions: Conditions) -> ExpiryDecision {
         Cause::Repair => DISTRO_COMPARE_MS.max(reconnect_until_ms),
     };
     let for_visibility_ms = match (conditions.visibility, cause) {
-        // The client has timed out on its own node, and no other node has it.
+        // The client has timed out on its own node, and no other node has taken it over.
         (_, Cause::Handover { .. } | Cause::Repair) if conditions.is_synced => 0,
         // An isolated node rejects heartbeats, so its HTTP clients fail over to the majority.
         (Visibility::Complete, _)
@@ -103,7 +103,8 @@ pub fn decide(retained: Retained, conditions: Conditions) -> ExpiryDecision {
 }
 
 impl Retained {
-    /// Creates the inputs for an SDK that re-registers promptly, with `reconnect_until_ms` of zero.
+    /// Creates the expiry inputs for a promptly re-registering SDK, with no time to reconnect
+    /// added.
     pub fn new(cause: Cause, elapsed_ms: u64) -> Self {
         Self { cause, is_slow_sdk: false, reconnect_until_ms: 0, elapsed_ms }
     }
@@ -113,18 +114,18 @@ impl Retained {
     }
 }
 
-/// Schedules the sweeps that remove the publications of a departed node, or of this node's last
-/// run. All times are measured from the node's last message, or from the end of startup.
+/// Schedules the removal of the publications of a departed node, or of this node's previous run.
+/// Times count from the departed node's last message or the end of startup, respectively.
 #[derive(Debug, Clone, Copy)]
 pub struct Departure {
-    /// Which of the node's publications are still listed.
+    /// Which of the departed node's publications are still listed.
     stage: RetentionStage,
     guards_loss: bool,
-    /// Progress of the clients that register again; `None` until the publications were counted.
+    /// How many clients have re-registered elsewhere; `None` until the publications are counted.
     reconnects: Option<ReconnectProgress>,
     reconnect_until_ms: u64,
     next_count_ms: u64,
-    /// The next sweep for HTTP clients; `None` if none is left.
+    /// When idle HTTP clients are next swept; `None` if no sweep remains.
     idle_sweep_ms: Option<u64>,
 }
 
@@ -158,8 +159,8 @@ impl Departure {
         }
     }
 
-    /// Exports the schedule for a starting peer. Older releases read only the remaining times; a
-    /// time above `DISTRO_EXPIRY_MS` signals that clients are still reconnecting.
+    /// Exports the expiry schedule for a starting peer. Older releases read only the remaining
+    /// times, so a time above `DISTRO_EXPIRY_MS` tells them that clients are still reconnecting.
     pub fn export_schedule(&self, elapsed_ms: u64) -> ExpirySchedule {
         let is_returning = self.reconnects.is_some_and(ReconnectProgress::may_extend_retention);
         let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
@@ -180,7 +181,6 @@ impl Departure {
         self.reconnects.is_some_and(ReconnectProgress::has_many_outstanding)
     }
 
-    /// Returns the inputs of [`decide`] that determine when `stage` ends.
     fn inputs_for_stage(&self, stage: RetentionStage, elapsed_ms: u64) -> Retained {
         let is_guarded = self.guards_loss && stage != RetentionStage::All;
         Retained {
@@ -201,7 +201,7 @@ impl Departure {
         let ends = |stage: RetentionStage| {
             self.stage <= stage && self.inputs_for_stage(stage, elapsed_ms).has_expired(conditions)
         };
-        // Do not count the failure detection time, during which clients' heartbeats cannot succeed.
+        // Subtract the failure detection time, during which clients' heartbeats cannot succeed.
         let idle_ms = elapsed_ms.saturating_sub(MEMBER_TIMEOUT_MS);
         let is_idle_due = self.idle_sweep_ms.is_some_and(|at_ms| elapsed_ms >= at_ms)
             && Retained::new(Cause::HeartbeatTimeout { timeout_ms: 1 }, idle_ms)
@@ -214,8 +214,8 @@ impl Departure {
         }
     }
 
-    /// Records the result of a sweep: `guarded` services kept their instances, and `kept`
-    /// publications are left. Returns whether returning clients have extended the retention.
+    /// Records an expiry sweep in which `guarded` services were protected from sudden loss and
+    /// `kept` publications remained. Returns whether reconnecting clients extended the retention.
     pub fn on_swept(
         &mut self,
         elapsed_ms: u64,

@@ -1,4 +1,4 @@
-//! The resource kind of configs: their gray variants, history, baselines, changes and capacity.
+//! The replicated state of configs: gray releases, history, baselines, changes and capacity.
 
 mod apply;
 #[cfg(any(test, feature = "sim"))]
@@ -25,12 +25,12 @@ use crate::naming::fuzzy::NameChange;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A change of one config, sent to all cores. At most one per config and batch.
+/// A change of one config, sent to all cores. A Raft batch yields at most one per config.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigChange {
     pub key: ConfigKey,
     pub notifies: bool,
-    /// Set if the formal config was created or deleted.
+    /// Set if the regular (non-gray) config was created or deleted.
     pub presence: Option<NameChange>,
 }
 
@@ -45,17 +45,16 @@ pub struct Author {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removal {
     pub key: ConfigKey,
-    /// Name of the gray variant; empty for the formal config.
+    /// Name of the gray release; empty for the regular config.
     pub gray: Box<str>,
     pub at_ms: u64,
     pub author: Author,
 }
 
-/// A config that commands changed since the last [`Configs::take_changes`].
 #[derive(Debug)]
 pub(super) struct DirtyConfig {
     pub key: ConfigKey,
-    /// True if the formal config existed before the change.
+    /// Whether the regular (non-gray) config existed before the change.
     pub existed: bool,
     pub notifies: bool,
 }
@@ -110,7 +109,7 @@ pub(super) struct Configs {
     pub capacities_published: bool,
     pub dirty: Vec<DirtyConfig>,
     pub removals: Vec<Removal>,
-    /// Loaded history rows that are not sorted yet: (number, time, size, config).
+    /// Loaded history rows, not yet sorted, as (number, time, size, config key).
     unsorted: Vec<(u64, u64, RowSize, ConfigKey)>,
     preload: preload::Preload,
     pub private: PrivateIndex,
@@ -194,8 +193,8 @@ impl ResourceKind for Configs {
             Table::Config => {
                 let name = record::read_config_key(key)?;
                 let mut formal = record::read_config(value)?;
-                // Readers keep the old tables while a snapshot is loaded. Sharing unchanged content
-                // with them keeps the state from being in memory twice.
+                // Share unchanged content with the tables that readers still use while a snapshot
+                // loads, so that it is not in memory twice.
                 let visible = cx.tables.get_any(name).and_then(|entry| entry.formal.clone());
                 formal = visible.filter(|visible| *visible == formal).unwrap_or(formal);
                 self.load_entry(ConfigKey::from_valid(name), cx, |entry| {
@@ -218,7 +217,7 @@ impl ResourceKind for Configs {
             Table::History => {
                 let number = record::read_history_key(key)?;
                 let (row, _, weight) = record::read_history(value)?;
-                // Shares the key of the config, if the config still exists.
+                // Reuse the config's key allocation, if the config still exists.
                 let key = match self.entries.get(row.name) {
                     Some(entry) => entry.key.clone(),
                     None => ConfigKey::from_valid(row.name),
@@ -311,7 +310,7 @@ impl Command<'_> {
 }
 
 impl Configs {
-    /// Returns the config changes of the applied batch, which every core must be notified of.
+    /// Returns the config changes made by the applied Raft batch, for notifying every core.
     pub fn take_changes(&mut self, scope: StateScope) -> Arc<[ConfigChange]> {
         self.removals.clear();
         if !scope.includes::<Self>() {
@@ -353,11 +352,11 @@ impl Configs {
         self.store_entry(entry, cx);
     }
 
-    /// Replaces a config, or removes it if it has no variant.
+    /// Replaces a config, or removes it if it has neither regular content nor a gray release.
     fn store_entry(&mut self, entry: Entry, cx: &mut ApplyContext) {
         let name = entry.key.name();
         let is_empty = entry.formal.is_none() && entry.grays.is_empty();
-        // With an external database, configs in the log are not served.
+        // With an external database, the configs in the Raft log are not served.
         if cx.scope.includes::<Self>() {
             let old = self.entries.get(name).map(|old| footprint::config(old));
             let new = if is_empty { Amount::default() } else { footprint::config(&entry) };

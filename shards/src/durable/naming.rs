@@ -4,8 +4,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{NAME_PART_BYTES_MAX, ServiceKey};
 use crate::naming::host::Host;
 
-/// A change of services or persistent instances. Fields and sizes are validated before it is
-/// proposed; existence is checked when it is applied.
+/// A naming change. It is validated before it is proposed; existence is checked when it is applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NamingChange<'a> {
     /// Registers a persistent instance, or replaces the one with the same address.
@@ -22,7 +21,7 @@ pub enum NamingChange<'a> {
     SetHealth {
         changes: HealthChanges<'a>,
     },
-    /// Creates a service explicitly, if its settings are still at `if_revision` (0: no settings).
+    /// Creates a service if its settings have revision `if_revision` (0: it has no settings).
     Create {
         service: ServiceRef<'a>,
         if_revision: u64,
@@ -33,12 +32,11 @@ pub enum NamingChange<'a> {
         service: ServiceRef<'a>,
         settings: SettingsDraft<'a>,
     },
-    /// Removes a service's settings, if they are still at `if_revision` and it has no instances.
+    /// Removes a service's settings if they are at `if_revision` and the service has no instances.
     Remove {
         service: ServiceRef<'a>,
         if_revision: u64,
     },
-    /// Sets the health checks and metadata of one cluster.
     SetCluster {
         service: ServiceRef<'a>,
         cluster: ClusterDraft<'a>,
@@ -69,11 +67,11 @@ pub struct EncodedInstance<'a>(pub &'a [u8]);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SettingsDraft<'a> {
-    /// The bits of an `f32`.
+    /// The service's protection threshold, as the bits of an `f32`.
     pub protect_threshold_bits: u32,
-    /// A JSON object with string values.
+    /// The metadata, as a JSON object with string values.
     pub metadata: &'a str,
-    /// A JSON object with its `type`.
+    /// The service's instance selector, as a JSON object with a `type` field.
     pub selector: &'a str,
 }
 
@@ -82,9 +80,9 @@ pub struct ClusterDraft<'a> {
     pub name: &'a str,
     pub check_port: i32,
     pub use_instance_port: bool,
-    /// A JSON object with its `type`.
+    /// The health checker, as a JSON object with a `type` field.
     pub checker: &'a str,
-    /// A JSON object with string values.
+    /// The cluster's metadata, as a JSON object with string values.
     pub metadata: &'a str,
 }
 
@@ -102,10 +100,10 @@ pub enum EditMode {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct OverrideEdit<'a> {
     pub mode: EditMode,
-    /// The bits of an `f64`.
+    /// The instance weight, as the bits of an `f64`.
     pub weight_bits: Option<u64>,
     pub enabled: Option<bool>,
-    /// A JSON object with string values. `None`: not specified.
+    /// The metadata as a JSON object with string values; `None` if it was not specified.
     pub metadata: Option<&'a str>,
 }
 
@@ -125,7 +123,7 @@ pub struct HealthChange<'a> {
     pub revision: u64,
 }
 
-/// Identifies an instance, with the expected revision of its override (0 where it is not checked).
+/// Identifies an instance and the expected revision of its metadata override (0: unchecked).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceRef<'a> {
     pub ip: &'a str,
@@ -213,7 +211,7 @@ impl<'a> HealthChanges<'a> {
         Self(list)
     }
 
-    /// Stops at the first invalid entry; `NamingChange::read` rejects such lists.
+    /// Stops at the first invalid entry, but `NamingChange::read` has already rejected such lists.
     pub fn iter(self) -> impl Iterator<Item = HealthChange<'a>> {
         decode_list(self.0, HealthChange::read)
     }
@@ -224,7 +222,7 @@ impl<'a> InstanceRefs<'a> {
         Self(list)
     }
 
-    /// Stops at the first invalid entry; `NamingChange::read` rejects such lists.
+    /// Stops at the first invalid entry, but `NamingChange::read` has already rejected such lists.
     pub fn iter(self) -> impl Iterator<Item = InstanceRef<'a>> {
         decode_list(self.0, InstanceRef::read)
     }
@@ -242,7 +240,7 @@ fn decode_list<'a, T>(
     })
 }
 
-/// Reads a list and checks that all its entries are valid. Returns its bytes.
+/// Validates every entry of an encoded list, and returns the list's bytes.
 fn read_list<'a, T>(
     reader: &mut Reader<'a>,
     read: fn(&mut Reader<'a>) -> Result<T, DecodeError>,
@@ -346,7 +344,7 @@ pub(crate) fn write_override_values(
     }
 }
 
-/// Weight, enabled and metadata, as in [`write_override_values`].
+/// An instance's overridden weight, `enabled` flag and metadata; see [`write_override_values`].
 type OverrideValues<'a> = (Option<u64>, Option<bool>, Option<&'a str>);
 
 pub(crate) fn read_override_values<'a>(

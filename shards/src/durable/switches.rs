@@ -10,7 +10,7 @@ use crate::naming::switches::SwitchValues;
 use bytes::Bytes;
 use nacre_proto::code::Code;
 
-/// The record's key in [`Table::Global`].
+/// The key of the switches record in [`Table::Global`].
 const KEY: &[u8] = b"switches";
 
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! The settings, timers, queues and counters of a `HomeState`. They hold no per-client state.
+//! The settings, timers, queues and counters of a `HomeState`, excluding per-client state.
 
 use crate::config::table::Tables;
 use crate::counts::Counters;

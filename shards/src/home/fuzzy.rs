@@ -1,9 +1,8 @@
-//! Messages to fuzzy (pattern) watchers: an initial sync in batches, then added and removed names.
+//! Notifies fuzzy (pattern) watchers: an initial sync in batches, then added and removed names.
 //!
-//! Matching names are found elsewhere: for services by the core that holds the namespace's
-//! directory, for configs by a scan of the tables. This module keeps the watchers; `delivery` keeps
-//! their unacknowledged messages. [`FuzzyModule`] defines the names, message formats and timing of
-//! services and configs.
+//! This module tracks the watchers, and `delivery` their unacknowledged messages. Matching services
+//! are found by the core that holds the namespace's directory, matching configs by a table scan.
+//! [`FuzzyModule`] defines the names, message formats and timing of each.
 //!
 //! Invariant: [`FuzzyWatches`] lists a connection under a pattern exactly while that watch is
 //! active in the connection's record.
@@ -41,7 +40,6 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 use ahash::RandomState;
 use std::num::NonZeroU64;
 
-/// A module that has fuzzy watches: naming or config.
 pub trait FuzzyModule {
     type Name: MatchableName + Ord;
     const KIND: ResourceKind;
@@ -78,7 +76,7 @@ impl FuzzyModule for Services {
             finish_delay_ms: 500,
             finish_batches: 1,
             ack_timeout_ms: u64::from(settings.push_timeout_ms),
-            // The interval of Nacos' push task.
+            // Equals the interval at which Nacos runs its push task.
             retry_delay_ms: 100,
             backoff_step_ms: 0,
             retries_max: None,
@@ -146,7 +144,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         self.patterns.stop();
     }
 
-    /// Adds an inactive watch. Call it before the matching names are looked up.
+    /// Adds a fuzzy watch that is not active yet. Call it before the matching names are looked up.
     pub(crate) fn watch(
         &mut self,
         cx: &mut Context,
@@ -168,7 +166,6 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         Ok(())
     }
 
-    /// Removes a watch, if there is one, with its pending messages.
     pub(crate) fn unwatch(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return };
         let Some(at) = fuzzy.watch_index(pattern) else { return };
@@ -178,7 +175,6 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Removes the watches of a closed connection.
     pub(crate) fn remove_connection(
         &mut self,
         cx: &mut Context,
@@ -220,7 +216,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         Ok(())
     }
 
-    /// Activates a watch: names that are added or removed from now on are sent.
+    /// From now on, the watcher is notified of added and removed names that match `pattern`.
     pub(crate) fn activate(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return };
         if let Some(at) = fuzzy.watch_index(pattern)
@@ -230,7 +226,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Resends each pending name change with the state that `current` returns for it.
+    /// Resends each pending name change, with the name's state looked up again through `current`.
     pub(crate) fn resend_pending_changes(
         &mut self,
         cx: &mut Context,
@@ -343,7 +339,6 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Queues a connection, so that [`Self::send_due_messages`] sends its due messages.
     pub(crate) fn mark_ready(&mut self, cx: &mut Context, slot: u32) {
         if cx.env.phase == Phase::Stopping {
             return;
@@ -369,7 +364,6 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Schedules a connection's next message: immediately if it is due, otherwise with a timer.
     fn schedule_next(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         let Some(due) = fuzzy.next_due_ms() else { return };
@@ -393,7 +387,6 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         Ok(())
     }
 
-    /// Ends the fuzzy watches that the connection's user is no longer permitted to have.
     pub(crate) fn end_forbidden_watches(
         &mut self,
         cx: &mut Context,

@@ -44,7 +44,7 @@ pub struct Subscriptions<M: PushModule> {
     filters: M::Filters,
     /// Bytes of push bodies built for a single subscriber in this event-loop iteration.
     copied_bytes: usize,
-    /// Indexes of the subscriptions that are withheld for lack of permission.
+    /// Indexes of the subscriptions that get no pushes because their user lacks permission.
     withheld: Vec<u32>,
 }
 

@@ -31,8 +31,7 @@ pub struct RawAddress {
     pub cluster: String,
 }
 
-/// A client that polls a service's instances, and receives changes by UDP between polls
-/// (`owner/poller.rs`). `user` is `None` while authentication is off.
+/// A client that polls instances and gets UDP pushes in between. `user` is `None` without auth.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Poller {
     pub to: SocketAddr,
@@ -41,11 +40,11 @@ pub struct Poller {
     pub agent: Box<str>,
 }
 
-/// What must exist for an instance listing to succeed. Only `Nothing` follows links to other
-/// namespaces.
+/// What must exist for an instance listing to succeed. Only the `Nothing` variant includes
+/// instances of linked services in other namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ExistenceCheck {
-    /// A client's read: includes the linked sources in use, and lists an unknown service as empty.
+    /// For client reads: includes linked namespaces' instances; an unknown service lists as empty.
     Nothing,
     /// Lists only the service's own instances; an unknown service is listed as empty.
     OwnOrEmpty,
@@ -74,7 +73,7 @@ impl Case {
     }
 }
 
-/// A page of a list; pages count from 1.
+/// Selects one page of a list. Page numbers start at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Page {
     pub page_no: i64,
@@ -102,12 +101,12 @@ pub enum Call {
         address: RawAddress,
         ephemeral: bool,
     },
-    /// Deregister an ephemeral instance only if it is a mirror of `nacre bridge`.
+    /// Deregisters an ephemeral instance only if `nacre bridge` copied it from another server.
     DeregisterMirror {
         name: RawName,
         address: RawAddress,
     },
-    /// Change an instance as an administrator.
+    /// Changes an instance's attributes on behalf of an administrator.
     Edit {
         name: RawName,
         address: RawAddress,
@@ -141,13 +140,13 @@ pub enum Call {
         name: RawName,
         address: RawAddress,
     },
-    /// A heartbeat. With `instance`, an unknown instance is registered.
+    /// A heartbeat. If the instance is unknown and `instance` is given, it is registered.
     Heartbeat {
         name: RawName,
         address: RawAddress,
         instance: Option<Instance<'static>>,
     },
-    /// List instances. With `poller`, the caller also gets changes by datagram.
+    /// Lists instances. With `poller`, the caller also gets later changes pushed over UDP.
     List {
         name: RawName,
         clusters: String,
@@ -155,7 +154,7 @@ pub enum Call {
         needs: ExistenceCheck,
         poller: Option<Poller>,
     },
-    /// Reads a service's own instances and the linked sources in other namespaces.
+    /// Reads a service's own instances and the services linked to it from other namespaces.
     Sources {
         name: RawName,
     },
@@ -173,15 +172,15 @@ pub enum Call {
         page_size: i64,
         hidden: Option<HiddenItems>,
     },
-    /// Services of a namespace whose group and name contain these texts.
+    /// Finds the services of a namespace whose group and name contain the given substrings.
     Search {
         name: RawName,
         case: Case,
         page_no: i64,
         page_size: i64,
     },
-    /// Finds at most two services by their DNS labels ([`crate::naming::labels`]). With an empty
-    /// service name it finds groups; with an empty group as well, the namespace.
+    /// Finds at most two services by their DNS labels ([`crate::naming::labels`]). An empty service
+    /// name searches for groups instead; if the group is empty too, for the namespace.
     FindByLabels {
         name: RawName,
     },
@@ -197,7 +196,6 @@ pub enum Call {
     Delete {
         name: RawName,
     },
-    /// A service's settings and clusters, and optionally its instances.
     Service {
         name: RawName,
         with_instances: bool,
@@ -207,17 +205,16 @@ pub enum Call {
     Lock(Box<message::lock::LockCall>),
     /// A command for the Raft log, encoded by [`crate::durable::command::Command::encode`].
     Propose(Bytes),
-    /// An operator's query of one core.
+    /// An operator's diagnostic query about one core's state.
     Inspection {
         core: Core,
         query: Box<Inspection>,
     },
-    /// Make clients of one home core reconnect to another server.
+    /// Makes clients that are connected to `core` reconnect to another server.
     Reset {
         core: Core,
         reset: Box<Redirect>,
     },
-    /// A Distro replication request to one owner core.
     Distro {
         core: Core,
         request: Box<distro::Request>,

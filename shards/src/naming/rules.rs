@@ -5,39 +5,37 @@ use crate::health::policy::Policy;
 /// The effective settings of the naming module. The defaults are those of Nacos.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NamingSettings {
-    /// `nacos.core.param.check.enabled`.
+    /// Whether request parameters are validated (`nacos.core.param.check.enabled`).
     pub param_check: bool,
-    /// `nacos.naming.service.metadata.length`: UTF-16 units of all keys and values of one instance.
+    /// `nacos.naming.service.metadata.length`: maximum metadata size per instance, in UTF-16 units.
     pub metadata_units_max: usize,
-    /// `nacos.naming.fuzzy.watch.max.pattern.count`: patterns of one namespace.
+    /// `nacos.naming.fuzzy.watch.max.pattern.count`: maximum fuzzy watch patterns per namespace.
     pub fuzzy_patterns_max: usize,
-    /// `nacos.naming.fuzzy.watch.max.pattern.match.service.count`: names kept per pattern.
+    /// `nacos.naming.fuzzy.watch.max.pattern.match.service.count`: maximum matches per pattern.
     pub fuzzy_matches_max: usize,
-    /// `nacos.naming.clean.empty-service.interval`: time between two scans, ms.
+    /// `nacos.naming.clean.empty-service.interval`: time between scans for empty services, in ms.
     pub empty_scan_ms: u64,
-    /// `nacos.naming.clean.empty-service.expired-time`: minimum age of an empty service, ms.
+    /// `nacos.naming.clean.empty-service.expired-time`: how long an empty service is kept, in ms.
     pub empty_expired_ms: u64,
-    /// `nacos.naming.clean.expired-metadata.interval`: time between two scans for overrides of
-    /// instances that are not registered, ms.
+    /// `nacos.naming.clean.expired-metadata.interval`: how often, in ms, to scan for metadata
+    /// overrides whose instance is no longer registered.
     pub metadata_scan_ms: u64,
-    /// `nacos.naming.clean.expired-metadata.expired-time`: how long unused settings and overrides
-    /// are kept, ms.
+    /// `nacos.naming.clean.expired-metadata.expired-time`: lifetime of unused metadata, in ms.
     pub expired_metadata_ms: u64,
     /// `defaultPushCacheMillis`: the `cacheMillis` sent to clients.
     pub cache_ms: u64,
     /// `nacos.naming.expireInstance`: whether an instance without heartbeats is removed after its
-    /// own timeout. If not, it is removed only with its client.
+    /// own timeout. If false, it is removed only when its client expires.
     pub expire_instance: bool,
     /// `nacos.naming.client.expired.time`: time without heartbeats until a client is removed.
     pub client_expired_ms: u32,
-    /// `nacre.naming.sudden-loss`: the share of a service's instances that the loss of a node may
-    /// remove at once. If more would be removed, they are retained for another expiry period.
+    /// `nacre.naming.sudden-loss`: the largest fraction of a service's instances that a node
+    /// failure may remove at once. Above it, the instances are kept for another expiry period.
     pub sudden_loss: f32,
-    /// `nacre.naming.redirect-grace-ms`: how long the instances of a redirected client stay listed
-    /// after its connection has ended.
+    /// `nacre.naming.redirect-grace-ms`: how long a client's instances stay listed after it was
+    /// redirected to another server and has disconnected.
     pub redirect_grace_ms: u64,
     pub index_dns_labels: bool,
-    /// The addresses that health checks may connect to.
     pub probe_policy: Policy,
 }
 

@@ -1,5 +1,4 @@
-//! Builds the JSON of responses and pushes of the config module (`config.md` 4 to 7). Contents are
-//! stored escaped in a [`Variant`] and are not copied.
+//! Builds config responses and pushes (`config.md` 4 to 7) without copying [`Variant`] content.
 
 use crate::config::entry::{RESPONSE_PREFIX, Variant};
 use crate::durable::answer::{CommandReply, CommitError};
@@ -23,7 +22,7 @@ pub fn query_response(variant: &Variant) -> Body {
     Body::new("ConfigQueryResponse", json)
 }
 
-/// `ConfigQueryResponse` for a missing config. `tag` is the one that the query requested.
+/// Builds the `ConfigQueryResponse` for a missing config, echoing the requested `tag`.
 pub fn not_found_response(tag: Option<&str>) -> Body {
     let mut out =
         br#"{"resultCode":500,"errorCode":300,"message":"config data not exist""#.to_vec();
@@ -53,7 +52,7 @@ pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, Commit
             Body::new(kind.response_kind(), Json::Static(SUCCESS))
         }
         Ok(CommandReply::Rejected(rejection)) => {
-            // On gRPC only capacity errors keep their own code.
+            // Over gRPC, only quota errors keep their specific error code.
             let code = match rejection.code {
                 Code::ClusterQuotaReached
                 | Code::GroupQuotaReached
@@ -72,8 +71,7 @@ pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, Commit
     }
 }
 
-/// `ConfigChangeBatchListenResponse`: the contexts whose config differs from the client's copy,
-/// with the tenant as the client sent it.
+/// Builds the `ConfigChangeBatchListenResponse` of changed configs, echoing each tenant as sent.
 pub fn changed_configs<'a, 'b: 'a>(contexts: impl Iterator<Item = &'a ListenContext<'b>>) -> Body {
     let mut out = br#"{"resultCode":200,"errorCode":0,"changedConfigs":["#.to_vec();
     for (at, context) in contexts.enumerate() {
@@ -99,12 +97,11 @@ pub fn changed_configs<'a, 'b: 'a>(contexts: impl Iterator<Item = &'a ListenCont
     Body::new("ConfigChangeBatchListenResponse", Json::Owned(out))
 }
 
-/// `ConfigFuzzyWatchResponse` for a successful watch or cancel.
 pub fn fuzzy_watch_ok() -> Body {
     Body::new("ConfigFuzzyWatchResponse", Json::Static(SUCCESS))
 }
 
-/// `ConfigChangeNotifyRequest`. The tenant is omitted for clients that listened with a blank one.
+/// Builds a `ConfigChangeNotifyRequest`, omitting the tenant if the client listened without one.
 pub fn change_notify_push(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
     let name = key.name();
     let mut out = request_prefix(request_id);
@@ -120,7 +117,7 @@ pub fn change_notify_push(request_id: u64, key: &ConfigKey, with_tenant: bool) -
     Body::new("ConfigChangeNotifyRequest", Json::Owned(out))
 }
 
-/// `ClientConfigMetricRequest`. With a group key, also requests the client's copies of that config.
+/// Builds a `ClientConfigMetricRequest`. With `config`, it also asks for the client's copies of it.
 pub fn client_metrics_push(request_id: u64, config: Option<&str>) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"metricsKeys\":[");
@@ -146,7 +143,7 @@ pub fn group_key(key: &ConfigKey) -> String {
     parts.map(escaped).join("+")
 }
 
-/// `ConfigFuzzyWatchSyncRequest`. An initial sync ends with no contexts and batch numbers of 0.
+/// Builds a `ConfigFuzzyWatchSyncRequest`. The last of an initial sync is empty, with batch 0 of 0.
 pub fn fuzzy_sync_push(request_id: u64, sync: &response::naming::FuzzySync<'_, ConfigKey>) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(b",\"groupKeyPattern\":");

@@ -52,7 +52,7 @@ pub enum Input {
         ticket: u32,
         call: Call,
     },
-    /// A committed batch. Like `Proposed`, it is delivered only to the Raft core.
+    /// A committed batch of Raft entries. Delivered only to the core that runs Raft.
     Applied {
         changes: Arc<[ConfigChange]>,
         slots: Arc<[u32]>,
@@ -160,7 +160,6 @@ impl SimulatedCore {
         }
     }
 
-    /// Accepts a connection in the lowest free slot.
     pub fn accept(&mut self, client: usize) -> ConnKey {
         let free = self.slots.iter().position(|slot| slot.client.is_none());
         let at = free.unwrap_or_else(|| {
@@ -174,7 +173,7 @@ impl SimulatedCore {
         ConnKey { home, slot: at as u32, generation: slot.generation }
     }
 
-    /// The client of a connection whose transport is not closed.
+    /// The simulated client of a connection; `None` if the connection is closed.
     pub fn client_of(&self, conn: ConnKey) -> Option<usize> {
         let slot = self.slots.get(conn.slot as usize)?;
         slot.client.filter(|_| slot.generation == conn.generation)

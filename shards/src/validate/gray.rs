@@ -9,7 +9,7 @@ use crate::naming::check::is_longer_than;
 use crate::validate::config::{has_only_legal_chars, truncate_text};
 use nacre_proto::code::Code;
 
-/// The size of the column `gray_name` in Nacos, in UTF-16 units.
+/// The length limit of Nacos' `gray_name` database column, in UTF-16 code units.
 const NAME_UNITS_MAX: usize = 128;
 
 pub fn validate_gray_name(name: &str) -> Result<&str, CallError> {
@@ -22,8 +22,7 @@ pub fn validate_gray_name(name: &str) -> Result<&str, CallError> {
     Ok(name)
 }
 
-/// Validates a named gray release. Fails for an invalid name or expression, an unknown rule type or
-/// version, or a name or priority reserved for another type.
+/// Validates a named gray release's name, priority, expression, and rule type and version.
 pub fn validate_gray_release(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
     let name = validate_gray_name(&gray.name)?;
     let Some(kind) = RuleKind::from_name(&gray.rule_type, &gray.version) else {
@@ -50,7 +49,7 @@ pub fn validate_gray_release(gray: &NamedGray) -> Result<GrayDraft<'_>, CallErro
     })
 }
 
-/// Rejects the names and priorities reserved for the releases that `betaIps` and `tag` create.
+/// Rejects gray release names and priorities that are reserved for `betaIps` and `tag` publishes.
 fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), CallError> {
     for (owner, rule_type, has_reserved_name) in [
         (RuleKind::Beta, "beta", name == BETA),

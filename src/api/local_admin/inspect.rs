@@ -25,7 +25,6 @@ pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
     (to_text(&description), code)
 }
 
-/// Formats a JSON description as indented text, one line per field.
 pub fn to_text(description: &Value) -> String {
     yaml_lines(description).join("\n") + "\n"
 }

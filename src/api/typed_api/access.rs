@@ -23,7 +23,7 @@ pub struct Caller<'a> {
     pub api: &'a TypedApi,
     pub metadata: &'a CallMetadata,
     pub peer: IpAddr,
-    /// `None` for calls that do not wait, and while authentication is off.
+    /// The permission to recheck later; `None` for calls that do not wait, or if auth is off.
     pub grant: Option<&'a Grant>,
 }
 

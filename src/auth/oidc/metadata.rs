@@ -13,8 +13,7 @@ use serde_json::{Map, Value};
 
 pub type TokenPayload = Map<String, Value>;
 
-/// The JWT header parameters that nacre uses. Unlike the library's header type, this one ignores
-/// other parameters of any type (RFC 7515, 4).
+/// The JWT header. Unlike the library's type, it ignores all unused parameters (RFC 7515, 4).
 #[derive(Deserialize)]
 struct Header {
     alg: Algorithm,
@@ -147,7 +146,6 @@ fn decode_token_part<T: DeserializeOwned>(part: &str) -> Option<T> {
     serde_json::from_slice(&URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 
-/// Whether `aud`, a string or an array, contains one of the audiences.
 fn has_audience(payload: &TokenPayload, audiences: &[String]) -> bool {
     let is_accepted = |named: &Value| audiences.iter().any(|audience| named == audience);
     match payload.get("aud") {
@@ -156,7 +154,6 @@ fn has_audience(payload: &TokenPayload, audiences: &[String]) -> bool {
     }
 }
 
-/// Parses a JWT timestamp in seconds, dropping any fraction.
 fn parse_timestamp(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_f64().filter(|at| *at >= 0.0).map(|at| at as u64))
 }

@@ -1,8 +1,6 @@
-//! Checks in the servers' histories that a change of a config descends from its baseline.
-//!
-//! A newer revision alone is no proof. A restored server issues new revisions for edits of outdated
-//! content, and an outdated baseline cannot show that the target already had the change and has
-//! since reverted it.
+//! Checks, in both servers' histories, that a config change was made on top of its sync baseline. A
+//! newer revision is no proof: a restored server issues new revisions for edits of old content, and
+//! an old baseline cannot show that the target already had the change and has since reverted it.
 
 use super::journal::Digest;
 use super::options::index;
@@ -38,7 +36,7 @@ pub fn find_history_conflict(
     if !had_digest(source, replaced)? {
         return Ok(Some(Conflict::RolledBack(source)));
     }
-    // History rows are compared by content, so they cannot detect a reverted change of attributes.
+    // History rows are compared by content only, so a reverted attribute change goes undetected.
     let written = observed.version(source).digest.filter(|it| it.content != replaced.content);
     let was_reverted = written.map(|digest| had_digest(target, digest)).transpose()?;
     Ok((was_reverted == Some(true)).then_some(Conflict::BothChanged))

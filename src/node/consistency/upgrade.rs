@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until the cluster version reaches the highest that this node allows.
+/// Raises the cluster version until it reaches the highest that this node allows.
 pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     let mut reported = Vec::new();
     while replica.cluster_version() < group.max_version() {
@@ -29,14 +29,14 @@ pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     }
 }
 
-/// Returns the addresses of the members that prevent a higher version.
+/// Tries to raise the cluster version. Returns the addresses of the members that prevent it.
 async fn try_raise_version(group: &Group<Replica>, current: u16) -> Vec<String> {
     let roster = group.member_list();
     let versions = group.query_max_versions(&roster.peers).await;
     let is_blocking = |node| versions.get(node).is_none_or(|version| *version <= current);
     let blocking = roster.peers.iter().filter(|(node, _)| is_blocking(*node));
     let blocking: Vec<String> = blocking.map(|(_, address)| address.clone()).collect();
-    // Require an unchanged roster: a member added during the query has not reported its version.
+    // Require unchanged membership: a member added during the query has not reported its version.
     if blocking.is_empty() && !roster.voters.is_empty() && group.member_list() == roster {
         let version = versions.into_values().fold(group.max_version(), u16::min);
         if let Err(error) = group.propose_and_wait(Command::RaiseVersion { version }.encode()).await

@@ -1,7 +1,6 @@
-//! Validates a config's content against its type (`wire/plugins.md` 8.3).
-//!
-//! Only unparsable content is rejected. Nacos' plugin also rejects YAML with a top-level list,
-//! multi-document YAML, and all content of type `toml` or `unset`.
+//! Validates a config's content against its type (`wire/plugins.md` 8.3). Only unparsable content
+//! is rejected, whereas Nacos' plugin also rejects YAML with a top-level list, multi-document YAML,
+//! and all content of type `toml` or `unset`.
 
 mod json;
 mod toml;
@@ -42,7 +41,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// A content does not have the format of its type. The message starts with Nacos' text.
+/// The content does not match its config type. The message starts with Nacos' error text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("content of publish content is not consistent with type: {0}")]
 pub struct FormatError(pub Problem);
@@ -110,7 +109,7 @@ fn duplicate_property_keys(content: &str) -> Result<Vec<Problem>, Problem> {
     Ok(problems)
 }
 
-/// Requires only one tag, because browsers accept any text as HTML.
+/// Accepts any content that has at least one tag, because browsers parse any text as HTML.
 fn check_html(content: &str) -> Result<(), Problem> {
     let has_tag = content.split_once('<').is_some_and(|(_, rest)| rest.contains('>'));
     if has_tag { Ok(()) } else { Err(Problem::at_offset(content, 0, "no tag found")) }

@@ -34,18 +34,17 @@ pub const UNKNOWN_PEER: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
 pub struct PendingUnaryCall {
     pub stream: u32,
     pub kind: Kind,
-    /// When its bytes were received, in nanoseconds of the core's clock.
+    /// When the message was received, in nanoseconds of the core's clock.
     pub at_ns: u64,
 }
 
 /// Work that is postponed until the gRPC state machine has returned, to avoid re-entering it.
 #[derive(Debug, Default)]
 pub struct PostponedActions {
-    /// Responses that need no shard, by stream and in order.
+    /// Responses produced without the shard, each with its stream ID, in sending order.
     pub responses: Vec<(u32, standard::StandardResponse)>,
     /// Whether the client ended its bidirectional stream, which counts as a disconnect.
     pub stream_ended: bool,
-    /// Total number of dropped stream messages.
     pub dropped: u64,
 }
 
@@ -58,7 +57,7 @@ pub struct IncomingHandler<'a> {
     pub shard: &'a mut Shard,
     pub effects: &'a mut Effects,
     pub new_calls: &'a mut Vec<PendingUnaryCall>,
-    /// Calls from earlier reads that await another core.
+    /// Calls from earlier socket reads that are waiting for another core's reply.
     pub pending_calls: &'a mut Vec<PendingUnaryCall>,
     pub push_stream: &'a mut Option<NonZeroU32>,
     pub authenticator: &'a Authenticator,
@@ -240,7 +239,6 @@ impl IncomingHandler<'_> {
         handler(PayloadCall { payload: &payload, response_kind, peer, connection, stream });
     }
 
-    /// Logs a message received from a monitored client.
     fn log_received(&self, message: &[u8]) {
         let (id, payload) = (self.shard.connection_id(self.conn), PayloadView::decode(message));
         if let (Some(id), Ok(payload)) = (id, payload) {

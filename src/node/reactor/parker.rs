@@ -8,7 +8,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Puts one core to sleep and wakes it. Belongs to the core's thread.
+/// Puts one core to sleep and wakes it. Used only on that core's thread.
 pub struct Parker {
     core_waker: Arc<CoreWaker>,
     epoch: Epoch,

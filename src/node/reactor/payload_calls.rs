@@ -1,8 +1,6 @@
-//! Nacos gRPC requests that a task handles instead of the shard: those of the AI registry, and the
-//! hashing of large configs.
-//!
-//! The task may call the shard on behalf of the request's connection. Such a call has an even
-//! stream number, which no client can use, so its response returns to the task.
+//! Nacos gRPC requests that a task handles instead of the shard: AI registry requests, and hashing
+//! of large configs. A task may call the shard on behalf of the request's connection. Such a call
+//! has an even stream ID, which no client can use, so its response is routed back to the task.
 
 use crate::hooks::hash_content;
 use nacre_proto::payload::PayloadView;
@@ -28,7 +26,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// Contents up to this size are hashed inline, which takes half a millisecond.
 const INLINE_HASH_BYTES_MAX: usize = 256 << 10;
 
-/// Spawns a task for a request. Must limit its tasks, because nothing else bounds the queues here.
+/// Spawns a task for a request. It must cap its own task count, since these queues are unbounded.
 pub type PayloadHandler = Box<dyn Fn(PayloadCall<'_>)>;
 
 /// An unauthenticated request from a connection that has completed its setup.
@@ -45,7 +43,7 @@ pub(super) enum PayloadOutput {
     Call { publisher: Option<Subject>, author: Option<Box<str>>, request: Box<Request<'static>> },
 }
 
-/// One core's Nacos gRPC requests that tasks handle; cheap to clone.
+/// A cheaply cloned handle to a core's Nacos gRPC requests that run as tasks, not in the shard.
 #[derive(Clone)]
 pub struct PayloadCalls(Rc<PayloadCallsInner>);
 
@@ -69,7 +67,6 @@ impl PayloadCalls {
         Self(Rc::new(PayloadCallsInner { core_waker, handler, output, pending, last_stream }))
     }
 
-    /// Sets the handler, unless one is already set.
     pub fn set_handler(&self, handler: PayloadHandler) {
         self.0.handler.get_or_init(|| handler);
     }
@@ -82,8 +79,8 @@ impl PayloadCalls {
         ConnectionHandle { calls: self.clone(), conn }
     }
 
-    /// Defers a large config publish until a task has hashed its content, and returns any other
-    /// message unchanged. The memory budget bounds these tasks.
+    /// Defers a large config publish until a task has hashed its content; returns any other message
+    /// unchanged. The node's memory budget limits the number of hashing tasks.
     #[inline]
     pub(super) fn defer_large_publish<'a>(&self, message: Message<'a>) -> Option<Message<'a>> {
         match message {
@@ -126,7 +123,6 @@ impl PayloadCalls {
     }
 }
 
-/// A handle through which a handler task accesses a client's connection.
 #[derive(Clone)]
 pub struct ConnectionHandle {
     calls: PayloadCalls,
@@ -150,8 +146,8 @@ impl ConnectionHandle {
         self.send(stream, PayloadOutput::Response(body));
     }
 
-    /// Passes a request to the shard as if this connection had sent it, without checking
-    /// permissions. The connection is closed when `user` is revoked. `None` after a timeout.
+    /// Passes a request to the shard on behalf of this connection, without a permission check. The
+    /// connection is closed if `user` is later revoked. Returns `None` on timeout.
     pub async fn call(&self, user: Option<Subject>, request: Request<'static>) -> Option<Body> {
         let shared = &self.calls.0;
         let stream = shared.last_stream.get().checked_add(2).unwrap_or(2);

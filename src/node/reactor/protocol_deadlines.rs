@@ -1,5 +1,4 @@
-//! Schedules checks of protocol deadlines: a missing preface, an unfinished header block, a call's
-//! deadline, an idle connection.
+//! Schedules checks of connection deadlines: preface, header block, call and idle timeouts.
 
 use super::link::GrpcConnections;
 use nacre_runtime::engine::Socket;
@@ -9,10 +8,9 @@ use std::collections::BinaryHeap;
 /// Minimum number of stale entries before the heap is compacted.
 const STALE_MIN: usize = 1_024;
 
-/// A min-heap of (deadline, slot, generation) for one core's connections. An entry is valid if it
-/// matches `GrpcConnection::deadline_ms`. Other entries are stale and may not be due for hours.
-/// They are removed once they are the majority, so the heap holds about two entries per connection
-/// at most.
+/// A min-heap of (deadline, slot, generation) for one core's connections. Entries that do not match
+/// `GrpcConnection::deadline_ms` are stale and may not be due for hours, so they are purged once
+/// they are the majority. That leaves at most about two entries per connection.
 #[derive(Debug, Default)]
 pub struct DeadlineQueue {
     heap: BinaryHeap<Reverse<(u64, u32, u32)>>,
@@ -51,7 +49,6 @@ impl DeadlineQueue {
         self.heap.peek().map(|Reverse((due, ..))| *due)
     }
 
-    /// Counts one more stale entry, and compacts the heap if most entries are stale.
     pub fn mark_stale(&mut self, conns: &mut GrpcConnections) {
         self.stale += 1;
         if self.stale < STALE_MIN || self.stale < self.heap.len() / 2 {

@@ -35,7 +35,7 @@ pub struct Reactor {
     /// How long a stopping node waits for clients to disconnect.
     pub drain_ms: u64,
     pub reporter: MetricsReporter,
-    /// Free capacity for changes in the channel to each core; updated before each drain.
+    /// How many more changes fit in the channel to each core. Updated before draining the shard.
     pub capacity: Vec<usize>,
     /// How many more pushes may be sent before input is read again; starts at [`PUSH_BURST_MAX`].
     pub push_budget: usize,
@@ -43,7 +43,7 @@ pub struct Reactor {
     /// The configs that all cores read. Ready once the log was replayed.
     pub tables: Arc<Tables>,
     pub replica: Option<Rc<ReplicaHandle>>,
-    /// The lock service; only on the Raft core.
+    /// The lock service. Only the Raft core has it.
     pub locks: Option<Rc<LockService>>,
     /// Used once, to report whether the core has started to serve clients.
     pub started: Option<StartupSender>,
@@ -57,8 +57,8 @@ impl Reactor {
         Arc::clone(self.port.core_waker())
     }
 
-    /// Starts the event loop as a task, which ends when the node has stopped. Spawning here
-    /// compiles the future in this crate, which is optimized, instead of in the caller's.
+    /// Spawns the event loop, which runs until the node stops. Spawning here compiles the future in
+    /// this optimized crate instead of in the caller's.
     pub fn spawn(self) -> Task<()> {
         executor::spawn(self.run())
     }
@@ -107,7 +107,6 @@ impl Reactor {
         }
     }
 
-    /// Runs one event-loop iteration. The result says whether work remains.
     fn run_iteration(&mut self) -> Progress {
         self.read_clock();
         self.start_if_ready();
@@ -121,7 +120,7 @@ impl Reactor {
         let all_input_seen = !progress.has_more
             && messages < CORE_MESSAGES_PER_TURN_MAX
             && calls < CALLS_PER_TURN_MAX;
-        // Slow down accepts during a backlog of input or handshakes. Both also keep the core awake.
+        // Slow down accepts while input or handshakes are backlogged; either keeps the core awake.
         self.engine.set_accept_rate(match progress.has_more {
             _ if self.core_state.handshakes.is_backlogged() => AcceptRate::Paused,
             true => AcceptRate::Paced,
@@ -129,7 +128,7 @@ impl Reactor {
         });
         let sends = self.engine.sends();
         if all_input_seen {
-            // Idle clients are detected only after all their input was handled.
+            // Timers run only after all input is handled, so no active client is taken for idle.
             self.core_state.run_shard_timers(sends);
         }
         self.core_state.run_protocol_timers(sends);
@@ -157,7 +156,6 @@ impl Reactor {
         }
     }
 
-    /// Handles a bounded number of messages from other cores.
     fn handle_core_messages(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
         self.port.drain(CORE_MESSAGES_PER_TURN_MAX, |from, message| {
@@ -188,12 +186,12 @@ impl Reactor {
             core_state.dispatch(sends, Message::ApiCall { ticket, call });
             count += 1;
         }
-        // Send task output last, because some task calls complete as soon as the shard replies.
+        // Send task output last, so that it includes calls that the shard has just completed.
         count + core_state.send_task_output(sends)
     }
 
-    /// Opens the gRPC port once the log is replayed. Opening it earlier would delay SDKs: they
-    /// retry a server that rejected them later than one that was unreachable.
+    /// Opens the gRPC port once the Raft log is replayed. Opening it earlier would delay SDKs,
+    /// because they back off longer after a rejection than after a failed connect.
     fn start_if_ready(&mut self) {
         if self.core_state.shard.is_started() || !self.tables.is_ready() {
             return;
@@ -202,12 +200,11 @@ impl Reactor {
         let opened = self.engine.open_ports();
         if let Some(started) = self.started.take() {
             let failed = |error: EngineError| FatalError::new(exit::ADDRESS, error.to_string());
-            // The receiver is gone if another core has failed.
+            // Ignore a send error: the receiver is gone if another core has failed to start.
             let _ = started.send(opened.map_err(failed));
         }
     }
 
-    /// Handles a bounded number of messages from the Raft group.
     fn handle_raft_messages(&mut self) -> usize {
         let Some(replica) = &self.replica else { return 0 };
         let mut count = 0;
@@ -294,7 +291,6 @@ impl Reactor {
         outgoing.shrink();
     }
 
-    /// Starts the shutdown once requested: stops accepting connections and notifies the shard.
     fn stop_if_requested(&mut self) {
         if self.stop.phase() == StopPhase::Running || self.stopping_since_ms.is_some() {
             return;
@@ -315,7 +311,7 @@ impl Reactor {
         if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_delayed() {
             return false;
         }
-        // Further iterations flush the last bytes to the closed connections.
+        // Allow an extra second to flush the last bytes to closed connections.
         self.core_state.conns.len() == 0 || waited_ms >= self.drain_ms + 1_000
     }
 }

@@ -1,4 +1,4 @@
-//! The config routes of the HTTP API.
+//! Client calls to the config routes of the HTTP API.
 
 use crate::args::ConfigName;
 use crate::client::Session;
@@ -83,7 +83,7 @@ pub struct Config {
     /// The id of the change that is rolling out new content.
     #[serde(default, skip_serializing)]
     pub rollout: Option<u64>,
-    /// The server could not decrypt `content`.
+    /// Whether `content` is still encrypted because the server could not decrypt it.
     #[serde(default, skip_serializing)]
     pub is_ciphertext: bool,
 }
@@ -102,8 +102,8 @@ fn warn_about_grays(key: &Key, names: &[String]) {
     }
 }
 
-/// Like [`Config::warn_about_grays`], for a config that is about to be created. If the query fails,
-/// the write still proceeds.
+/// Warns if a config that is about to be created already has gray releases. If the query fails, the
+/// write still proceeds.
 pub fn warn_about_orphaned_gray_releases(session: &Session, key: &Key) {
     let filter = [("orphanedGrays", "true"), ("pageNo", "1"), ("pageSize", "1")];
     let pairs = [&key.query_params(session)[..], &filter].concat();
@@ -113,7 +113,7 @@ pub fn warn_about_orphaned_gray_releases(session: &Session, key: &Key) {
     warn_about_grays(key, &names.unwrap_or_default());
 }
 
-/// Warns if deleting a config affects sharing links. Older servers lack the route and are skipped.
+/// Warns if deleting a config affects links between namespaces. Silent if the server is too old.
 pub fn warn_about_links(session: &Session, key: &Key) {
     let path = format!("{CONFIG_PATH}/sources");
     let links: Value = match session.client.get_if_supported(&path, &key.query_params(session)) {
@@ -204,7 +204,8 @@ pub fn get_config(session: &Session, key: &Key) -> Result<Option<Config>, Error>
     config.map_err(|error| error.context(format_args!("failed to read {key}")))
 }
 
-/// Lists readable configs by name, in one request, since concurrent changes would shift pages.
+/// Lists readable configs sorted by name. Uses one request, as concurrent changes would shift
+/// pages.
 pub fn list_configs(session: &Session, group: Option<&str>) -> Result<Vec<ConfigSummary>, Error> {
     let namespace = &*session.namespace;
     // The server uses the group only for authorization.
@@ -247,7 +248,7 @@ pub fn publish(
     pairs.extend(comment.map(|comment| ("comment", comment)));
     let headers = [("casMd5", expected_md5.unwrap_or(NO_CONTENT_MD5))];
     match session.client.call(|http| http.json(Method::Post, CONFIG_PATH, &pairs, &headers)) {
-        // An attempt whose response was lost may have succeeded.
+        // The conflict may be with an earlier attempt that succeeded but whose response was lost.
         Err(Error::Conflict(_)) => match get_config(session, key)? {
             Some(config) if config.content == content && config.metadata == *metadata => Ok(()),
             _ => Err(concurrent_change_error(key)),
@@ -260,9 +261,9 @@ pub fn publish(
     Ok(())
 }
 
-/// Warns if a comment was not stored: earlier releases ignore the parameter.
+/// Warns if a publish comment was not stored, because older servers ignore the parameter.
 fn verify_comment(session: &Session, key: &Key, comment: &str) {
-    /// History entries to search, since other publishes may have followed this one.
+    /// How many history entries to search, since other publishes may have followed this one.
     const ENTRIES: usize = 20;
     match get_history(session, key, ENTRIES) {
         Ok(entries) if entries.iter().any(|entry| entry.comment == comment) => {}

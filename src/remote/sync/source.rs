@@ -1,12 +1,12 @@
-//! The name under which the server keeps a directory's baselines. All checkouts of a repository
-//! derive the same name, without a committed file or a `git` binary.
+//! Derives the name under which the server stores a directory's sync baselines. All checkouts of a
+//! repository get the same name, without needing a committed file or a `git` binary.
 
 use super::names;
 use crate::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// `HOST/REPOSITORY/PATH` inside a Git checkout with a remote; otherwise the absolute path.
+/// Returns `HOST/REPOSITORY/PATH` in a Git checkout with a remote, otherwise the absolute path.
 pub fn name(directory: &Path) -> Result<String, Error> {
     let path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;
     let in_repository = checkout_root(&path).and_then(|root| {
@@ -34,7 +34,6 @@ pub fn head_commit(directory: &Path) -> Option<String> {
     Some(id).filter(|id| id.len() <= 64 && id.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-/// Rejects a directory that a sparse checkout may have left incomplete.
 pub fn reject_sparse_checkout(directory: &Path, group: Option<&str>) -> Result<(), Error> {
     let mut path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;
     let Some(root) = checkout_root(&path).map(Path::to_owned) else { return Ok(()) };
@@ -59,7 +58,7 @@ fn is_sparse(config: &str) -> bool {
     last.is_some_and(|(_, value)| !["false", "no", "off", "0"].contains(&value.trim()))
 }
 
-/// Whether a sparse-checkout pattern matches `path` or a parent, and no exclusion follows it.
+/// Whether a sparse-checkout pattern matches `path` or a parent, with no later exclusion pattern.
 fn is_included(patterns: &str, root: &Path, path: &Path) -> bool {
     let last = patterns.lines().rev().take_while(|line| !line.starts_with('!'));
     last.filter(|line| !line.is_empty())

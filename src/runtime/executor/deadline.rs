@@ -16,10 +16,10 @@ const LOOKUPS_MAX: usize = 128;
 
 static LOOKUPS: AtomicUsize = AtomicUsize::new(0);
 
-/// Resolves a name on a thread of its own, so that a slow name server delays nothing else. Fails if
-/// the name is unknown, the lookup times out, or too many lookups are in progress.
+/// Resolves a name on its own thread, so that a slow name server delays nothing else. Fails if the
+/// name is unknown, the lookup times out, or too many lookups are in progress.
 pub async fn resolve(name: impl ToSocketAddrs + Send + 'static) -> io::Result<Vec<SocketAddr>> {
-    // The lookup never yields, so it is scheduled only once, below.
+    // The lookup never yields, so it needs no scheduler: it is run exactly once, below.
     let (lookup, task) = async_task::spawn(async move { lookup_addresses(&name) }, |_| {});
     spawn_lookup(move || _ = lookup.run())?;
     with_timeout(RESOLVE_TIMEOUT, task).await.unwrap_or_else(|| Err(lookup_timed_out()))

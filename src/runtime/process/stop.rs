@@ -1,6 +1,5 @@
-//! Signals shutdown to every core, and notifies the main thread when a core has ended.
-//!
-//! The cores share only a flag, which is written at most twice per process.
+//! Signals shutdown to every core, and notifies the main thread when a core has ended. The cores
+//! share only a flag, which is written at most twice per process.
 
 use crate::executor::Pollable;
 use crate::process::signals::{Signals, WaitEvent};
@@ -65,8 +64,7 @@ impl Stop {
         }
     }
 
-    /// Resolves on this core when a stop was requested. Any number of tasks may wait. Fails if the
-    /// executor is shutting down.
+    /// Resolves once a stop is requested; many tasks may wait. Fails during executor shutdown.
     pub async fn wait(&self, core: usize) -> io::Result<()> {
         let fd = self.shared.requested[core].try_clone()?;
         let pollable = Pollable::new(fd)?;
@@ -95,9 +93,9 @@ impl Stop {
         self.shared.ended.as_fd()
     }
 
-    /// The main thread's loop: waits for signals and core exits until no core runs. The first
-    /// signal requests a graceful stop, the second an immediate one. If a core exits by itself, the
-    /// others are stopped too, because the node would serve only some of its services.
+    /// The main thread's loop: waits for signals until all cores have exited. The first signal
+    /// requests a graceful stop, the second an immediate one. If a core exits by itself, the others
+    /// are stopped too, because the node would serve only some of its services.
     pub fn supervise(&self, signals: &Signals) -> io::Result<StopReason> {
         let mut reason = StopReason::Requested;
         if self.shared.running.load(Ordering::Acquire) == 0 && self.phase() == StopPhase::Running {
@@ -164,8 +162,8 @@ fn event_fd() -> io::Result<OwnedFd> {
 
 fn signal_event_fd(fd: &OwnedFd) {
     let one = 1u64;
-    // SAFETY: eight bytes of `one` are read. The write fails only if the counter is full, and then
-    // the descriptor is already readable.
+    // SAFETY: the call reads eight bytes of `one`. It fails only if the counter is full, in which
+    // case the descriptor is already readable.
     unsafe { libc::write(fd.as_raw_fd(), (&raw const one).cast(), size_of::<u64>()) };
 }
 

@@ -3,7 +3,7 @@
 use super::limits::{LINK_BYTES_PER_SECOND_MIN, RPC_TIMEOUT, WRITE_TIMEOUT};
 use std::time::Duration;
 
-/// `nacre.raft.heartbeat-ms` and `nacre.raft.election-timeout-ms`.
+/// Raft timing, set by `nacre.raft.heartbeat-ms` and `nacre.raft.election-timeout-ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timing {
     pub heartbeat: Duration,
@@ -28,8 +28,7 @@ impl Timing {
         self.election * 3 / 5
     }
 
-    /// Time without a response from a quorum, or without a request from the leader, after which a
-    /// member considers the quorum lost and rejects writes.
+    /// A member that hears from neither a quorum nor the leader for this long rejects writes.
     pub fn quorum_timeout(self) -> Duration {
         self.election * 2
     }
@@ -45,8 +44,8 @@ impl Timing {
     }
 }
 
-/// Timeout of an RPC with a request of `bytes` bytes. It is generous: a broken connection fails its
-/// requests much earlier, and resending on a slow one would only add to its backlog.
+/// Timeout of an RPC with a request of `bytes` bytes. It is generous because a broken connection
+/// fails much earlier anyway, and resending on a slow one would only add to its backlog.
 pub fn rpc_timeout(bytes: usize) -> Duration {
     RPC_TIMEOUT + transfer_time(bytes)
 }
@@ -56,8 +55,7 @@ pub fn write_timeout(bytes: usize) -> Duration {
     WRITE_TIMEOUT + transfer_time(bytes)
 }
 
-/// Extra time that a write of `bytes` bytes waits for an unresponsive quorum or leader. Hashing and
-/// syncing a large entry delays the heartbeats of the members that handle it.
+/// Extra timeout for a write of `bytes` bytes: hashing and syncing it delays Raft heartbeats.
 pub fn processing_allowance(bytes: usize) -> Duration {
     Duration::from_micros(bytes as u64)
 }

@@ -51,7 +51,7 @@ reasons! {
     /// A frame after the peer's own END_STREAM or RST_STREAM.
     StreamClosed = "stream_closed", StreamClosed;
     HeaderBlockTooLarge = "header_block_too_large", EnhanceYourCalm;
-    /// A header block in too many frames.
+    /// A header block was split into too many CONTINUATION frames.
     ContinuationFlood = "continuation_flood", EnhanceYourCalm;
     /// A small header block that decodes to a huge list.
     HeaderBomb = "header_bomb", EnhanceYourCalm;
@@ -73,7 +73,7 @@ reasons! {
     Unread = "answers_unread", EnhanceYourCalm;
     /// Too much output is pending for the client.
     HeldTooMuch = "held_too_much", EnhanceYourCalm;
-    /// Output has been pending for too long.
+    /// The client has left output unread for too long.
     TooSlow = "too_slow", EnhanceYourCalm;
     KeepAlive = "keep_alive_timeout", NoError;
 }

@@ -4,43 +4,39 @@ use super::frame::FRAME_BYTES_MAX;
 
 /// The stream window of the server, as in Nacos. Credit is returned when half of it is used.
 pub const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// The connection window of the server, as in Nacos. The layer above limits body sizes.
+/// The server's connection flow-control window, as in Nacos. Body sizes are limited elsewhere.
 pub const CONNECTION_WINDOW_BYTES: u32 = 1 << 20;
 /// The initial window of both sides (RFC 9113, 6.9.2).
 pub const WINDOW_BYTES_INITIAL: u32 = 65_535;
 /// The largest window (RFC 9113, 6.9.1).
 pub const WINDOW_BYTES_MAX: i64 = (1 << 31) - 1;
-/// Open streams per client, at about 60 bytes each. gRPC clients queue further calls.
+/// Maximum open streams per client, at about 60 bytes each. gRPC clients queue further calls.
 pub const STREAMS_MAX: u32 = 256;
 /// The advertised limit of a header list, as in Nacos.
 pub const HEADER_LIST_BYTES: u32 = 8_192;
 /// The enforced limit of a header list. A larger list is discarded and gets a 431 response.
 pub const HEADER_LIST_BYTES_MAX: usize = 16_384;
-/// A decoded header list above this size is treated as an HPACK bomb, such as 16 KiB of one-byte
-/// references to a large entry.
+/// A larger decoded header list is rejected as an HPACK bomb (many references to a large entry).
 pub const HEADER_BOMB_BYTES: usize = 256 * 1024;
 /// Maximum size of an encoded header block. A larger block closes the connection with GOAWAY.
 pub const HEADER_BLOCK_BYTES_MAX: usize = 16_384;
 /// Maximum frames per header block. With full frames, the largest block needs only two.
 pub const HEADER_BLOCK_FRAMES_MAX: u16 = 64;
 /// Maximum memory for interned header fields per core: enough for 6,000 connections that fill their
-/// tables with unique short fields. A field that is already interned costs nothing. A connection
-/// that would exceed the limit is closed.
+/// tables with unique short fields. A connection that would exceed it is closed.
 pub const ATOM_BYTES_MAX: usize = 64 << 20;
 /// Maximum output buffered for a connection's socket. Further DATA is queued as shared slices.
 pub const OUT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum output buffered for all sockets of a core. Beyond it, each connection buffers only one
-/// frame, so that a body for thousands of slow readers is not copied for each of them.
+/// frame, to avoid copying a body for each of thousands of slow readers.
 pub const CORE_OUT_BYTES_MAX: usize = 4 << 20;
-/// Extra buffer space for frames without flow control. Exceeding it closes the connection.
+/// Extra buffer space for frames that flow control does not cover. Overflow closes the connection.
 pub const OUT_CONTROL_BYTES_MAX: usize = 64 * 1024;
-/// Maximum output per connection that waits for flow control or a slow socket; more than the
-/// largest message. A connection that exceeds it is closed.
+/// Maximum unsent output before a connection is closed. Exceeds the largest message size.
 pub const PENDING_BYTES_MAX: usize = 16 << 20;
-/// Maximum memory for a core's pending output, where a shared body counts once. A connection that
-/// would exceed it is closed.
+/// Cap on a core's pending output (shared bodies count once); a connection exceeding it is closed.
 pub const CORE_PENDING_BYTES_MAX: usize = 512 << 20;
-/// Time limit for the preface and the first SETTINGS.
+/// Time limit for the client to send the connection preface and its first SETTINGS frame.
 pub const PREFACE_MS: u32 = 5_000;
 /// Time limit for completing a frame or header block; at 16 KiB a frame that is 1.6 KB/s.
 pub const FRAME_MS: u32 = 10_000;
@@ -73,11 +69,11 @@ pub struct Limits {
 
 /// The highest value that a connection's stream counter can hold.
 const STREAMS_CEILING: u32 = 65_535;
-/// The maximum timeout, 12 days: a wrapping 32-bit clock cannot tell a later time from the past.
+/// The largest timeout (12 days) that the wrapping 32-bit clock can tell from a past time.
 const TIME_MS_CEILING: u32 = 1 << 30;
 
 impl Limits {
-    /// Clamps the values to what the fields of a connection can hold.
+    /// Lowers each limit to the largest value that a connection's state can represent.
     pub fn clamped(self) -> Self {
         Self {
             streams_max: self.streams_max.min(STREAMS_CEILING),

@@ -1,4 +1,4 @@
-//! MCP servers and agent cards, with their endpoints.
+//! SDK tests of MCP servers and A2A agent cards, with their endpoints.
 
 use serde_json::{Value, json};
 
@@ -69,7 +69,7 @@ impl<'a> Clients<'a> {
             |version| json!([mcp_server(name, version, "mcp-streamable"), tools(), reference]);
         consumer.assert_ai_fails("getMcpServer", json!([name, null]), 404);
         consumer.assert_ai_fails("releaseMcpServer", release("1.0.0"), 403);
-        // Only Java can subscribe to a server that does not exist yet.
+        // Only the Java SDK can subscribe to an MCP server that does not exist yet.
         if is_java {
             assert_eq!(consumer.call_ai("subscribeMcpServer", json!([name, null])), Value::Null);
         }
@@ -135,7 +135,8 @@ impl<'a> Clients<'a> {
         self.wait_for_endpoints();
     }
 
-    /// The connection that has registered the MCP endpoint, as the provider's node sees it.
+    /// The connection that registered the MCP endpoint, according to the node that the provider
+    /// uses.
     pub fn publisher_connection(&self, cluster: &Cluster) -> Option<String> {
         let service = [("groupName", "MCP"), ("serviceName", self.name.as_str())];
         let path = "admin/ns/client/service/publisher/list";

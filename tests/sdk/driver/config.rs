@@ -24,7 +24,6 @@ impl SdkDriver {
         driver
     }
 
-    /// Returns the client IP address that the SDK reports to the server.
     pub fn client_ip(&mut self) -> String {
         self.call_ok("address", json!({})).as_str().expect("an address").to_owned()
     }
@@ -38,8 +37,8 @@ impl SdkDriver {
         self.call_until("publish", publish_request(data_id, content), &json!(true));
     }
 
-    /// Publishes if the current content has this `md5`, and returns whether it did. A rejection is
-    /// either `false` from the SDK or the server's CAS message; any other failure fails the test.
+    /// Publishes if the current content has this `md5`, and returns whether it did. Any failure
+    /// other than a compare-and-swap rejection fails the test.
     pub fn publish_cas(&mut self, data_id: &str, md5: &str, content: &str) -> bool {
         let mut request = publish_request(data_id, content);
         request["cas_md5"] = md5.into();
@@ -68,8 +67,7 @@ impl SdkDriver {
         self.call_ok("get", key_request(data_id)).as_str().map(str::to_owned)
     }
 
-    /// Asserts that a search finds only this config, for SDKs that can search: Go matches by name
-    /// suffix, and Python 1.x lists a group.
+    /// Asserts that a search finds only this config. Only the Go and Python 1.x SDKs can search.
     pub fn assert_search_finds(&mut self, data_id: &str) {
         if self.sdk.starts_with("go") || self.sdk.starts_with("python_http") {
             let found = self.call_ok("search", key_request(data_id));
@@ -90,9 +88,9 @@ impl SdkDriver {
         self.call_ok("listen", key_request(data_id));
     }
 
-    /// Waits until the Go SDK has no listen request in progress or queued. On a listen response it
-    /// marks all unchanged configs as synchronized, and so loses a notification or a new listener
-    /// that arrived during the request. Other SDKs do not wait.
+    /// Waits until the Go SDK has no listen request pending; a no-op for other SDKs. On a listen
+    /// response, the Go SDK marks all unchanged configs as synchronized, and so loses any
+    /// notification or new listener that arrived during the request.
     pub fn wait_listen_idle(&mut self) {
         if self.sdk.starts_with("go") {
             self.call_until("listen_idle", json!({}), &json!(true));

@@ -1,5 +1,4 @@
-//! Checks of authentication that run on every store: in `tests/wire` on the built-in one, and in
-//! `tests/database` on MariaDB and PostgreSQL.
+//! Authentication checks shared by `tests/wire` (built-in store) and `tests/database` (SQL).
 
 pub mod matrix;
 pub mod revocation;
@@ -31,7 +30,6 @@ impl AuthNode {
         ["-D", "nacos.core.auth.enabled=true", "-D", &key].map(str::to_owned).into()
     }
 
-    /// Starts the node with the extra arguments `more`, and logs in as the administrator.
     pub fn start(more: &[String]) -> Self {
         let arguments = [&Self::auth_arguments(), more].concat();
         let server = Server::start_with(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
@@ -74,8 +72,7 @@ impl AuthNode {
         client
     }
 
-    /// Calls a method of the typed API on a service or config of namespace `dev`. Every new method
-    /// needs its request here.
+    /// Calls a typed API method in namespace `dev`. Each new API method needs its request here.
     pub fn call_typed(
         &self,
         path: &str,
@@ -146,7 +143,7 @@ pub fn call(client: &Client, kind: &str, body: &Value, token: &str) -> Value {
     response.expect("a response").json().expect("JSON")
 }
 
-/// A token as Nacos and earlier releases issue it: without a credential claim.
+/// Creates a token without a credential claim, as issued by Nacos and earlier nacre releases.
 pub fn unbound_token(name: &str) -> String {
     let payload = json!({ "sub": name, "exp": 9_999_999_999_u64 }).to_string();
     let signed = format!("eyJhbGciOiJIUzI1NiJ9.{}", URL_SAFE_NO_PAD.encode(payload));

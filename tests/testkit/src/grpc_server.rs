@@ -14,9 +14,9 @@ use tokio::sync::oneshot;
 
 pub enum Reply {
     Message(Vec<u8>),
-    /// A gRPC status other than 0.
+    /// The mock service fails the call with this nonzero gRPC status.
     Status(u8),
-    /// No response: the service hangs.
+    /// The mock service never responds.
     Never,
 }
 

@@ -1,4 +1,4 @@
-//! Waiting for a condition.
+//! Helpers that poll a condition until it holds or a timeout expires.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};

@@ -10,8 +10,8 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 const GRPC_PREFIX_BYTES: usize = 5;
-/// Like gRPC libraries, the client returns credit in batches. Credit for every frame would split
-/// the window into ever smaller frames, which the server treats as a flood.
+/// Flow-control credit is returned in batches of this size, as in gRPC libraries. Per-frame credit
+/// would lead to ever smaller frames, which the server treats as a flood.
 const CREDIT_BYTES: u32 = 16 << 10;
 
 pub struct GrpcConnection {

@@ -17,7 +17,7 @@ fn watch_config(connection: &mut GrpcConnection, data_id: &str) {
     connection.open_stream("/nacre.config.v1.ConfigService/WatchConfig", &request);
 }
 
-/// Opens a connection with `streams` streams that each watch the absent config `c`.
+/// Opens a connection with `streams` streams, each watching the nonexistent config named `c`.
 fn open_watchers(server: &Server, streams: usize) -> GrpcConnection {
     let mut connection = GrpcConnection::connect(server);
     for _ in 0..streams {

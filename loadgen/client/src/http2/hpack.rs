@@ -13,8 +13,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 32;
 /// The initial table size of both sides (RFC 9113, 6.5.2), which is never changed here.
 pub const TABLE_BYTES: usize = 4_096;
 
-/// Maximum distinct fields in the shared pool. Servers usually repeat only a few; entries beyond
-/// the limit (e.g. ids in a header) are stored per connection.
+/// Maximum distinct fields in the shared pool; further ones are stored per connection.
 const POOL_FIELDS_MAX: usize = 4_096;
 
 /// Maximum bytes of an integer after its prefix: enough for 2^28, more than any accepted header.
@@ -70,7 +69,6 @@ impl Default for Decoder {
 }
 
 impl Decoder {
-    /// Decodes a whole block and calls back with each field in order.
     pub fn decode(
         &mut self,
         block: &[u8],
@@ -135,7 +133,6 @@ impl Decoder {
         }
     }
 
-    /// Evicts the oldest entries until `needed` more bytes fit.
     fn evict(&mut self, needed: u32) {
         let mut evicted = 0;
         while self.bytes + needed > self.bytes_max && evicted < self.entries.len() {
@@ -190,13 +187,12 @@ impl BlockReader<'_> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Indexing {
-    /// Literal with incremental indexing: enters the dynamic table.
+    /// Literal with incremental indexing: the field is added to the dynamic table.
     Incremental,
     Without,
 }
 
-/// Appends a field, using the static table for the whole field or its name where possible. Like the
-/// Java client, uses no Huffman coding.
+/// Appends a field, using the static table if possible. Like the Java client, skips Huffman coding.
 pub fn put_field(name: &str, value: &str, indexing: Indexing, out: &mut Vec<u8>) {
     let has_name = |(entry, _): &(&str, &str)| *entry == name;
     if let Some(at) = table::STATIC.iter().position(|entry| *entry == (name, value)) {
@@ -286,7 +282,7 @@ mod tests {
         expected.extend(common);
         assert_eq!(decode_all(&mut decoder, &first), Ok(to_owned_pairs(&expected)));
         assert_eq!(decoder.bytes, 222);
-        // C.6.2: 307 evicts 302; everything else is indexed.
+        // RFC 7541, C.6.2: `:status: 307` evicts `:status: 302`; all other fields are indexed.
         let second = [0x48, 0x83, 0x64, 0x0e, 0xff, 0xc1, 0xc0, 0xbf];
         expected[0] = (":status", "307");
         assert_eq!(decode_all(&mut decoder, &second), Ok(to_owned_pairs(&expected)));

@@ -51,7 +51,6 @@ pub(super) struct LockClient {
     etcd_lease: Option<i64>,
 }
 
-/// The request that releases an acquired lock.
 pub(super) enum ReleaseRequest {
     Nacre(ReleaseLockRequest),
     Etcd(UnlockRequest),

@@ -1,8 +1,6 @@
-//! How a starting node obtains all instances before it serves.
-//!
-//! Each peer sends the publications that it retains for departed nodes, then those of its own
-//! clients. If a member sends nothing, the starting node requests that member's publications from
-//! the other peers.
+//! How a starting node obtains all instances before it serves. Each peer sends the publications
+//! that it retains for departed nodes, then those of its own clients. If a member sends nothing,
+//! the starting node requests that member's publications from the other peers.
 
 use super::feed::Feed;
 use super::job::JobKind;
@@ -26,8 +24,7 @@ pub struct RetainedTransfer {
 }
 
 impl Peers {
-    /// Returns `None` while a starting node must keep waiting, otherwise whether it has all
-    /// instances. `waited_ms` is the time since it started replicating.
+    /// Whether a starting node has all instances after `waited_ms`; `None` if it must keep waiting.
     pub fn initial_sync_status(&self, waited_ms: u64) -> Option<InstanceSync> {
         let (mut synced, mut has_all) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(INITIAL_SYNC_WAIT_MS);
@@ -36,7 +33,7 @@ impl Peers {
             // A reconnect resets `contact_since_ms`, so cap the total wait for a flapping link.
             let is_syncing = self.last_tick_ms < sender.contact_since_ms + INITIAL_SYNC_WAIT_MS
                 && waited_ms < longest_ms + INITIAL_SYNC_WAIT_MS;
-            // Wait for a link that is down or slow, because no peer relays its slots.
+            // Wait for a core link that is down or slow, because no other peer relays its slots.
             let has_clients =
                 sender.links_since_ms.is_some() && feed.identity.is_some_and(|peer| peer.serves);
             let is_awaited = (sender.lacks_core_links() || has_clients) && waited_ms < longest_ms;
@@ -100,10 +97,10 @@ impl Peers {
         }
     }
 
-    /// Sends a starting node the publications of all nodes except those that it has `synced` with.
+    /// Sends a starting node the publications of all nodes that are not in its `synced` list.
     fn relay_publications(&mut self, to: PeerId, synced: &[u64]) {
         let Some(Sender { run, address, .. }) = self.senders.get(&to) else { return };
-        // Ignore the request until the initial transfer is done; the starting node repeats it.
+        // Ignore the relay request until the initial transfer is done; the starting node retries.
         let Some(feed) = self.feeds.get(address).filter(|feed| feed.retained_sent_to == Some(*run))
         else {
             return;
@@ -122,7 +119,8 @@ impl Peers {
         });
     }
 
-    /// Sends the publications of the transfer's next node, or the end marker if none is left.
+    /// Sends a starting node the next departed or unreachable node's publications, or the end
+    /// marker.
     pub(super) fn send_retained(&mut self, mut retained_transfer: RetainedTransfer) {
         let RetainedTransfer { feed: number, to, is_relay, .. } = retained_transfer;
         if self
@@ -157,7 +155,7 @@ impl Peers {
         self.send_next(feed_id);
     }
 
-    /// Handles the control items of a message, and returns the others.
+    /// Handles the control items of a peer's message, and returns its remaining items.
     pub(super) fn apply_control_items(
         &mut self,
         now_ms: u64,
@@ -184,14 +182,15 @@ impl Peers {
                         (sender.has_sent_retained, sender.retained_end) = (true, end);
                     }
                 }
-                // Ignore retained publications after startup: this node already has them, and their
-                // clients may have re-registered since.
+                // After startup, ignore retained publications: they are already known and may be
+                // stale.
                 Some(_) if !self.is_starting => {}
                 Some(Control::RetainedExpiry { run, expiry }) => {
                     self.record_departed(now_ms, run, expiry);
                 }
                 Some(Control::Retained { run, left_ms, item }) => {
-                    // Earlier releases send no `RetainedExpiry` before these items.
+                    // Derive the expiry here, since earlier releases do not send `RetainedExpiry`
+                    // first.
                     let elapsed_ms = (DISTRO_EXPIRY_MS as u32).saturating_sub(left_ms);
                     let expiry = ExpirySchedule {
                         stage: RetentionStage::All,

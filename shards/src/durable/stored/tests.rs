@@ -87,7 +87,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
         scratch.evaluate(&command, vec![existing_row("one")], QuotaUsage::default()).unwrap();
     let CommandReply::Rejected(rejection) = &evaluation.reply else { panic!("{evaluation:?}") };
     assert_eq!((rejection.code, evaluation.rows.len()), (Code::ResourceConflict, 0));
-    // Without the config's row any MD5 is accepted, so the rejected command left no state.
+    // The rejected publish stored nothing: with no existing row, any expected MD5 is accepted.
     let evaluation = scratch.evaluate(&command, vec![], QuotaUsage::default()).unwrap();
     assert!(matches!(evaluation.reply, CommandReply::Done { .. }));
     let quotas = Some(DefaultQuotas { cluster: 3, namespace: 2, content_bytes: 9 });

@@ -16,17 +16,17 @@ use crate::message::waiter::Waiter;
 use nacre_proto::config::ListenContext;
 use std::collections::{BTreeSet, VecDeque};
 
-/// A listener, poll or watch whose client may have newer configs than this node. A stale index is
-/// harmless: the record itself stores which configs are unverified, and is queued again on reuse.
+/// The index of a listener, poll or watch whose client may have newer configs than this node. A
+/// stale index is harmless: each record tracks its unverified configs, and is requeued on reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum UnverifiedRecord {
     Listener(u32),
     Poll(u32),
-    /// The fuzzy watches of the connection in this slot.
+    /// The fuzzy watches of the connection that occupies this slot.
     Watches(u32),
 }
 
-/// A listen entry whose MD5 differs from this node's, with its key if it needs verification.
+/// A listen entry whose MD5 differs from this node's, plus its key if the node may be lagging.
 pub(crate) type Md5Mismatch<'r> = (&'r ListenContext<'r>, Option<ConfigKey>);
 
 #[derive(Debug)]
@@ -39,14 +39,14 @@ struct DeferredResponse {
 
 #[derive(Debug, Default)]
 pub(crate) struct Verifier {
-    /// Records queued after the latest verification round began.
+    /// The listeners, polls and watches queued after the latest verification round began.
     next_round: BTreeSet<UnverifiedRecord>,
-    /// Records that the latest verification round covers.
+    /// The listeners, polls and watches that the latest verification round covers.
     in_round: BTreeSet<UnverifiedRecord>,
-    /// Records that a successful round covered, whose clients have not been notified yet.
+    /// Verified listeners, polls and watches whose clients have not been notified yet.
     verified: BTreeSet<UnverifiedRecord>,
-    /// The configs of the records in `next_round` and in `in_round`. A set that exceeds
-    /// [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and stands for all configs.
+    /// The keys of the configs that the next and the latest verification round cover. A set that
+    /// exceeds [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and means "all configs".
     next_keys: BTreeSet<ConfigKey>,
     round_keys: BTreeSet<ConfigKey>,
     responses: VecDeque<DeferredResponse>,
@@ -55,9 +55,9 @@ pub(crate) struct Verifier {
     started_round: u64,
     confirmed_round: u64,
     is_in_flight: bool,
-    /// The latest round began more than [`crate::limits::VERIFY_WAIT_MS`] ago.
+    /// Whether the latest verification round began over [`crate::limits::VERIFY_WAIT_MS`] ago.
     is_overdue: bool,
-    /// A verification round has failed or timed out, and none has succeeded since.
+    /// Whether a verification round has failed or timed out, and none has succeeded since.
     is_stalled: bool,
 }
 

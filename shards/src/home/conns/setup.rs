@@ -50,7 +50,7 @@ impl Connections {
         self.arm_connection_timer(env, conn.slot, turn.run_time_ms);
     }
 
-    /// Lets the connection stay open without a setup, because it uses a service that needs none.
+    /// Lets the connection stay open without a setup request, which its gRPC service does not need.
     pub(crate) fn allow_without_setup(&mut self, conn: ConnKey) {
         let accepted = |connection: &&mut Connection| connection.stage == Stage::Accepted;
         if let Some(connection) = self.table.get_mut(conn).filter(accepted) {
@@ -105,7 +105,6 @@ impl Connections {
         Ok(())
     }
 
-    /// Withdraws the instances of a closed connection, or retains those of a redirected client.
     pub(crate) fn withdraw_all(
         &mut self,
         env: &mut Env,
@@ -169,7 +168,7 @@ impl Connections {
         self.end_lock_session(env, conn, is_undisturbed && release_locks, turn);
     }
 
-    /// Counts the close reason and ends the lock session. Returns false if already closed.
+    /// Records the close reason in metrics and ends the lock session. False if already closed.
     pub(crate) fn begin_close(
         &mut self,
         env: &mut Env,

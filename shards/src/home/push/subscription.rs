@@ -13,11 +13,10 @@ use std::collections::VecDeque;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// The client's request has no response yet; nothing is pushed.
+    /// The subscribe request has not been responded to yet, so nothing is pushed.
     Requested,
-    /// Waiting for the next change.
     Idle,
-    /// Waiting for the ack of a push or, if a newer state is held back, for the coalescing timeout.
+    /// Waiting for a push's ack or, if a newer state is pending, for the coalescing timeout.
     InFlight,
     /// Waiting to send a delayed push: a retry, or the first push.
     Delayed,
@@ -40,34 +39,32 @@ pub struct Subscription<M: PushModule> {
     pub number: u32,
     /// Tick of the subscription's current entry in the timer wheel.
     pub timer: Tick,
-    /// Deadline of `stage`; wraps around. In the `Requested` stage, the request's stream ID.
+    /// When `stage` times out; wraps around. In the `Requested` stage, holds the stream ID instead.
     pub deadline: u32,
     pub client: M::Client,
     pub stage: Stage,
-    /// A push must be sent even if the state is not newer: the first one, or a failed one.
+    /// Whether to push even without a newer state, as for the first push or after a failed one.
     pub must_push: bool,
-    /// A newer state is held back until the ack.
+    /// Whether a newer state waits to be pushed until the previous push is acknowledged.
     pub held_back: bool,
-    /// [`QUEUED`], [`WRITTEN`], [`UNVERIFIED`] and [`CARRIES_CHANGE`].
+    /// Bit set of [`QUEUED`], [`WRITTEN`], [`UNVERIFIED`] and [`CARRIES_CHANGE`].
     pub flags: u8,
 }
 
-/// The subscription is in [`Subscriptions::ready`], or waits for the window.
+/// Flag: the subscription is queued in [`Subscriptions::ready`] or in the push window.
 pub const QUEUED: u8 = 1;
 
-/// The connection has recovered from congestion since the last push, so that push was written.
+/// Flag: the last push reached the socket, as the connection has since recovered from congestion.
 pub const WRITTEN: u8 = 2;
 
-/// The client's copy may be newer than this node's, so nothing is pushed
+/// Flag that suspends pushes, because the client's config may be newer than this node's
 /// ([`crate::home::config::verify`]).
 pub const UNVERIFIED: u8 = 4;
 
-/// The unacknowledged push carries a change. The push after a subscribe request and the repetition
-/// of an acknowledged push do not.
+/// Flag: the unacknowledged push carries a change, i.e. is neither the first push nor a repeat.
 pub const CARRIES_CHANGE: u8 = 0x80;
 
 impl<M: PushModule> Subscription<M> {
-    /// Records that this revision is being pushed to the client.
     pub fn advance_to(&mut self, revision: u64) {
         if self.revision < revision {
             self.flags |= CARRIES_CHANGE;
@@ -75,7 +72,6 @@ impl<M: PushModule> Subscription<M> {
         self.revision = revision;
     }
 
-    /// The key in `by_pair`: connection slot and topic index.
     fn index_key(&self) -> (u32, u32) {
         (self.conn, self.topic)
     }
@@ -85,13 +81,13 @@ impl<M: PushModule> Subscription<M> {
 pub struct SubscribedTopic<M: PushModule> {
     pub key: M::Name,
     pub hash: u64,
-    /// Revision of the latest known state; 0 before the first.
+    /// Revision of the topic's latest known state; 0 until a state arrives.
     pub revision: u64,
     pub subscribers: Vec<u32>,
     pub fan: FanOutState,
     /// Subscribers below this index have not been visited by the running fan-out.
     pub cursor: u32,
-    /// The payload size if the window paces this topic, otherwise 0.
+    /// The payload size if the push window throttles this topic, otherwise 0.
     pub paced_bytes: u32,
     pub state: M::State,
 }
@@ -99,11 +95,12 @@ pub struct SubscribedTopic<M: PushModule> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FanOutState {
     Idle,
-    /// Waits for the configured push delay, or for that of a reconnect storm.
+    /// The fan-out waits for the configured push delay, or for the delay used in a reconnect storm.
     Delayed,
-    /// Subscribers are being notified. The topic is queued for fan-out or waits for the window.
+    /// Subscribers are being notified. The topic is in the fan-out queue or the push window's
+    /// queue.
     Running,
-    /// A fan-out is running, and another must follow because the state changed meanwhile.
+    /// A fan-out is running, and another must follow because the topic changed meanwhile.
     Again,
 }
 
@@ -144,7 +141,7 @@ impl<M: PushModule> Subscriptions<M> {
         &mut self.ledger
     }
 
-    /// The number of queued individual subscriptions and small topics.
+    /// The number of queued subscriptions and topics, excluding those that the push window paces.
     pub fn queue_len(&self) -> usize {
         self.ready.len() + self.fan_out_queue.len()
     }
@@ -240,8 +237,7 @@ impl<M: PushModule> Subscriptions<M> {
         index
     }
 
-    /// Removes a subscription from the list of its connection. Returns its client state, and the
-    /// topic's key if this was its last subscriber.
+    /// Unlinks a subscription. Returns its client state, and the topic's key if it is now unused.
     pub fn remove(
         &mut self,
         index: u32,
@@ -277,7 +273,6 @@ impl<M: PushModule> Subscriptions<M> {
         self.topic_of(index).paced_bytes > 0
     }
 
-    /// Queues a subscription to be checked for a due push.
     pub fn schedule(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         if subscription.flags & QUEUED == 0 {
@@ -286,7 +281,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Queues the next slice of a topic's fan-out.
+    /// Queues the next batch of a topic's fan-out to its subscribers.
     pub fn queue_topic(&mut self, topic: u32) {
         match self.topics[topic].paced_bytes {
             0 => self.fan_out_queue.push_back(topic),
@@ -294,8 +289,9 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Moves a subscription of a large topic from `ready` to the window's queue. If a fan-out is
-    /// running, the subscription joins it instead, so as not to overtake staler subscribers.
+    /// Queues a subscription of a large topic in the push window. If the topic's fan-out is
+    /// running, the subscription joins that instead, so that it does not overtake staler
+    /// subscribers.
     pub fn queue_paced(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         let topic = &mut self.topics[subscription.topic];

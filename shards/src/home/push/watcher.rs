@@ -15,13 +15,13 @@ use ahash::RandomState;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Idle timeout of a watched service without waiting calls.
+/// How long a service stays watched after its last waiting call has ended.
 const IDLE_MS: u64 = 10_000;
 
 #[derive(Debug)]
 struct WatchedService {
     key: ServiceKey,
-    /// The latest state; `None` until the owner's first reply.
+    /// The service's latest state; `None` until the owner core's first reply.
     view: Option<Arc<View>>,
     /// The ticket of each waiting call, and the latest revision that its caller has.
     waiting: Vec<(u32, u64)>,
@@ -49,7 +49,7 @@ impl Watchers {
         self.by_key.find(key, |at| self.services[at].key == *key)
     }
 
-    /// Returns true if the service is watched, so that its owner core must keep sending changes.
+    /// Whether the service is watched, in which case its owner core must keep sending changes.
     pub fn is_watched(&self, key: &ServiceKey) -> bool {
         self.find(key).is_some()
     }

@@ -1,6 +1,5 @@
-//! Conflict resolution for HTTP clients: if several nodes have a registration of an address, the
-//! latest wins on every node. So a node may take over a client without coordination, even if the
-//! others consider that node down.
+//! Conflict resolution for HTTP clients: if several nodes have a registration of one address, the
+//! latest wins everywhere. A node can therefore take over a client without any coordination.
 
 use crate::distro::registration::Registration;
 use crate::distro::{Route, address_hash};
@@ -37,7 +36,7 @@ fn registrations_at<'a>(
 }
 
 impl Heartbeats {
-    /// A new registration of an address, later than all known ones.
+    /// Creates a registration of an address that is ordered after all known ones.
     pub fn new_registration(
         &self,
         cx: &Context<'_>,
@@ -63,7 +62,7 @@ impl Heartbeats {
         )
     }
 
-    /// Creates the earliest registration after the tombstone, so that any live registration wins.
+    /// Creates a registration just after the address's tombstone, so that it loses to any live one.
     pub(super) fn earliest_registration(
         &self,
         cx: &Context<'_>,
@@ -75,8 +74,8 @@ impl Heartbeats {
         self.unique_registration(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
     }
 
-    /// Creates a registration at `at_ms`, or just after if that collides with another address (one
-    /// chance in a million).
+    /// Creates a registration at `at_ms`, or just after if it collides with another address's
+    /// (rare).
     pub(super) fn unique_registration(
         &self,
         cx: &Context<'_>,
@@ -95,9 +94,9 @@ impl Heartbeats {
         all.find(is_free).expect("more times than instances")
     }
 
-    /// Finds a heartbeat instance that another node last owned, and creates the registration with
-    /// which this node takes it over. The client is not made to register again, because old Java
-    /// clients would resend their first data and lose later updates.
+    /// Finds a heartbeat instance last owned by another node, and creates a registration to take it
+    /// over. Asking the client to re-register would be wrong: old Java clients resend their initial
+    /// data, losing later updates.
     pub(super) fn find_remote_instance(
         &self,
         cx: &Context<'_>,
@@ -111,15 +110,15 @@ impl Heartbeats {
         let (latest, _, host) = remote.max_by_key(|(latest, ..)| *latest)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match latest {
-            // Order the takeover just after the copied registration, before the client's next.
+            // Timestamp the takeover just after the copy, so the client's next registration wins.
             Some(latest) => self.unique_registration(cx, latest.at_ms() + 1, key, ip, port),
             None => self.new_registration(cx, key, ip, port),
         };
         Some((host.clone().into_ephemeral(), host.heartbeat_times(), registration))
     }
 
-    /// Replicates whether a client sends heartbeats only to this node. Peers need that flag if this
-    /// node becomes unreachable.
+    /// Replicates the `DIRECT` flag, which says that a client sends heartbeats only to this node.
+    /// Peers need the flag if this node becomes unreachable.
     pub(super) fn replicate_route(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let is_direct = self.table.route(at) == Route::DIRECT;
         let flags = if is_direct { Flags::DIRECT } else { Flags::NONE };
@@ -128,8 +127,8 @@ impl Heartbeats {
         }
     }
 
-    /// Returns true if a remote client's registration is the latest one known for its address. The
-    /// caller then removes earlier ones with [`Self::remove_superseded`].
+    /// Whether a remote client's registration is the latest known for its address. If so, the
+    /// caller must remove earlier ones with [`Self::remove_superseded`].
     pub fn is_latest_registration(
         &mut self,
         cx: &mut Context<'_>,
@@ -152,8 +151,7 @@ impl Heartbeats {
         if let Some(at) = self.table.find(id, ip, port)
             && self.table.latest_registration(at) > registration
         {
-            // The local registration is later, but a repeated one was not replicated, so do that
-            // now.
+            // The local registration wins. If it is a repeat, peers lack it, so replicate it.
             self.rekey(cx, id, at);
             return false;
         }
@@ -161,7 +159,7 @@ impl Heartbeats {
         if service.publishers.get(client).is_some() {
             return true;
         }
-        // An ownerless copy will expire, so it must not block an identical registration.
+        // A copy that no node owns will expire, so it must not block an identical registration.
         let is_copy = |other: ClientKey, other_host: &Host| {
             other.is_from(PeerId::MOVING) && other_host == host
         };
@@ -182,7 +180,7 @@ impl Heartbeats {
             Some(registration) => {
                 self.remove_registrations_before(cx, id, (&ip, port), registration)
             }
-            // Older versions send no registration time, so the responsible node wins.
+            // Older nodes send no registration time, so the address's owner node wins.
             None if client.uses_heartbeats() => {
                 let members = cx.env.members.as_ref();
                 if members.is_some_and(|members| members.remote_owner(&ip, port).is_some()) {
@@ -193,7 +191,6 @@ impl Heartbeats {
         }
     }
 
-    /// Removes the registrations of an address that precede `cutoff`.
     pub(super) fn remove_registrations_before(
         &mut self,
         cx: &mut Context<'_>,
@@ -215,7 +212,7 @@ impl Heartbeats {
         }
     }
 
-    /// Removes all registrations of an address up to `end`, and records a tombstone.
+    /// Removes an address's registrations made up to time `end`, and records a tombstone.
     pub fn apply_tombstone(
         &mut self,
         cx: &mut Context<'_>,
@@ -232,7 +229,7 @@ impl Heartbeats {
         }
     }
 
-    /// Sends a tombstone for an expired instance, so that peers do not assume that it moved.
+    /// Sends a tombstone for an expired instance, so peers do not assume it moved to another node.
     pub(super) fn send_tombstone(
         &mut self,
         cx: &mut Context<'_>,
@@ -260,7 +257,7 @@ impl Heartbeats {
         cx.remove_publication(id, publisher, Cause::Node);
     }
 
-    /// Rekeys a client by its latest registration, and replicates that.
+    /// Derives a client's key from its latest registration, and replicates the new key.
     pub(super) fn rekey(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let before = self.table.publisher(at);
         cx.services.rekey_local(id, before, self.table.rekey(at));

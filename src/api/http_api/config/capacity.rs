@@ -20,7 +20,7 @@ use serde_json::json;
 
 const NAME_UTF16_UNITS_MAX: usize = 128;
 
-/// Nacos' defaults, shown if neither a quota nor a setting exists.
+/// Nacos' default quotas, reported if neither an explicit quota nor a setting exists.
 const DEFAULT_QUOTA: u32 = 200;
 const DEFAULT_CONTENT_BYTES: u32 = 102_400;
 const DEFAULT_AGGREGATE_COUNT: u32 = 10_000;
@@ -52,7 +52,7 @@ async fn load_capacity(api: &Api, scope: Scope, id: &str) -> Result<Option<Capac
     }
 }
 
-/// Returns the quota and its usage. A stored 0 means the default, which is returned instead.
+/// Returns a quota and its usage. A stored quota of 0 is reported as the default quota.
 pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = quota_target(api, input)?;
     let capacity = load_capacity(api, scope, id).await?;
@@ -83,7 +83,7 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(response::in_envelope(input.version, &json))
 }
 
-/// Sets the limits that the request specifies, and keeps the others.
+/// Sets the quota limits that the request specifies, and leaves the others unchanged.
 pub async fn set_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (scope, id) = quota_target(api, input)?;
     let mut sizes =

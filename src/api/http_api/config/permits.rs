@@ -1,5 +1,4 @@
-//! Limits the concurrent searches, exports and imports on one core. Excess requests are rejected
-//! and counted. No tenant can hold all permits.
+//! Limits concurrent searches, exports and imports per core and tenant; the excess is rejected.
 
 use nacre_node::jobs::Tenant;
 use nacre_node::telemetry::counter::Counter;
@@ -14,11 +13,11 @@ struct PermitLimit {
     per_core: usize,
 }
 
-/// Limit for searches and reviews. Additional jobs would only queue for the core's job thread.
+/// Limit on concurrent searches and change reviews. More would only queue for the job thread.
 const SEARCHES: PermitLimit = PermitLimit { per_tenant: 4, per_core: 16 };
 
-/// Limit for exports. An export lasts while its client reads, with at most a minute between chunks.
-/// It holds its configs plus about 280 bytes each: 27 MiB for 100,000 configs.
+/// Limit on concurrent exports. An export lasts while its client keeps reading (at least once a
+/// minute), and holds its configs plus about 280 bytes each: 27 MiB for 100,000 configs.
 const EXPORTS: PermitLimit = PermitLimit { per_tenant: 4, per_core: 8 };
 
 /// The import limit. Each import holds up to 64 MiB until its last config is written.
@@ -48,7 +47,6 @@ impl Permits {
         Self::new(SEARCHES, (SEARCHES_FULL, Counter::LimitSearches), metrics)
     }
 
-    /// Permits for files that are generated while they are sent.
     pub fn for_exports(metrics: metrics::CoreMetricsHandle) -> Self {
         Self::new(EXPORTS, (EXPORTS_FULL, Counter::LimitExports), metrics)
     }

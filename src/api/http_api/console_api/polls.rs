@@ -1,4 +1,4 @@
-//! The long-polling clients that were notified of a change and have not confirmed it.
+//! Reports long-polling clients that were notified of a config change but have not confirmed it.
 
 use super::nodes::{NodeQuery, ResourceName, query_all};
 use super::{Api, CallError, unexpected_reply};
@@ -9,14 +9,13 @@ use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Maximum addresses listed. The count includes all clients.
+/// Maximum client addresses in a report. The reported count still includes all clients.
 const ADDRESSES_MAX: usize = 100;
 
-/// Maximum receipts in one node's response, at about 130 bytes each. Receipts of the oldest changes
-/// are omitted, as if they had expired.
+/// Maximum receipts (about 130 bytes each) in a node's response; the oldest are omitted.
 const RECEIPTS_MAX: usize = 65_536;
 
-/// The wire form of a [`PollReceipt`]: one client's long poll counts for one config version.
+/// A serialized [`PollReceipt`]: the notification counts of one client for one config version.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct WireReceipt {
     ip: String,
@@ -56,8 +55,8 @@ pub async fn collect_local_receipts(
     serde_json::to_value(receipts.collect::<Vec<_>>()).map_err(|_| unexpected_reply())
 }
 
-/// Reports the outdated long-polling clients of all nodes, and how many clients are up to date.
-/// Returns null if more than `unreachable` nodes fail to respond, as older releases do.
+/// Reports the outdated long-polling clients of all nodes, and counts the up-to-date ones. Returns
+/// null if more than `unreachable` nodes fail, e.g. because their release lacks this query.
 pub async fn find_outdated_clients(
     api: &Api,
     name: ResourceName,
@@ -78,8 +77,7 @@ pub async fn find_outdated_clients(
     Ok(json!({ "count": count, "addresses": addresses, "current": current }))
 }
 
-/// Counts the outdated clients by address. A client that polls again with some version confirms the
-/// notifications up to that version, but not later ones.
+/// Counts the outdated clients by address. A poll confirms notifications only up to its version.
 fn count_outdated(receipts: &[WireReceipt]) -> BTreeMap<&str, u32> {
     let mut clients = BTreeMap::<_, BTreeMap<u64, WireReceipt>>::new();
     for receipt in receipts {

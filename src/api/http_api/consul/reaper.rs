@@ -1,5 +1,5 @@
-//! Removes the instances of dead sidecars. Dapr registers only once, so a wrong removal lasts until
-//! the sidecar restarts. Any inconclusive scan therefore restarts the timeout.
+//! Deregisters the instances of dead Dapr sidecars. Dapr registers only once, so a wrong removal
+//! lasts until the sidecar restarts. Any inconclusive scan therefore restarts the removal timeout.
 
 use super::instance;
 use super::store::wait_for_acked_writes;
@@ -21,8 +21,7 @@ const SCAN_INTERVAL_MAX_MS: u64 = 60_000;
 /// Minimum number of scans that must find an instance dead before it is removed.
 const SCANS_MIN: u64 = 4;
 
-/// Removes instances whose sidecar is dead. Runs on one core per node, for the instances that the
-/// node probes.
+/// Removes instances whose sidecar is dead, among those this node probes. Runs on one core.
 pub async fn remove_dead_instances(api: Api) {
     let Some(settings) = &api.info.consul else { return };
     if !api.function_mode().serves(Module::Naming) {
@@ -52,8 +51,8 @@ pub async fn remove_dead_instances(api: Api) {
     }
 }
 
-/// Finds the unhealthy instances whose last probe got no response, or got an error from a newer
-/// sidecar that has taken over the check address.
+/// Finds unhealthy instances whose last probe got no response, or got an error from a newer sidecar
+/// that has taken over the check address.
 async fn find_dead_instances(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstance>)> {
     if !api.tables.switches().load().health_check_enabled {
         return Vec::new();
@@ -86,7 +85,7 @@ async fn find_dead_instances(api: &Api) -> Vec<(ServiceKey, Arc<PersistentInstan
     dead
 }
 
-/// The probed address. Includes the namespace, so that namespaces cannot affect each other.
+/// The address that health checks probe, with the namespace so that tenants' results stay separate.
 fn probe_target<'a>(entry: &'a Entry, instance: &'a PersistentInstance) -> (&'a str, &'a str, i32) {
     let host = &instance.host;
     let cluster = entry.cluster(host.cluster()).filter(|cluster| !cluster.use_instance_port);

@@ -1,12 +1,12 @@
 use super::{PROBLEMS_MAX, Problem};
 use toml::de::DeTable;
 
-/// Maximum content size for which all problems are collected. The parser cannot be interrupted, and
-/// allocates for each problem.
+/// Content above this size reports only its first problem, as the parser allocates for each one and
+/// cannot be interrupted.
 const ALL_PROBLEMS_BYTES_MAX: usize = 64 * 1024;
 
 /// The maximum estimated parsing cost, about 400 KiB of ordinary TOML. The parser's time and memory
-/// grow with the number of tokens and, much faster, of tables.
+/// grow with the number of tokens, and much faster with the number of tables.
 const COST_MAX: usize = 200_000;
 
 /// An upper bound of the parsing cost: characters in strings and comments count too.

@@ -38,7 +38,7 @@ impl<M: Machine> Inner<M> {
         self.leader_contact.get().filter(|contact| now() - contact.at < timeout)
     }
 
-    /// Whether a request has arrived from the leader of a later term.
+    /// Whether a request has arrived from the leader of a term later than `term`.
     pub(super) fn has_leader_contact_after(&self, term: u64) -> bool {
         self.leader_contact.get().is_some_and(|contact| contact.term > term)
     }
@@ -80,7 +80,7 @@ impl<M: Machine> Inner<M> {
         }
         let grace = LEADER_POLL + processing_allowance(bytes);
         let lost = wait_until_false_for(grace, || self.has_quorum(raft));
-        // A deposed leader learns the outcome only from its successor, which may be unreachable.
+        // A deposed leader learns a write's outcome only from its successor, which may be down.
         with_timeout(
             write_timeout(bytes),
             future::or(lost, self.wait_for_leader_timeout(raft, bytes)),
@@ -88,21 +88,21 @@ impl<M: Machine> Inner<M> {
         .await;
     }
 
-    /// Resolves after no leader was seen for the leader timeout plus the time to process `bytes`.
+    /// Resolves once no leader has been seen for the leader timeout, extended for `bytes` of data.
     pub(super) async fn wait_for_leader_timeout(&self, raft: &OpenRaft<M>, bytes: usize) {
         let grace = self.settings.timing.leader_timeout() + processing_allowance(bytes);
         wait_until_false_for(grace, || self.live_leader(raft).is_some()).await;
     }
 
-    /// Resolves when `leader` is unreachable or replaced, so that a write of `bytes` bytes
-    /// forwarded to it should be abandoned. The write may still have been committed.
+    /// Resolves when `leader` is unreachable or replaced. A write of `bytes` bytes that was
+    /// forwarded to it should then be abandoned, although it may have been committed.
     pub(super) async fn wait_for_leader_loss(&self, raft: &OpenRaft<M>, leader: u64, bytes: usize) {
-        // Allow a grace period, because a leader that has handed over still sends its responses.
+        // Allow a grace period: a node that has handed over leadership still sends responses.
         let grace = self.settings.timing.election_min();
         let current = || self.live_leader(raft).map(|(node, _)| node);
         let unreachable =
             wait_until_false_for(grace + processing_allowance(bytes), || current() == Some(leader));
-        // Once a new leader is known, large writes get no extra time: later writes are waiting.
+        // Once a new leader is known, grant no size-based extra time: later writes are waiting.
         let replaced = wait_until_false_for(grace, || current().is_none_or(|node| node == leader));
         future::or(unreachable, replaced).await;
     }
@@ -116,7 +116,7 @@ pub(super) async fn wait_until_false_for(grace: Duration, condition: impl Fn() -
     }
 }
 
-/// Whether the selected voters are a quorum; in a joint configuration, of both voter sets.
+/// Whether the selected voters form a quorum. A joint configuration needs one in both sets.
 fn is_quorum(membership: &Membership, is_selected: impl Fn(u64) -> bool) -> bool {
     membership
         .get_joint_config()

@@ -1,4 +1,4 @@
-//! Classifies the errors of a file by their consequence.
+//! Classifies a storage file's errors by their consequence for the node.
 
 use super::StoreContext;
 use super::redb_file::FileError;

@@ -144,7 +144,7 @@ impl<S: Service> MessageReader<'_, S> {
         Ok(prefix)
     }
 
-    /// Appends to the incomplete message. Returns the rest of the input.
+    /// Buffers the next bytes of an incomplete message. Returns the unconsumed input.
     fn buffer_partial_message<'r>(&mut self, rest: &'r [u8]) -> Result<&'r [u8], Rejection> {
         if self.call.partial.is_none() {
             self.call.partial = Some(self.codec.take_buffer());

@@ -1,20 +1,18 @@
-//! Caches the last decoded header block.
-//!
-//! A request head usually consists of about eight HPACK indices, which are the same for all clients
-//! of one SDK. If a block and the table entries that it refers to match the cached ones, the
-//! previous head is reused. Comparing costs a tenth of decoding.
+//! Caches the last decoded header block. Clients of one SDK usually send the same eight or so HPACK
+//! indices. If a block and the table entries it refers to match the cached ones, the decoded
+//! headers are reused. Comparing costs a tenth of decoding.
 
 use super::static_table;
 use super::table::Table;
 
 const BLOCK_BYTES_MAX: usize = 16;
 
-/// The encoded block of the current [`Head`](super::Head), if it has only indexed fields.
+/// Caches the HPACK block of the last decoded [`Head`](super::Head), if all its fields are indexed.
 #[derive(Debug, Default)]
 pub struct BlockCache {
     block: [u8; BLOCK_BYTES_MAX],
-    /// The dynamic table entry of each index, 0 for static ones. An atom is not freed while a table
-    /// refers to it, so equal entries mean equal text.
+    /// The dynamic table entry (an interned string) for each index in the block; 0 for static ones.
+    /// Interned strings live while a table refers to them, so equal entries mean equal text.
     slots: [u32; BLOCK_BYTES_MAX],
     bytes: usize,
 }
@@ -26,12 +24,12 @@ fn dynamic_index(byte: u8) -> Option<usize> {
 }
 
 impl BlockCache {
-    /// Must be called before the head changes.
+    /// Must be called before the decoded headers that the cached block stands for are changed.
     pub fn clear(&mut self) {
         self.bytes = 0;
     }
 
-    /// True if decoding `block` with `table` would give the current head.
+    /// Whether decoding `block` with `table` would produce the cached request headers.
     pub fn matches(&self, block: &[u8], table: &Table) -> bool {
         if self.bytes == 0 || self.block[..self.bytes] != *block {
             return false;
@@ -63,7 +61,6 @@ mod tests {
     use super::super::{Atoms, Head, decode, decode::DecodeBuffers, encode};
     use super::*;
 
-    /// Returns a table with the single field `x: value`, built by decoding a header block.
     fn table_with(
         value: &[u8],
         atoms: &mut Atoms,

@@ -1,5 +1,4 @@
-//! One HTTP/1.1 connection that sends bytes exactly as given. For malformed requests, pipelining,
-//! long polls, and requests that must share a connection.
+//! A raw HTTP/1.1 connection, for malformed requests, pipelining, long polls and connection reuse.
 
 use super::{HEADERS_MAX, Response, header_map, read_body, read_head};
 use crate::server::Server;
@@ -46,7 +45,6 @@ impl RawConnection {
         self.read_response_to(method).unwrap_or_else(|| panic!("no response to {method} {target}"))
     }
 
-    /// Sends a request without reading the response.
     pub fn send_request(&mut self, method: &str, target: &str, lines: &str, body: &[u8]) {
         let length = match body.is_empty() && method == "GET" {
             true => String::new(),

@@ -38,12 +38,12 @@ impl Endpoint {
         (self.ip, GRPC_PORT).into()
     }
 
-    /// Returns the status code and the body.
+    /// Sends a GET request and returns the status code and the body.
     pub fn get(&self, path: &str) -> Result<(u16, String), String> {
         send(&self.client.request("GET", path)).map(status_and_body)
     }
 
-    /// Returns the status code and the body.
+    /// Sends a POST request and returns the status code and the body.
     pub fn post(
         &self,
         path: &str,
@@ -66,12 +66,11 @@ impl Endpoint {
         matches!(self.get("/nacos/v3/console/health/readiness"), Ok((200, _)))
     }
 
-    /// Succeeds if the write is acknowledged. `content` must need no URL encoding.
+    /// Publishes a config and waits for the acknowledgement. `content` must need no URL encoding.
     pub fn publish(&self, data_id: &str, content: &str) -> Result<(), String> {
         self.publish_with(&[], data_id, content)
     }
 
-    /// Publishes with additional request headers, such as `casMd5`.
     pub fn publish_with(
         &self,
         headers: &[(&str, &str)],
@@ -86,7 +85,6 @@ impl Endpoint {
         }
     }
 
-    /// The content of a config, or `None` if the node responds that it does not exist.
     pub fn read_config(&self, data_id: &str) -> Result<Option<String>, String> {
         Ok(self.read_with_md5(data_id)?.map(|(content, _)| content))
     }
@@ -102,7 +100,6 @@ impl Endpoint {
         }
     }
 
-    /// The response to a query for the healthy instances of a service.
     pub fn instance_list(&self, service: &str) -> Result<serde_json::Value, String> {
         let path = format!("/nacos/v1/ns/instance/list?serviceName={service}&healthyOnly=true");
         let (status, body) = self.get(&path)?;
@@ -114,7 +111,7 @@ impl Endpoint {
         Ok(self.instance_list(service)?["hosts"].as_array().map_or(0, Vec::len))
     }
 
-    /// The value of a series, named with its labels if it has any.
+    /// The value of a metric. `series` is its name, including any labels.
     pub fn metric(&self, series: &str) -> Option<f64> {
         let (_, page) = self.get("/metrics").ok()?;
         page.lines().find_map(|line| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok())

@@ -10,7 +10,7 @@ use crate::raft::types::{LogId, Vote};
 use openraft::LogIdOptionExt;
 use redb::TableDefinition;
 
-/// Entry rows: maps (index, part) to bytes.
+/// The table of Raft log entries, keyed by entry index and part number.
 pub const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
 
 pub const NAME: &str = "log.redb";

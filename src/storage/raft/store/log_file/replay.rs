@@ -33,7 +33,6 @@ const _: () = assert!(size_of::<RowLocation>() == 24, "one per log entry that is
 pub struct LiveSlot {
     pub slot: u32,
     pub number: u64,
-    /// Exclusive upper bound of the entry indexes in this slot.
     pub end_index: u64,
 }
 
@@ -42,16 +41,16 @@ pub struct LiveSlot {
 pub struct ReplayedLog {
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
-    /// All entries after the purged ones, without a gap.
+    /// All log entries that have not been purged, with consecutive indexes.
     pub entries: Vec<StoredEntry>,
     pub rows: VecDeque<RowLocation>,
     /// The slots in use, in write order. The last one is being written.
     pub slots: VecDeque<LiveSlot>,
     pub slot_count: u32,
-    /// Offset of the next commit in the last slot. `next_commit` is that commit's sequence number.
+    /// Where the next commit goes: its offset in the last slot, and its sequence number.
     pub next_offset: usize,
     pub next_commit: u64,
-    /// Index of an incomplete entry, of which only the first parts were written.
+    /// Index of a log entry that is incomplete because only its first parts were written.
     pub torn_from: Option<u64>,
 }
 
@@ -67,7 +66,6 @@ pub fn read_file_header(file: &dyn StorageBackend) -> Result<FileHeader, FileErr
     Ok(FileHeader::decode(&block)?)
 }
 
-/// Replays all slots after the file header and passes each problem to `report`.
 pub fn replay_log(
     file: &dyn StorageBackend,
     head: &FileHeader,
@@ -129,7 +127,7 @@ struct Replay {
     slots: VecDeque<LiveSlot>,
     next_commit: u64,
     assembly: EntryAssembler,
-    /// The next entry's expected index (`None` before the first); `term` is its lowest valid term.
+    /// The expected index (`None` at the start) and the lowest valid term of the next entry.
     next_index: Option<u64>,
     term: u64,
     /// Index of an entry whose first parts are missing. This is valid only if the entry was purged.
@@ -145,7 +143,7 @@ impl Replay {
         self.next_index = None;
     }
 
-    /// Reads all commits of a slot. Returns the offset of the next one.
+    /// Reads all commits of a slot. Returns the offset at which the next commit would be written.
     fn replay_slot(
         &mut self,
         head: &FileHeader,
@@ -231,7 +229,8 @@ impl Replay {
                 let is_continuation =
                     row.key != first_row_key(index) && self.assembly.incomplete_index().is_none();
                 if is_continuation && self.next_index.is_none() {
-                    // The beginning of this entry was in a slot that has been reused.
+                    // The beginning of this entry was in a log file slot that has since been
+                    // overwritten.
                     self.headless_entry = Some(index);
                     return Ok(());
                 }
@@ -296,7 +295,7 @@ impl Replay {
             return;
         }
         self.purged = upto;
-        // A purge past the last entry follows a snapshot; the log continues from there.
+        // Purging past the last entry means a snapshot was installed; the log resumes there.
         if self.next_index.is_some_and(|next| next < upto.next_index()) {
             self.next_index = Some(upto.next_index());
         }

@@ -2,7 +2,7 @@ use super::*;
 
 const LAST_REQUEST: &str = "GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
-/// Echoes the body in a deferred response. The bodies `never` and `stop` delay the response.
+/// Echoes the body in a deferred response, which the bodies `never` and `stop` delay.
 pub(super) async fn echo_deferred(info: ConnectionInfo, request: Request) -> Reply {
     let body = crate::http1::body::read(request.into_body(), 10).await.unwrap().to_vec();
     info.deadline.extend_to(100);
