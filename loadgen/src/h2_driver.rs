@@ -48,7 +48,6 @@ const WAKE_UP_INTERVAL: Duration = Duration::from_millis(100);
 /// The `errorCode` of a request on a connection that the server has not registered yet.
 const UNREGISTERED: i32 = 301;
 
-/// Runs a future on a new executor on this thread.
 pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     if target.tls.is_some() || !target.bind.is_empty() {
         return Err(io::Error::other("--driver h2 does not support --tls and --bind"));
@@ -190,7 +189,6 @@ impl Connection {
         self.call_uri(self.uri.clone(), message).await
     }
 
-    /// Like [`Self::call`], but calls the gRPC method at `path`.
     pub async fn call_method(&self, path: &str, message: Bytes) -> io::Result<Bytes> {
         self.call_uri(uri(self.address, path)?, message).await
     }
@@ -238,7 +236,7 @@ fn check_grpc_status(fields: &HeaderMap) -> io::Result<()> {
     }
 }
 
-/// Appends the next chunk of a body; false at its end.
+/// Appends the body's next chunk to `bytes`. Returns false at the end of the body.
 async fn read_chunk(body: &mut RecvStream, bytes: &mut BytesMut) -> io::Result<bool> {
     let Some(chunk) = body.data().await else { return Ok(false) };
     let chunk = chunk.map_err(io::Error::other)?;

@@ -26,12 +26,10 @@ pub fn payload<M: NamedMessage>(message: &M, client_ip: &str, headers: &[(&str, 
     Payload { metadata: Some(metadata), body: Some(Any { type_url: String::new(), value }) }
 }
 
-/// Returns the payload's message type name, or "" if it has none.
 pub fn type_name(payload: &Payload) -> &str {
     payload.metadata.as_ref().map_or("", |metadata| &metadata.kind)
 }
 
-/// The JSON of a payload; empty when it has none.
 pub fn body(payload: &Payload) -> &[u8] {
     payload.body.as_ref().map_or(&[], |any| &any.value)
 }
@@ -55,16 +53,16 @@ pub struct Instance {
     pub service_name: Option<String>,
     /// The Go SDK sends null when there is no metadata.
     pub metadata: Option<Map>,
-    /// Derived from `metadata`, in milliseconds; 5000 by default.
+    /// The heartbeat interval in milliseconds. Comes from `metadata`; 5000 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_heart_beat_interval: Option<i64>,
-    /// Derived from `metadata`, in milliseconds; 15000 by default.
+    /// Time without heartbeats until unhealthy, in ms. Comes from `metadata`; 15000 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_heart_beat_time_out: Option<i64>,
-    /// Derived from `metadata`, in milliseconds; 30000 by default.
+    /// Time without heartbeats until deletion, in ms. Comes from `metadata`; 30000 by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ip_delete_timeout: Option<i64>,
-    /// Derived from `metadata`: `simple` when there is none, absent when it has no such entry.
+    /// The ID generator named in `metadata`; `simple` without metadata, `None` if it names none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_id_generator: Option<String>,
 }
@@ -107,7 +105,7 @@ pub struct ServiceInfo {
     pub clusters: Option<String>,
     pub cache_millis: i64,
     pub hosts: Vec<Instance>,
-    /// Unix milliseconds; increases with every change that a client may see.
+    /// The list's revision in Unix milliseconds. It increases with every change visible to clients.
     pub last_ref_time: i64,
     pub checksum: String,
     pub all_ips: bool,
@@ -138,7 +136,7 @@ pub struct ConfigContext {
 #[serde(default, rename_all = "camelCase")]
 pub struct ListenContext {
     pub group: String,
-    /// Empty when the client has no content.
+    /// The MD5 of the client's copy of the config; empty if it has none.
     pub md5: String,
     pub data_id: String,
     pub tenant: Option<String>,

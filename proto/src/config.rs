@@ -10,10 +10,10 @@ use crate::value::{Value, read_list};
 pub struct ConfigPublishRequest<'a> {
     pub data_id: Option<Text<'a>>,
     pub group: Option<Text<'a>>,
-    /// Namespace id; blank means `public`.
+    /// The namespace ID; blank means `public`.
     pub tenant: Option<Text<'a>>,
     pub content: Option<Text<'a>>,
-    /// If not blank, publishes only when the current content has this md5.
+    /// If not blank, the config is published only if its current content has this MD5.
     pub cas_md5: Option<Text<'a>>,
     /// `tag`, `betaIps`, `type`, `appName`, … (`config.md` 3.1); null values are left out.
     pub addition: Pairs<'a>,
@@ -50,7 +50,7 @@ pub struct ConfigQueryRequest<'a> {
     pub data_id: Option<Text<'a>>,
     pub group: Option<Text<'a>>,
     pub tenant: Option<Text<'a>>,
-    /// If not blank, queries only the gray variant of this tag.
+    /// If not blank, only the gray release with this tag is queried.
     pub tag: Option<Text<'a>>,
 }
 
@@ -66,7 +66,7 @@ pub struct ConfigRemoveRequest<'a> {
     pub data_id: Option<Text<'a>>,
     pub group: Option<Text<'a>>,
     pub tenant: Option<Text<'a>>,
-    /// If not blank, removes the gray variant of this name instead of the formal config.
+    /// If not blank, the gray release with this name is removed instead of the main config.
     pub tag: Option<Text<'a>>,
 }
 
@@ -108,7 +108,7 @@ impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
 pub struct ConfigBatchListenRequest<'a> {
     /// True starts listening and false stops it. Defaults to true.
     pub listen: bool,
-    /// `None` is treated as empty.
+    /// The configs to listen to. `None` is treated as an empty list.
     pub contexts: Option<Vec<ListenContext<'a>>>,
 }
 

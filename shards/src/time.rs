@@ -2,8 +2,7 @@
 
 pub use nacre_types::Now;
 
-/// Expands a deadline stored as the low 32 bits of a millisecond time. The deadline must be within
-/// 24 days of `now_ms`.
+/// Expands a deadline from the low 32 bits of its ms time. It must be within 24 days of `now_ms`.
 pub(crate) fn expand_deadline(deadline: u32, now_ms: u64) -> u64 {
     let ahead = deadline.wrapping_sub(now_ms as u32) as i32;
     now_ms.saturating_add_signed(i64::from(ahead))

@@ -15,7 +15,7 @@ impl Backoff {
         Self { next: FIRST_DELAY, max: Duration::from_secs(2) }
     }
 
-    /// The backoff for commands, disk writes, logins and probes of other servers.
+    /// The backoff (1 to 30 s) for commands, disk writes, logins and probes of other servers.
     pub const fn long() -> Self {
         Self { next: Duration::from_secs(1), max: Duration::from_secs(30) }
     }

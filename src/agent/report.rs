@@ -74,7 +74,7 @@ label! {
 
 #[derive(Default)]
 pub struct Report {
-    /// The error by component and subject. Bounded, since subjects come from settings and watches.
+    /// The current error of each component and subject. Settings and watches bound the subjects.
     problems: RefCell<BTreeMap<(Component, String), String>>,
     errors: Family<Labels, Counter>,
     events: Family<Labels, Counter>,
@@ -97,7 +97,7 @@ impl Report {
         }
     }
 
-    /// Drops a problem without a log line. Returns whether it existed.
+    /// Removes a problem from the report without logging. Returns whether the problem existed.
     pub fn remove(&self, component: Component, subject: &str) -> bool {
         self.problems.borrow_mut().remove(&(component, subject.to_owned())).is_some()
     }

@@ -17,7 +17,6 @@ use std::sync::Arc;
 type HandlerFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + 'a>>;
 type Handler<T> = Box<dyn for<'a> Fn(&'a Context) -> HandlerFuture<'a, T> + Send + Sync>;
 
-/// An `async fn(&Context) -> Result<T>`.
 pub trait HandlerFn<T>: AsyncFn(&Context) -> Result<T> + Copy + Send + Sync + 'static {}
 
 impl<T, F: AsyncFn(&Context) -> Result<T> + Copy + Send + Sync + 'static> HandlerFn<T> for F {}
@@ -88,14 +87,13 @@ impl Route {
         Self::new(&[ApiKind::Console], verb, path, handler)
     }
 
-    /// A route on the registry port, where every caller is anonymous.
+    /// Defines a route on the AI registry's own port, where every caller is anonymous.
     pub fn registry(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         let route = Self::new(&[ApiKind::Registry], verb, path, handler);
         Self { requirement: Requirement::Nothing, ..route }
     }
 
-    /// Sets the parameter that names the resource. If it is absent, permission for all names is
-    /// required.
+    /// Sets the parameter with the resource name. Requests without it need access to all names.
     pub fn name_param(self, name_field: &'static str) -> Self {
         Self { name_field, ..self }
     }
@@ -108,7 +106,6 @@ impl Route {
         Self { action, ..self }
     }
 
-    /// Allows requests without credentials if anonymous access is enabled.
     pub fn allow_anonymous(self) -> Self {
         Self { allows_anonymous: settings().anonymous, ..self }
     }
@@ -128,7 +125,6 @@ impl Route {
         Self { is_ephemeral: true, ..self }
     }
 
-    /// Raises the body size limit to that of a config publish.
     pub fn large_body(self) -> Self {
         self.body_limit(extension::CONTENT_BYTES_MAX)
     }
@@ -211,7 +207,7 @@ impl Route {
     }
 }
 
-/// The path parameters of a route ending in `{*name}`. The HTTP API extracts all others.
+/// Extracts the path parameters if the route ends in `{*name}`; the HTTP API handles other routes.
 fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, Arc<str>)>> {
     if !pattern.contains(http::WILDCARD) {
         return Ok(Vec::new());
@@ -228,7 +224,7 @@ fn wildcard_parameters(pattern: &str, path: &str) -> Result<Vec<(String, Arc<str
     Ok(parameters)
 }
 
-/// Builds and leaks two route tables: for the main and console ports, and the registry port.
+/// Builds and leaks the route table of the main and console ports, and that of the registry port.
 pub fn build_route_tables(routes: Vec<Route>) -> (Vec<http::Route>, Vec<http::Route>) {
     let (mut rows, mut registry_rows) = (Vec::new(), Vec::new());
     let routes: &'static [Route] = routes.leak();

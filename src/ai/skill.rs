@@ -18,7 +18,7 @@ use serde_json::{Map, Value, json};
 const GROUP_PREFIX: &str = "skill_";
 const NAME_BYTES_MAX: usize = 64;
 
-/// A larger `_meta.json` is not searched for a version.
+/// Maximum size of a `_meta.json` file from which the skill's version is read.
 const META_BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Debug)]
@@ -103,7 +103,7 @@ impl ResourceType for Skill {
     }
 }
 
-/// The version in `_meta.json`, which some skill marketplaces add.
+/// Reads the version from `_meta.json`, which some skill marketplaces add.
 fn meta_version(files: &Files) -> Option<String> {
     let file = files.get("_meta.json").filter(|file| file.bytes.len() <= META_BYTES_MAX)?;
     let meta: Value = serde_json::from_slice(&extension::decode_bom(&file.bytes)).ok()?;

@@ -17,13 +17,13 @@ use std::rc::{Rc, Weak};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
-/// Larger documents are processed in a job.
+/// JSON documents larger than this are processed in a background job instead of on the core.
 pub const INLINE_BYTES_MAX: usize = 32 << 10;
 
 /// How many trees of one document may exist at a time: the parsed one and those derived from it.
 pub const TREE_COPIES_MAX: usize = 3;
 
-/// Memory of a parsed object, array, element and member, apart from the bytes of its strings.
+/// Bytes used by a parsed JSON object, array, array element and object member, excluding strings.
 const OBJECT_BYTES: usize = 656;
 const ARRAY_BYTES: usize = 128;
 const ELEMENT_BYTES: usize = 80;
@@ -112,13 +112,12 @@ fn string_end(json: &[u8], mut at: usize) -> usize {
     json.len()
 }
 
-/// Parses JSON if [`TREE_COPIES_MAX`] copies fit in memory. The inner error is the parser's.
+/// Parses JSON if [`TREE_COPIES_MAX`] parsed copies fit in memory. Inner errors are syntax errors.
 pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> {
     let _reservation = reserve(estimate_tree_bytes(json).saturating_mul(TREE_COPIES_MAX))?;
     Ok(serde_json::from_slice(json))
 }
 
-/// Encodes JSON between `before` and `after`, if there is memory for it.
 pub fn encode(before: &[u8], value: &impl Serialize, after: &[u8]) -> Result<Vec<u8>> {
     let mut buffer = BudgetedBuffer(before.to_vec(), None);
     let written = serde_json::to_writer(&mut buffer, value).map_err(io::Error::from);
@@ -136,7 +135,7 @@ pub fn to_raw_json(element: &impl Serialize) -> Result<Box<RawValue>> {
         .map_err(|error| Error::internal(format!("failed to encode JSON: {error}")))
 }
 
-/// A buffer that grows only within the memory budget, and the error if it could not grow.
+/// A buffer that grows only within the memory budget. The second field is the error if it cannot.
 struct BudgetedBuffer(Vec<u8>, Option<Error>);
 
 impl Write for BudgetedBuffer {

@@ -47,7 +47,7 @@ pub fn serve_page(path: &str, context_path: &str, browser: BrowserHeaders<'_>) -
         let reply = with_header(serve_file("index.html", browser)?, header::ETAG, TAG);
         return Some(with_cache_and_csp(reply, "no-cache"));
     }
-    // All other files have a hash of their content in their names.
+    // Other files can be cached forever, because their names contain a hash of their content.
     Some(with_cache_and_csp(serve_file(rest, browser)?, "public, max-age=31536000, immutable"))
 }
 

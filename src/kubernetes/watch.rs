@@ -1,7 +1,6 @@
 //! Watches the objects of one kind with `kube`'s watcher, and forwards the events to a reconciler.
 //!
-//! The reconciler keeps its cache while a watch fails. A list replaces the cache only when it is
-//! complete.
+//! The reconciler keeps its cache while a watch fails. Only a complete list replaces the cache.
 
 use super::api_error::ApiError;
 use super::connection::{ApiConnection, COMPONENT};
@@ -27,9 +26,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 pub struct Watch {
-    /// Unique among all watches.
+    /// An ID that is unique among all watches.
     pub id: usize,
-    /// The index of this kind and namespace among the reconciler's scopes.
+    /// The index of this watch's (kind, namespace) pair among those that the reconciler handles.
     pub scope: usize,
     pub kind: Kind,
     /// The watched namespace, or `None` for all namespaces.
@@ -68,14 +67,14 @@ impl From<watcher::Error> for WatchError {
             watcher::Error::WatchError(status) => kube::Error::Api(status).into(),
             watcher::Error::NoResourceVersion => return ApiError::other(error.to_string()).into(),
         };
-        // Resume only after a 429. During any other outage etcd may have been restored, and a watch
-        // from a future resource version reports neither errors nor events.
+        // Resume the watch only after a 429. During any other outage etcd may have been restored,
+        // and a watch from a future resource version reports neither errors nor events.
         Self { can_resume: error.status == 429, error }
     }
 }
 
 impl Watch {
-    /// Runs until its task is aborted.
+    /// Watches the objects and forwards their events until the task is aborted.
     pub async fn run(self: Arc<Self>, term: u64) {
         let (mut stream, mut failures, mut last_status) = (self.new_stream(), 0, 0);
         let mut relist_at = None;
@@ -88,7 +87,7 @@ impl Watch {
                 Ok(Err(failure)) => failure,
                 Err(panicked) => WatchError::from(ApiError::from(panicked)),
             };
-            // An expired resource version (410) is expected after an outage; report only repeats.
+            // One expired resource version (410) is normal after an outage; report only repeats.
             let is_recent = started.elapsed() < BACKOFF_RESET;
             let is_routine = failure.error.status == 410 && !(is_recent && last_status == 410);
             failures = if is_recent && !is_routine { failures + 1 } else { 1 };
@@ -126,7 +125,7 @@ impl Watch {
         }
     }
 
-    /// The next event. At `relist_at`, the stream is replaced by one that starts with a list.
+    /// Returns the next watch event. At `relist_at`, it restarts the stream with a full list.
     async fn next_event(
         self: &Arc<Self>,
         stream: &mut EventStream,
@@ -143,7 +142,7 @@ impl Watch {
         stream.next().await
     }
 
-    /// Forwards events until the first error. `relist_at` is `None` during a list.
+    /// Forwards watch events until the first error. `relist_at` is `None` while a list is running.
     async fn forward_events(
         self: &Arc<Self>,
         stream: &mut EventStream,
@@ -177,7 +176,7 @@ impl Watch {
             } else {
                 self.counts.events.inc();
             }
-            // A blocking send would deadlock with a reconciler that waits for a request.
+            // Do not block on a full queue: the reconciler may be waiting for an API request.
             let mut event = WatchEvent { term, change };
             while let Err(TrySendError::Full(rejected)) = self.events.try_send(event) {
                 event = rejected;
@@ -212,9 +211,8 @@ impl Watch {
         watcher::watcher(api, config).boxed()
     }
 
-    /// Builds a `kube` client on top of [`ApiConnection`], so that rotated credentials need no new
-    /// list. The client also paces the watcher, which would otherwise reopen an ended watch
-    /// immediately and silently.
+    /// Builds a `kube` client on [`ApiConnection`], so that credential rotation needs no new list.
+    /// It also delays the watcher, which would silently reopen an ended watch without a pause.
     fn build_client(self: &Arc<Self>) -> kube::Client {
         let (watch, mut pacer) = (self.clone(), WatchPacer::default());
         let service = tower::service_fn(move |request: Request<Body>| {
@@ -245,7 +243,7 @@ impl Watch {
     }
 }
 
-/// Delays a watch if the previous ones ended immediately.
+/// Delays a new Kubernetes watch request if the previous ones ended immediately.
 #[derive(Default)]
 struct WatchPacer {
     started: Option<Instant>,

@@ -12,7 +12,7 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PluginSettings {
     pub encryption: bool,
-    /// Whether contents are validated against their config type.
+    /// Whether config contents are validated against their type, such as JSON or YAML.
     pub formats: bool,
     /// The types of configs that an import may contain; `None`: all.
     pub imported_types: Option<Vec<String>>,

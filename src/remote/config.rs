@@ -67,7 +67,7 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
         }
         None => {
             if !session.has_namespace()? {
-                // Reject a mistyped namespace: listing fails if it is unknown and has no configs.
+                // Detect a mistyped namespace: listing fails if it is unknown and has no configs.
                 api::list_configs(session, Some(&key.group))?;
             }
             new_metadata(&key)
@@ -229,7 +229,7 @@ fn write_and_report(
         note(&format!("{key} is unchanged, so the comment is not stored"));
     }
     if key.is_encrypted() && new.is_some() && !mode.dry_run {
-        // Read the config back, because listeners report the MD5 of the ciphertext.
+        // Fetch the stored config's MD5, because listeners report the MD5 of the ciphertext.
         md5 = api::get_config(session, &key)?.map(|stored| stored.md5);
     }
     let pending = pollers.map_or_else(Vec::new, |pollers| {

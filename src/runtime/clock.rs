@@ -8,8 +8,8 @@ use nacre_types::Now;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// A longer gap between two turns counts as a stall of this process. All deadlines are extended by
-/// the gap, because no input was read during it.
+/// A longer gap between two event loop iterations counts as a stall of this process. All deadlines
+/// are extended by the gap, because no input was read during it.
 pub const STALL_MS: u64 = 1_000;
 
 /// The process-wide time source: the start time and the current Unix time.
@@ -25,14 +25,14 @@ struct EpochState {
     unix_time: UnixTime,
     /// Upper bound of the revisions that earlier runs may have served.
     revision_floor: u64,
-    /// The highest revision that any core has reported.
+    /// The highest service revision that any core has reported.
     revision: AtomicU64,
 }
 
 /// Upper bounds of the times and revisions that earlier runs of this node served to clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct EarlierRuns {
-    /// The latest time, Unix ms.
+    /// Upper bound of the timestamps that earlier runs served, in Unix milliseconds.
     pub unix_ms: u64,
     pub revision: u64,
 }
@@ -43,7 +43,7 @@ impl Epoch {
         Self::after_earlier_runs(EarlierRuns::default())
     }
 
-    /// Like [`Epoch::now`], but never reuses the revisions of this node's earlier runs.
+    /// Like [`Epoch::now`], but never reuses the service revisions of this node's earlier runs.
     #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
     pub fn after_earlier_runs(before: EarlierRuns) -> Self {
         let (start, wall_ms) = read_both_clocks();
@@ -55,7 +55,7 @@ impl Epoch {
         Self { start, time: Box::leak(Box::new(time)) }
     }
 
-    /// Microseconds since the start, read now. For measuring latencies.
+    /// Microseconds since the process started, read from the clock on each call. For latencies.
     pub fn elapsed_us(&self) -> u64 {
         self.start.elapsed().as_micros() as u64
     }
@@ -64,7 +64,7 @@ impl Epoch {
         self.start.elapsed().as_millis() as u64
     }
 
-    /// The current time as clients see it, Unix ms.
+    /// The current time as clients see it, in Unix milliseconds.
     pub fn unix_ms(&self) -> u64 {
         self.time.unix_time.at(self.elapsed_ms())
     }
@@ -78,7 +78,7 @@ impl Epoch {
         self.time.unix_time.has_unconfirmed_jump(self.elapsed_ms())
     }
 
-    /// New revisions must be higher than this.
+    /// New service revisions must be higher than this value.
     pub fn revision_floor(&self) -> u64 {
         self.time.revision_floor
     }
@@ -88,7 +88,7 @@ impl Epoch {
         self.time.revision.fetch_max(revision, Ordering::Relaxed);
     }
 
-    /// The highest revision in use. May miss the most recent ones.
+    /// The highest service revision in use. The most recent revisions may not be included yet.
     pub fn revision(&self) -> u64 {
         self.time.revision.load(Ordering::Relaxed).max(self.unix_ms())
     }
@@ -106,24 +106,22 @@ impl ClockSync {
         Self { epoch, follower: ClockTracker::new(&epoch.time.unix_time) }
     }
 
-    /// Resynchronizes with the system clock. First calls `before` with the later of the node's time
-    /// and the system time.
+    /// Calls `before` with the later of node time and system time, then resynchronizes the two.
     pub fn sync(&mut self, before: impl FnOnce(u64)) -> ClockStep {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = read_both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
         let step = self.follower.update(elapsed_ms, wall_ms);
         if let ClockStep::Back(step_ms) = step {
-            // Existing revisions may be based on the time before the clock step, so that time
-            // becomes the revision floor.
+            // Raise the revision to the time before the clock step, as existing ones may use it.
             self.epoch.record_revision(self.epoch.unix_ms() + step_ms);
         }
         step
     }
 }
 
-/// Reads both clocks at the same moment. Retries if the thread lost its CPU between the two reads:
-/// the difference would stay in every time that is derived from them.
+/// Reads the monotonic and the system clock together. Retries if the thread was preempted between
+/// the two reads, because that offset would skew every time derived from them.
 #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
 fn read_both_clocks() -> (Instant, u64) {
     loop {
@@ -171,14 +169,13 @@ impl Clock {
         self.advance(elapsed_ms)
     }
 
-    /// Call this after a sleep that was planned to last until `until_ms` (`None`: until woken). The
-    /// planned time does not count as a stall.
+    /// Excludes a sleep from stall detection, up to its planned end (`None`: until woken).
     pub fn record_sleep(&mut self, until_ms: Option<u64>) {
         let now = self.elapsed_ms();
         self.last_ms = self.last_ms.max(until_ms.map_or(now, |until| until.min(now)));
     }
 
-    /// Nanoseconds since the start, read now instead of once a turn. For measuring latencies.
+    /// Nanoseconds since the process started, read from the clock on each call. For latencies.
     pub fn precise_ns(&self) -> u64 {
         self.epoch.start.elapsed().as_nanos() as u64
     }

@@ -114,7 +114,6 @@ fn decode_lines(bytes: &[u8]) -> DecodedText {
     read
 }
 
-/// Number of line ends: `\n`, `\r` or `\r\n`.
 fn count_line_ends(bytes: &[u8]) -> usize {
     let is_end = |at: &usize| match bytes[*at] {
         b'\n' => true,

@@ -1,5 +1,5 @@
 //! xDS settings, with the keys of Nacos' Istio module (`ecosystem.md` 1.1). The gRPC port always
-//! serves xDS; the dedicated port is opened if both of its switches are on.
+//! serves xDS; the dedicated xDS port opens only if both settings that enable it are true.
 
 use super::{Module, Reader, Settings};
 use crate::settings::keys::{self, Key};
@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct XdsSettings {
-    /// Addresses of the dedicated xDS port, on the hosts of the gRPC port; empty if it is disabled.
+    /// Addresses of the dedicated xDS port, on the same IPs as the gRPC port; empty if disabled.
     pub addresses: Vec<SocketAddr>,
     pub domain: String,
     /// Streams without credentials from these networks may read `namespaces`.
@@ -49,7 +49,6 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
     XdsSettings { addresses, domain, networks, namespaces }
 }
 
-/// Reads a comma-separated list that is valid only together with the key `required`.
 fn read_paired_list<T>(
     reader: &mut Reader<'_>,
     key: &Key,

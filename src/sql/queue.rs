@@ -55,7 +55,7 @@ pub struct QueuedJob {
 #[derive(Debug, Default)]
 pub struct JobQueue {
     jobs: VecDeque<QueuedJob>,
-    /// The retry time of each key whose job hit a lock.
+    /// When each ordering key may be retried, after its job was blocked by a database lock.
     retry_at: HashMap<OrderingKey, Instant>,
 }
 
@@ -79,8 +79,8 @@ impl JobQueue {
         self.jobs.remove(at)
     }
 
-    /// Moves a job that hit a lock, and the other jobs with its key, to the end of the queue.
-    /// Removes and returns those that would be older than `timeout` at the retry.
+    /// Moves a job that was blocked by a database lock, and all jobs with its key, to the end of
+    /// the queue. Removes and returns those that would be older than `timeout` at `retry_at`.
     pub fn defer(&mut self, locked: QueuedJob, retry_at: Instant, timeout: Duration) -> Vec<Job> {
         let subject = locked.key.clone();
         self.jobs.push_front(locked);

@@ -16,7 +16,7 @@ pub(super) fn announce_ready(shared: &NodeContext, data: &Path, has_console_port
     let settings = &shared.settings;
     let console_urls = console_urls(settings, has_console_port);
     log_ready(settings, has_console_port, console_urls.first());
-    // Container runtimes merge both streams, and a JSON log must stay parseable.
+    // Container runtimes merge stdout and stderr, so a summary would corrupt a JSON log.
     if settings.log.json || !tracing::enabled!(target: "nacre::start", Level::INFO) {
         return;
     }
@@ -75,7 +75,6 @@ fn log_ready(settings: &Settings, has_console_port: bool, console_url: Option<&S
     );
 }
 
-/// Returns the console's URLs: on the HTTP port and, if it is open, on the console port.
 fn console_urls(settings: &Settings, has_console_port: bool) -> Vec<String> {
     let scheme = if settings.tls.http.is_some() { "https" } else { "http" };
     let own = settings.console.iter().filter(|_| has_console_port);
@@ -132,7 +131,6 @@ fn auth_summary(settings: &Settings) -> String {
     }
 }
 
-/// Replaces a wildcard address with the loopback address of its family.
 fn connectable_address(address: &SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, address.port()).into(),

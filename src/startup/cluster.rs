@@ -63,8 +63,7 @@ pub struct Node {
     pub distro: Rc<Distro>,
     /// True once this node is a voter and has caught up.
     pub is_member: Cell<bool>,
-    /// True while this node serves the instances saved by its previous run, until their clients
-    /// re-register.
+    /// Whether this node still serves instances saved by its previous run until clients reconnect.
     pub awaits_clients: Cell<bool>,
     pub join_error: RefCell<Option<JoinError>>,
     /// The latest assessment of the cluster, updated by the monitor.

@@ -29,7 +29,6 @@ pub use hyper::{Method, StatusCode, header};
 
 pub type Request = hyper::Request<hyper::body::Incoming>;
 
-/// The peer and local addresses of a request's connection, and the deadline of its response.
 #[derive(Debug, Clone)]
 pub struct ConnectionInfo {
     pub peer: std::net::SocketAddr,
@@ -38,8 +37,7 @@ pub struct ConnectionInfo {
     pub deadline: DeadlineExtension,
 }
 
-/// Lowers the priority of the calling thread, so that it gets a tenth of the CPU time of a
-/// competing core thread. Errors are ignored.
+/// Gives this thread a tenth of the CPU share of a competing core thread. Errors are ignored.
 pub fn lower_priority() {
     let nice = getpriority_process(None).unwrap_or(0);
     if nice < HELPER_NICE {
@@ -47,7 +45,6 @@ pub fn lower_priority() {
     }
 }
 
-/// Suspends the task for this long; other tasks of the core run meanwhile.
 pub async fn pause(duration: std::time::Duration) {
     executor::sleep(duration).await;
 }

@@ -8,8 +8,8 @@ const NAMES_FIELD: u32 = 3;
 /// The field number of `user_agent_name` in a `Node`.
 const USER_AGENT_FIELD: u32 = 6;
 
-/// Calls `on_name` for each resource name in a state-of-the-world request; returns the other
-/// fields.
+/// Calls `on_name` for each resource name in a state-of-the-world xDS request, and returns the
+/// encoding of its remaining fields.
 pub fn split_names<'a>(message: &'a [u8], mut on_name: impl FnMut(&'a [u8])) -> Vec<u8> {
     let (mut rest, mut others) = (message, Vec::new());
     while !rest.is_empty() {
@@ -18,7 +18,7 @@ pub fn split_names<'a>(message: &'a [u8], mut on_name: impl FnMut(&'a [u8])) -> 
             Ok(Some(Field { number: NAMES_FIELD, bytes })) => on_name(bytes.unwrap_or_default()),
             Ok(_) => others.extend_from_slice(&rest[..rest.len() - fields.0.len()]),
             Err(_) => {
-                // Leave it to the decoder to report the error.
+                // The rest is malformed. Pass it on, so that the decoder reports the error.
                 others.extend_from_slice(rest);
                 break;
             }
@@ -64,7 +64,7 @@ mod tests {
             ..DiscoveryRequest::default()
         };
         let mut bytes = request.encode_to_vec();
-        // Fields 9 to 11 are unknown and have the other wire types.
+        // Append unknown fields 9 to 11: a varint, a 64-bit and a 32-bit value.
         bytes.extend(b"\x48\x80\x01\x51\x01\x02\x03\x04\x05\x06\x07\x08\x5d\x01\x02\x03\x04");
         bytes
     }

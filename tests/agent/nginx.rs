@@ -60,8 +60,7 @@ impl Nginx {
         });
     }
 
-    /// Replaces the only upstream. A second SIGTERM ends the old agent's drain, so no sleep is
-    /// needed.
+    /// Replaces the only upstream. A second SIGTERM cuts the old agent's drain short.
     fn redeploy(&self, home: &AgentEnv, (mut old, old_port): (Agent, u16)) -> (Agent, u16) {
         let (new, port) = home.start_application("--drain 1h");
         self.wait_for_upstreams(&[old_port.min(port), old_port.max(port)]);

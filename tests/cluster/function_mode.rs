@@ -1,4 +1,4 @@
-//! Members with different values of `nacos.functionMode` store everything, and share the work.
+//! Members with different values of `nacos.functionMode` store all data and share health checks.
 
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
@@ -6,7 +6,7 @@ use nacre_testkit::port::Port;
 use nacre_testkit::wait::until;
 use serde_json::Value;
 
-/// Enough instances that every member is responsible for probing some.
+/// Enough instances that every cluster member is responsible for health-checking some of them.
 const INSTANCES: usize = 24;
 
 fn restart_in_mode(nodes: &mut Nodes, node: usize, mode: &str) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const ALL: [usize; 3] = [0, 1, 2];
 
-/// Moves nodes to new addresses simultaneously. In `positions`, 0 is the leader.
+/// Moves nodes to new addresses simultaneously. In `positions`, 0 stands for the leader.
 fn assert_identity_survives_move(positions: &[usize]) {
     let (mut bed, nodes) = Testbed::start_cluster(&[]);
     bed.publish(nodes[0], "before", "v1");

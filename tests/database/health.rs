@@ -12,7 +12,7 @@ fn database_is_healthy_while_reachable_and_writable() {
         let response = call(&node, "PUT", &format!("/nacos/v1/ns/{target}"), "");
         assert_eq!(response.status, 200, "{target}: {}", response.text());
     };
-    // The shortest interval that the switches allow.
+    // Set the shortest health check interval that the server allows.
     let params = "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D";
     put(&format!("operator/switches?entry=mysqlHealthParams&value={params}"));
     put("operator/switches?entry=healthCheckTimes&value=1");

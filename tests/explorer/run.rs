@@ -29,7 +29,7 @@ const LARGE_CONFIG_BYTES: usize = 600 << 10;
 type Outcome<T = ()> = Result<T, Violation>;
 
 pub struct ExplorerRun {
-    /// The actions so far, with the time of day in UTC as in the nodes' logs.
+    /// A log of the actions executed so far, with UTC times to match the nodes' logs.
     pub journal: String,
     writers: Writers,
     clients: NamingClients,
@@ -38,22 +38,21 @@ pub struct ExplorerRun {
     /// The ID of the current cluster; `None` until it has converged for the first time.
     cluster_id: Option<String>,
     earlier_cluster_ids: Vec<String>,
-    /// The membership at the last convergence.
+    /// The cluster's members when it last converged.
     members: Vec<usize>,
     old_nodes: BTreeSet<usize>,
     /// The highest cluster version that the old binary supports.
     old_version: f64,
     may_exit: BTreeSet<usize>,
     faults: Vec<Fault>,
-    /// Nodes that a fault has stopped, and that start again when it ends.
     stopped_by_fault: BTreeSet<usize>,
-    /// The history that the last backup or recovery is known to contain.
+    /// The write history that the last backup or recovery is known to contain.
     saved_history: String,
-    /// The membership command that is running.
+    /// The running `nacre cluster` command that changes the membership, if any.
     request: Option<Child>,
     has_partial_faults: bool,
     observations: usize,
-    /// Each node's `lastRefTime` at the last convergence.
+    /// Each node's service revision (`lastRefTime`) when the cluster last converged.
     revisions: BTreeMap<usize, u64>,
     was_clock_ahead: bool,
 }

@@ -7,7 +7,7 @@ use std::thread;
 
 pub struct Relay {
     pub address: SocketAddr,
-    /// The open connections; `None` during an outage.
+    /// The relay's open connections; `None` during a simulated outage.
     connections: Arc<Mutex<Option<Vec<TcpStream>>>>,
 }
 

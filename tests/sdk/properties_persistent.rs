@@ -10,7 +10,6 @@ use nacre_testkit::server::Server;
 
 const ORDERS: &str = "serviceName=JUDGED@@orders";
 
-/// Persistent instances survive their client's exit and a server crash, until deregistered.
 pub fn instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     let mut server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -32,7 +31,6 @@ pub fn instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     consumer.wait_push("orders", &instance_set(&[&second]));
 }
 
-/// A service rejects instances of the other kind (ephemeral or persistent), with Nacos' message.
 pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
     let server = Server::start();
     let mut driver = SdkDriver::connect(sdk, &server);
@@ -48,7 +46,7 @@ pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
         error = driver.register_persistent("payments", &instance).expect_err("of the other kind");
         !error.contains("Client not connected")
     });
-    // Go reports only the status of an HTTP response.
+    // The Go SDK's error contains only the HTTP status, not the server's message.
     let is_expected = error.contains("is ephemeral service") || error.ends_with("error code 400");
     assert!(is_expected, "{error}");
 }
@@ -77,15 +75,15 @@ pub fn tcp_checks_change_health_both_ways(sdk: &str) {
     assert_eq!(witness.select("orders"), instance_set(&[&instance]));
 }
 
-/// HTTP checks: consecutive failures make an instance unhealthy, and as many successes healthy.
+/// Consecutive failed HTTP checks make an instance unhealthy; as many successes make it healthy.
 pub fn http_checks_change_health_both_ways(sdk: &str) {
     let (peer, open) = (StatusServer::start(200), Port::open());
     let server = Server::start();
     shorten_check_interval(&server);
     let mut driver = SdkDriver::connect(sdk, &server);
     driver.register_persistent("orders", &Instance::local(peer.port())).expect("register");
-    // Configuring a cluster gives the service a protection threshold, under which all instances
-    // are reported healthy if none is (`naming.md` 5.2). So keep a second instance healthy.
+    // Configuring a cluster enables the protection threshold, which reports all instances as
+    // healthy if none is (`naming.md` 5.2). A second, healthy instance prevents that.
     let open = open.number();
     let other = format!("{ORDERS}&ip=127.0.0.1&port={open}&clusterName=other&ephemeral=false");
     request_ok(&server, "POST", &format!("/v1/ns/instance?{other}"));
@@ -100,8 +98,7 @@ pub fn http_checks_change_health_both_ways(sdk: &str) {
     }
 }
 
-/// Metadata that an operator writes for an instance overrides what its client registered, however
-/// often the client registers again (`naming.md` 11).
+/// Operator metadata overrides the client's, even after re-registration (`naming.md` 11).
 pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
     let server = Server::start();
     for persistent in [false, true] {
@@ -142,7 +139,6 @@ pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
     }
 }
 
-/// Sets the shortest check interval that the switches allow.
 fn shorten_check_interval(server: &Server) {
     for entry in ["tcpHealthParams", "httpHealthParams"] {
         set_switch(server, entry, "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");

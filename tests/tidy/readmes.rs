@@ -16,7 +16,7 @@ fn collect_readmes(dir: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The names in the first cells of the tables that list files or directories.
+/// Returns the names in the first column of a README's file and directory tables.
 fn listed_files(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut is_list = false;
@@ -34,8 +34,7 @@ fn listed_files(text: &str) -> Vec<String> {
     found
 }
 
-/// Whether a README's entry exists: next to the page, in its `src`, or as the module file of its
-/// directory. Extensions may be omitted.
+/// Whether `name` exists in `dir` or its `src`, or is its module file. The extension is optional.
 fn entry_exists(dir: &Path, name: &str) -> bool {
     let module_file = dir.with_extension("rs");
     module_file.file_name().is_some_and(|module_file| module_file == name) && module_file.exists()

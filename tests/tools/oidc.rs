@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
-/// The provider's secret for all clients (`oidc/provider.mjs`), with characters that need escapes.
+/// The client secret of the test provider (`oidc/provider.mjs`). Some characters need escaping.
 const SECRET: &str = "secret of the tests: + & %";
 /// The maximum number of polls, 50 ms apart, for a state to be reached.
 const POLLS_MAX: u32 = 400;
@@ -21,7 +21,7 @@ struct Provider {
 }
 
 impl Provider {
-    /// Returns `None` if the provider is not available on this machine.
+    /// Starts the OIDC test provider. Returns `None` if it is not installed.
     fn start() -> Option<Self> {
         if !has_tool("oidc") {
             return None;
@@ -72,7 +72,7 @@ impl Provider {
     }
 }
 
-/// The message in the response to a config query with this token.
+/// Queries a config with this token and returns the response's message.
 fn query(client: &Client, token: &str, namespace: &str) -> String {
     let body = json!({ "dataId": "d", "group": "G", "tenant": namespace }).to_string();
     let headers = [("accessToken", token)];
@@ -85,8 +85,7 @@ const NOT_FOUND: &str = "config data not exist";
 const FORBIDDEN: &str = "Code: 403, Message: authorization failed!.";
 const INVALID: &str = "Code: 401, Message: token invalid!.";
 
-/// The provider's groups map to roles. An administrator authenticated by the provider grants
-/// permissions to a role in nacre.
+/// The provider's groups map to nacre roles. An OIDC administrator grants a role its permissions.
 #[test]
 fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     let Some(mut provider) = Provider::start() else { return };

@@ -29,8 +29,7 @@ fn list(server: &Server, token: &str) -> Response {
     send_with(server, "GET", LIST, &line, b"")
 }
 
-/// Returns true if the server rejected the token's signature. A validly signed token of an unknown
-/// user gets a permission error instead.
+/// Whether the server rejected the token's signature, as opposed to denying an unknown user.
 fn is_bad_token(response: &Response) -> bool {
     response.status == 403 && response.text().contains("Code: 401")
 }
@@ -115,7 +114,6 @@ fn weak_or_published_keys_prevent_startup() {
     }
 }
 
-/// A user gets the same token for most of its lifetime, on every core.
 #[test]
 fn token_cache_returns_the_same_token() {
     let cached = "nacos.core.auth.plugin.nacos.token.cache.enable=true";

@@ -1,5 +1,4 @@
-//! nacre's own console routes for configs: reviews, searches, comparisons and deleted configs.
-//! Permissions are checked per config.
+//! Console routes for config reviews, searches, comparisons and deletions, authorized per config.
 
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
@@ -62,8 +61,7 @@ fn review_previews_the_effect_of_a_publish() {
     assert_eq!(result["changes"]["hunks"][0][0], cut);
     assert_eq!((&result["merge"], &result["deleted"]), (&Value::Null, &Value::Null));
 
-    // After a concurrent publish, edits to different lines merge and edits to the same line
-    // conflict.
+    // After a concurrent publish, edits merge unless they change the same line.
     publish(&server, "public", "reviewed", "a: 1\nb: 2\nc: 5\n", "");
     let merged = |content| {
         let sent = [("content", content), ("type", "yaml"), ("baseMd5", &*first)];

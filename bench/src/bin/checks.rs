@@ -18,7 +18,7 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 const INSTANCES: usize = 100_000;
 const PER_SERVICE: usize = 10;
-/// The interval at which the reactor advances the wheel: about the width of a bucket.
+/// The interval at which the reactor advances the timer wheel: about the width of one bucket.
 const STEP_MS: u64 = 16;
 /// After the warm-up, every instance is checked once per second, the fastest check interval.
 const WARM_UP_MS: u64 = 20_000;

@@ -20,7 +20,7 @@ const ENTRY_VALUE: u64 = 2 << 3 | 2;
 /// A decoded `Payload`; everything borrows from the received bytes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Envelope<'a> {
-    /// `Metadata.type`, the simple class name.
+    /// `Metadata.type`: the message's Java class name, without the package.
     pub kind: &'a str,
     /// `Metadata.clientIp`, empty when absent.
     pub client_ip: &'a str,
@@ -32,7 +32,6 @@ pub struct Envelope<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EnvelopeError {
-    /// The input ends inside a field.
     Truncated,
     /// A varint of more than ten bytes, or field number zero.
     InvalidVarint,
@@ -57,7 +56,7 @@ impl fmt::Display for EnvelopeError {
 
 impl std::error::Error for EnvelopeError {}
 
-/// Appends one gRPC message (prefix and `Payload`) to `out`.
+/// Appends one gRPC message (length prefix and `Payload`) to `out`.
 pub fn encode_message(
     kind: &str,
     client_ip: &str,
@@ -72,7 +71,6 @@ pub fn encode_message(
     out[start + 1..start + PREFIX_BYTES].copy_from_slice(&len.to_be_bytes());
 }
 
-/// Appends a `Payload` without the gRPC prefix to `out`.
 pub fn encode(
     kind: &str,
     client_ip: &str,
@@ -101,7 +99,7 @@ pub fn encode(
     put_field(ANY_VALUE, body, out);
 }
 
-/// Decodes one `Payload`. Unknown fields are skipped; if a scalar field repeats, the last one wins.
+/// Decodes a `Payload`. Skips unknown fields; if a scalar field repeats, the last one wins.
 pub fn decode(bytes: &[u8]) -> Result<Envelope<'_>, EnvelopeError> {
     let mut envelope = Envelope::default();
     let mut fields = FieldReader(bytes);

@@ -16,8 +16,8 @@ const TAIL_VALUES_MIN: f64 = 10.0;
 /// Minimum relative noise assumed, for histogram precision, clock resolution and scheduling.
 const SPREAD_MIN: f64 = 0.01;
 
-/// Minimum relative noise if a side has only one run: the observed run-to-run variation when server
-/// and generator share two cores.
+/// Minimum relative noise if there is only one old or one new run. It is the run-to-run variation
+/// observed when the server and the load generator share two cores.
 const SPREAD_MIN_SINGLE_RUN: f64 = 0.15;
 
 /// Two-sided 99 % quantiles of Student's distribution, by degrees of freedom from 1.
@@ -52,7 +52,7 @@ struct FigureDiff {
     label: String,
     old: f64,
     new: f64,
-    /// Regression factor: 1.1 means the new side is 10 % worse, whichever direction is better.
+    /// The slowdown factor: 1.1 means that the new runs are 10 % worse than the old ones.
     ratio: f64,
     /// The confidence interval of the ratio is `ratio / spread` to `ratio * spread`.
     spread: f64,
@@ -111,7 +111,6 @@ impl FigureDiff {
     }
 }
 
-/// The mean and variance of the logarithms; `None` if `samples` is empty or one is not positive.
 fn log_mean_and_variance(samples: &[f64]) -> Option<(f64, f64)> {
     if samples.is_empty() || samples.iter().any(|value| *value <= 0.0) {
         return None;
@@ -211,7 +210,7 @@ impl SeriesSamples {
         Self(runs.iter().map(|slices| merge_histograms(slices)).collect())
     }
 
-    /// Returns the quantile of each repeat with enough values, or else that of all repeats merged.
+    /// Returns the quantile of each repetition with enough samples, or else of all of them merged.
     fn quantile(&self, quantile: f64) -> Vec<f64> {
         let values = TAIL_VALUES_MIN / (1.0 - quantile);
         let enough = |histogram: &&hdrhistogram::Histogram<u64>| histogram.len() as f64 >= values;

@@ -17,7 +17,7 @@ const POLL_WAIT_NS: u64 = 100_000_000;
 
 #[derive(Debug, Clone)]
 pub struct Plan {
-    /// The fleet's settings. `hold` is how long lists are checked after the last client recovers.
+    /// Settings of the client fleet. Its `hold` is how long to keep checking lists after recovery.
     pub fleet: fleet::Plan,
     /// File created once all clients have complete lists, to signal that a node may be stopped.
     pub ready_file: Option<PathBuf>,

@@ -14,7 +14,6 @@ const PLAN: Plan = Plan {
     is_dedicated_host: false,
 };
 
-/// Starts a proxy that never closes a connection, and returns its address.
 fn start_leaking_proxy(to: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();

@@ -1,6 +1,6 @@
 //! Reasons for denying a request, with Nacos' texts (`auth.md` 13, 16).
 
-/// The status of most denials, whatever their reason: SDKs log in again on 403.
+/// The HTTP status of most denials. It is 403, because that makes SDKs log in again.
 pub const DEFAULT_STATUS: u16 = 403;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,17 +14,17 @@ pub enum Denial {
     Expired,
     /// The user was deleted or got a new password after the token was issued.
     Revoked,
-    /// Too many failed attempts of this user or from this address.
+    /// Too many failed logins of this user or from this address.
     Throttled,
-    /// Too many password checks are in progress. Does not count as a failed attempt.
+    /// Too many password checks are in progress. Does not count as a failed login.
     Busy,
-    /// The LDAP directory cannot be reached. Does not count as a failed attempt.
+    /// The LDAP directory cannot be reached. Does not count as a failed login.
     LdapUnreachable,
-    /// The identity provider cannot be reached. Does not count as a failed attempt.
+    /// The identity provider cannot be reached. Does not count as a failed login.
     IdpUnreachable,
     /// The log is being replayed, so users are not loaded yet.
     Starting,
-    /// There is no key to sign tokens with, because it could not be stored yet.
+    /// No token can be issued, because the signing key could not be stored yet.
     NoSigningKey,
     /// The user is authenticated but has no permission.
     Forbidden,
@@ -71,7 +71,7 @@ impl Denial {
         }
     }
 
-    /// The HTTP status, which is the `errorCode` on gRPC, too: 503 if a retry can help, else 403.
+    /// The HTTP status, also used as gRPC's `errorCode`: 503 if a retry can help, otherwise 403.
     pub const fn status(self) -> u16 {
         match self {
             Denial::Busy

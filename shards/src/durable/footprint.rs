@@ -15,8 +15,8 @@ pub fn config_name(name: ConfigName<'_>) -> Amount {
     Amount { configs: 1, ..Amount::stored(bytes) }
 }
 
-/// Footprint of a variant with `escaped_bytes` of JSON-escaped content. The author is excluded, so
-/// that an update from another user or address does not count as growth.
+/// Estimates the footprint of a config's content of `escaped_bytes` (JSON-escaped). The author is
+/// excluded, so that an update from another user or address does not count as growth.
 pub fn content(escaped_bytes: usize, details: &Details<'_>) -> Amount {
     let details = Details { source_user: "", source_ip: "", ..*details };
     Amount::stored(OBJECT_BYTES + escaped_bytes + details.byte_len())

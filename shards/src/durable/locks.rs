@@ -28,15 +28,14 @@ pub const WAITER_RESERVATION_MS: u32 = 5_000;
 /// The key of the [`LockHeader`]. Keys of claims begin with their lock type, which is never 0.
 const HEADER_KEY: &[u8] = &[0];
 
-/// Caps the timestamp used as a lower bound for fencing tokens, so tokens fit a JSON number
-/// exactly.
+/// Caps the timestamp that seeds fencing tokens, so that tokens stay exact as JSON numbers.
 const TOKEN_CLOCK_MS_MAX: u64 = 1 << 43;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LockHeader {
     /// The last value issued as a fencing token, waiter number or claim version.
     pub counter: u64,
-    /// [`Acquire::cluster`] of the last acquisition; 0 before the first.
+    /// The cluster ID sent with the last acquisition ([`Acquire::cluster`]); 0 before the first.
     pub cluster: u64,
     /// The longest lease that was ever granted.
     pub longest_lease_ms: u32,
@@ -45,9 +44,9 @@ pub struct LockHeader {
 /// An event for a waiter, delivered by the node that serves the waiter's session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockEvent {
-    /// A waiter of the typed API has become the holder.
+    /// A client of the typed API that waited for the lock has acquired it.
     Granted { session: Session, outcome: LockOutcome },
-    /// The lock is reserved for a waiting Nacos client. The version is that of its queue entry.
+    /// The lock is reserved for a waiting Nacos client. `version` identifies its queue entry.
     Offered { session: Session, key: LockKey, owner: Box<str>, version: u64 },
 }
 
@@ -55,7 +54,7 @@ pub enum LockEvent {
 pub struct Locks {
     header: LockHeader,
     table: LockTable,
-    /// Events since the last [`ResourceKind::publish_tables`].
+    /// The lock events that have occurred since the last [`ResourceKind::publish_tables`].
     pub(super) events: Vec<LockEvent>,
 }
 
@@ -145,7 +144,7 @@ impl Transaction<'_> {
         }
     }
 
-    /// Handles an acquisition by the holder, if it is a duplicate or the lock is reentrant.
+    /// Handles an acquire request from the current holder: a duplicate, or a reentrant acquisition.
     fn reacquire(
         &mut self,
         key: &LockKey,
@@ -155,8 +154,8 @@ impl Transaction<'_> {
         let holder =
             self.locks.table.holder(key).filter(|it| *it.owner == *acquire.target.owner)?;
         let (is_duplicate, session) = match acquire.api {
-            // Detach the lock from its session: the client may have received the response of either
-            // duplicate call, so cancelling one of them must not release the lock.
+            // The holder repeated its call. Detach the lock from the session, so that cancelling
+            // one call does not release a lock that the other call has granted to the client.
             LockApi::Typed => (true, Session::NONE),
             // A waiter that lost its connection before the response may not know it is the holder.
             LockApi::Nacos => {
@@ -245,8 +244,8 @@ impl Transaction<'_> {
         )
     }
 
-    /// Stores the holder and restarts its lease. The lease never gets shorter: a delayed request
-    /// must not end it before the time that a later response has promised.
+    /// Stores the lock's holder and restarts its lease. The lease is never shortened, so that a
+    /// delayed request cannot end it earlier than a newer response has promised.
     fn store_holder(&mut self, key: &LockKey, holder: Claim, lease_ms: u32) -> LockOutcome {
         let lease_ms = holder.lease_ms.max(lease_ms);
         let header = &mut self.locks.header;
@@ -337,7 +336,7 @@ impl ResourceKind for Locks {
         *self = Self::default();
     }
 
-    /// Publishes only the token counter; locks are read on the Raft core alone.
+    /// Publishes only the token counter to other cores, because only the Raft core reads locks.
     fn publish_tables(&mut self, cx: &mut ApplyContext) {
         self.events.clear();
         cx.tables.set_lock_counter(self.header.counter);

@@ -7,18 +7,18 @@ use crate::durable::locks::claim::{Lock, LockKey};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockCall {
     Request(LockRequest),
-    /// A connection that may hold or await locks has ended. `release`: the client closed it.
+    /// A connection that may hold or await locks ended; `release` is set if the client closed it.
     Disconnected {
         connection: u64,
         release: bool,
     },
-    /// The waiting call with this ticket was dropped. `release` is true if the client cancelled it.
+    /// The sender's waiting acquire call was dropped. `release` is set if the client cancelled it.
     Cancelled {
         release: bool,
     },
-    /// The keys of all locks whose name contains this text.
+    /// Requests the keys of all locks whose name contains this text.
     Search(Box<str>),
-    /// The state of these locks, each with at most `waiters_max` of its waiters.
+    /// Requests the state of these locks, each with at most `waiters_max` of its waiters.
     Describe {
         keys: Vec<LockKey>,
         waiters_max: usize,
@@ -35,7 +35,7 @@ pub struct LockRequest {
     pub connection: Option<LockConnection>,
 }
 
-/// An operation on a lock. A `token` of 0 matches every grant.
+/// An operation on a lock. A fencing `token` of 0 matches whichever grant is current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockAction {
     Acquire { lease_ms: u32, wait_ms: u32, is_retry: bool },
@@ -48,7 +48,7 @@ pub enum LockAction {
 pub struct LockConnection {
     /// The connection id, unique in the process.
     pub id: u64,
-    /// The client's address if it sent no owner; otherwise empty.
+    /// The client's address, which identifies it if it sent no lock owner; otherwise empty.
     pub address: Box<str>,
     /// Fencing tokens below this one were granted before the connection was set up.
     pub first_token: u64,
@@ -58,7 +58,7 @@ pub struct LockConnection {
 pub enum LockReply {
     Outcome(LockOutcome),
     Failed(LockError),
-    /// The call has no response yet. If it waits for the lock, a lock notice brings the result.
+    /// The call has no result yet. If it waits for the lock, a notification brings the result.
     Pending,
     /// Notifies a waiting Nacos client that the lock is reserved for it.
     Offer {
@@ -66,7 +66,7 @@ pub enum LockReply {
         owner: Box<str>,
     },
     Keys(Vec<LockKey>),
-    /// Each requested lock with its total number of waiters. A free lock is empty.
+    /// Each requested lock with its total number of waiters. A free lock has no holder.
     Locks(Vec<(Lock, usize)>),
 }
 

@@ -15,15 +15,15 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The replicated state of one service. At least one of its parts is present.
+/// The replicated state of one service. It has explicit settings, instances or overrides.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Entry {
     pub key: ServiceKey,
-    /// Set if an operator created or configured the service; required for the protect threshold.
+    /// Set if an operator created or configured the service, which enables its protect threshold.
     pub explicit: Option<Arc<ExplicitSettings>>,
-    /// Sorted by (ip, port).
+    /// The service's persistent instances, sorted by (ip, port).
     pub instances: Box<[Arc<PersistentInstance>]>,
-    /// Sorted by (ip, port, cluster).
+    /// Operators' instance overrides, sorted by (ip, port, cluster).
     pub overrides: Box<[Arc<Override>]>,
 }
 
@@ -33,7 +33,7 @@ pub struct ExplicitSettings {
     pub revision: u64,
     pub ephemeral: bool,
     pub settings: ServiceSettings,
-    /// Sorted by name.
+    /// The service's clusters, sorted by name.
     pub clusters: Box<[Arc<Cluster>]>,
 }
 
@@ -45,13 +45,13 @@ pub struct Cluster {
     pub use_instance_port: bool,
     /// The health checker as a JSON object, as written by [`Checker::to_json`].
     pub checker: Box<str>,
-    /// JSON object of strings.
+    /// The cluster's metadata, as a JSON object with string values.
     pub metadata: Box<str>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct PersistentInstance {
-    /// Revision of the whole replicated state at registration; health changes do not update it.
+    /// The replicated state's revision when the instance was registered. Health changes keep it.
     pub revision: u64,
     pub host: Host,
     pub renewal: LastRegistrationIndex,
@@ -63,11 +63,10 @@ impl PersistentInstance {
     }
 }
 
-/// The log index of the last registration that changed nothing; 0 if this node has applied none.
-/// `nacre bridge` uses it to detect that a client has moved to this cluster.
+/// The log index of the last re-registration that left an instance unchanged; 0 if this node has
+/// applied none. `nacre bridge` uses it to detect that a client has moved to this cluster.
 ///
-/// The index is neither stored nor compared, so such a registration still costs no record, no table
-/// copy and no push.
+/// It is neither stored nor compared, so such a registration costs no record, table copy or push.
 #[derive(Default)]
 pub struct LastRegistrationIndex(AtomicU64);
 
@@ -99,8 +98,7 @@ impl fmt::Debug for LastRegistrationIndex {
     }
 }
 
-/// An administrator's changes of an instance, which survive re-registration. A field that is `None`
-/// keeps the registered value.
+/// An operator's changes to an instance; they survive re-registration. `None` means unchanged.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Override {
     pub ip: Box<str>,
@@ -109,7 +107,7 @@ pub struct Override {
     pub revision: u64,
     pub weight: Option<f64>,
     pub enabled: Option<bool>,
-    /// Replaces or adds single keys of the registered metadata.
+    /// Entries that are added to the registered metadata, replacing those with the same key.
     pub metadata: Pairs<'static>,
 }
 
@@ -120,7 +118,7 @@ pub const DEFAULT_CHECKER_JSON: &str = r#"{"type":"TCP"}"#;
 pub enum Checker {
     /// An instance is healthy if it accepts a TCP connection.
     Tcp,
-    /// `GET path` with headers `k:v|k:v`; both are empty by default.
+    /// An HTTP check: `GET path` with headers given as `k:v|k:v`. Both are empty by default.
     Http { path: Box<str>, headers: Box<str>, expected_code: i64 },
     /// No check; the health is set through the API.
     None,
@@ -129,8 +127,7 @@ pub enum Checker {
 }
 
 impl Checker {
-    /// Parses a `healthChecker` JSON object. Returns `None` if it is malformed, or of a type that
-    /// Nacos does not know.
+    /// Parses a `healthChecker` JSON object; `None` if it is malformed or of an unknown type.
     pub fn parse(json: &str) -> Option<Self> {
         let form = HealthChecker::parse(json).ok()??;
         let text = |text: Option<Text<'_>>| text.as_deref().unwrap_or_default().into();
@@ -152,7 +149,7 @@ impl Checker {
         })
     }
 
-    /// Serializes the checker as it is stored, and returned by the API.
+    /// Serializes the health checker in the JSON format that is stored and that the API returns.
     pub fn to_json(&self) -> String {
         let (kind, members): (&str, &[(&str, &str)]) = match self {
             Checker::Tcp => ("TCP", &[]),
@@ -185,11 +182,10 @@ pub struct CheckTarget {
     pub cluster: Box<str>,
     pub check_port: i32,
     pub checker: Checker,
-    /// The gRPC service to check, if the instance requests that instead of a TCP connection.
+    /// The gRPC service to health-check, if the instance requests a gRPC check instead of TCP.
     pub grpc_service: Option<Arc<str>>,
     pub healthy: bool,
-    /// The revision of the registration. A health change carries it, and is ignored if the instance
-    /// was registered again since.
+    /// The registration's revision. A health result is ignored if its revision is outdated.
     pub revision: u64,
 }
 
@@ -208,7 +204,7 @@ impl Entry {
         Some(&clusters[at])
     }
 
-    /// A cluster's checker, and its check port unless instances are checked on their own ports.
+    /// Returns a cluster's health checker and check port (`None`: use each instance's own port).
     pub fn checker(&self, cluster: &str) -> (Checker, Option<i32>) {
         let Some(cluster) = self.cluster(cluster) else { return (Checker::Tcp, None) };
         let port = (!cluster.use_instance_port).then_some(cluster.check_port);
@@ -216,8 +212,8 @@ impl Entry {
         (checker.unwrap_or(Checker::None), port)
     }
 
-    /// Returns the checker of one instance. Instances imported from Kubernetes are exempt, so that
-    /// the import need not change the checker of a shared cluster.
+    /// Returns an instance's health checker and check port. Instances imported from Kubernetes get
+    /// none, so that the import need not change the checker of a cluster that others share.
     pub fn host_checker(&self, host: &Host) -> (Checker, Option<i32>) {
         if host.is_from_kubernetes() { (Checker::None, None) } else { self.checker(host.cluster()) }
     }
@@ -247,7 +243,6 @@ impl Entry {
     }
 }
 
-/// Binary-searches the sorted instances for an address.
 pub fn find_instance(
     instances: &[Arc<PersistentInstance>],
     ip: &str,
@@ -257,7 +252,6 @@ pub fn find_instance(
         .binary_search_by(|instance| (instance.host.ip(), instance.host.port()).cmp(&(ip, port)))
 }
 
-/// Binary-searches the sorted overrides for an address and cluster.
 pub fn find_override(
     overrides: &[Arc<Override>],
     ip: &str,
@@ -281,7 +275,7 @@ impl Cluster {
 }
 
 impl Override {
-    /// The instance with this override applied (`naming.md` 11).
+    /// Returns the instance with this operator override applied (`naming.md` 11).
     pub fn apply(&self, host: &Host) -> Host {
         let metadata = (!self.metadata.is_empty()).then(|| {
             let mut pairs = host.metadata_pairs().into_owned();
@@ -290,7 +284,7 @@ impl Override {
             }
             pairs
         });
-        // Nacos' API sets `enabled` with every edit, which must not enable an unready pod.
+        // Nacos' API sends `enabled` with every edit; it must not enable an unready Kubernetes pod.
         let enabled = self.enabled.filter(|_| host.enabled() || !host.is_from_kubernetes());
         let enabled = enabled.or_else(|| self.metadata.get(mirror::HOLD_KEY).map(|_| false));
         host.with_edit(&Edit { weight: self.weight, enabled, metadata })

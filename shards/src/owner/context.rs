@@ -1,7 +1,7 @@
 //! The state shared by heartbeats, retention, Distro and the request handlers.
 //!
-//! Publications are added and removed through the context, so that the health checks of their
-//! instances start and end with them. It gives no access to any other component.
+//! Publications (clients' registrations) are added and removed through the context, so that the
+//! health checks of their instances start and end with them. It exposes no other component.
 
 use crate::key::{ClientKey, ServiceKey};
 use crate::message::event::Cause;
@@ -36,8 +36,8 @@ impl<'a> Context<'a> {
         self.env.run_time_ms(self.now)
     }
 
-    /// Stores a client's publication. `version` is 0 unless another node has assigned one. Fails
-    /// with Nacos' error text if the service is persistent.
+    /// Stores a client's publication (its instances of a service). `version` is 0 unless another
+    /// node has assigned one. Fails with Nacos' error text if the service is persistent.
     pub fn put_publication(
         &mut self,
         key: &ServiceKey,

@@ -26,7 +26,6 @@ use std::sync::Arc;
 /// Patterns of the clients' fuzzy watches of configs.
 pub const PATTERNS: [&str; 3] = ["public>>*>>*", "public>>g>>c1*", ">>g>>c2"];
 
-/// A simulated log that replaces Raft and the disk.
 pub struct SimulatedLog {
     pub tables: Arc<Tables>,
     state: ReplicatedState,
@@ -34,14 +33,14 @@ pub struct SimulatedLog {
     waiting: VecDeque<Proposal>,
     /// For each config: all contents it had, in order. The first entry is `None`, for no config.
     versions: BTreeMap<String, Vec<Option<String>>>,
-    /// The index in `versions` of each applied proposal.
+    /// For each applied write, the index of its content in `versions`.
     applied: BTreeMap<(ConnKey, u32), usize>,
     /// For each config: the latest index in `versions` whose write was confirmed to a client.
     confirmed: BTreeMap<String, usize>,
     pub commits: u64,
 }
 
-/// The changes of a batch that cores are notified of: configs, and slots of services.
+/// The changed configs and changed service slots of one applied batch, sent to the cores.
 type AppliedBatch = (Arc<[ConfigChange]>, Arc<[u32]>);
 
 #[derive(Debug)]
@@ -77,7 +76,7 @@ impl SimulatedLog {
         self.waiting.is_empty()
     }
 
-    /// Applies some of the waiting commands as one batch. Returns the input for the Raft core.
+    /// Applies some of the waiting commands as one batch. Returns the results for the Raft core.
     pub fn commit(&mut self, reject_percent: u64, random: &mut Random) -> Vec<Input> {
         let count = random.between(1, self.waiting.len().max(1) as u64) as usize;
         let batch: Vec<_> = self.waiting.drain(..count.min(self.waiting.len())).collect();
@@ -100,7 +99,7 @@ impl SimulatedLog {
         std::iter::once(Input::Applied { changes, slots }).chain(replies).collect()
     }
 
-    /// Loads the records from disk, after the log was replayed or the store was reopened.
+    /// Loads the config records from disk, after the log was replayed or the store was reopened.
     pub fn reload_state(&mut self) -> Result<AppliedBatch, String> {
         let was_ready = self.tables.is_ready();
         self.state.clear();
@@ -141,13 +140,11 @@ impl SimulatedLog {
         self.versions.get(data_id)?.last()?.as_deref()
     }
 
-    /// The index of the latest content that was confirmed to a client.
     pub fn confirmed_version(&self, data_id: &str) -> usize {
         self.confirmed.get(data_id).copied().unwrap_or(0)
     }
 
-    /// Checks a response. A query must not show a content older than one that was confirmed to any
-    /// client before the query was sent.
+    /// Checks that a query's result is not older than any write acknowledged before it was sent.
     pub fn verify_response(
         &mut self,
         conn: ConnKey,
@@ -202,7 +199,7 @@ pub struct ClientConfigs {
     pub names: BTreeMap<&'static str, BTreeSet<String>>,
 }
 
-/// A request's tenant field. SDKs send `public`, an empty string or nothing for the default one.
+/// The tenant that `op` sends. For the default one, SDKs send `public`, "" or no field.
 fn tenant(op: &Op) -> Option<&'static str> {
     match op {
         Op::ConfigPublish(..) => Some(""),
@@ -211,7 +208,6 @@ fn tenant(op: &Op) -> Option<&'static str> {
     }
 }
 
-/// Builds the request for a config operation; `None` for other operations.
 pub fn to_config_request(op: &Op) -> Option<Request<'static>> {
     let text = |text: &str| Some(text.to_owned().into());
     let tenant = tenant(op).and_then(text);
@@ -271,7 +267,7 @@ pub fn to_config_request(op: &Op) -> Option<Request<'static>> {
     })
 }
 
-/// Handles a response. Returns the client's next requests.
+/// Updates a simulated client with a response, and returns the requests that it sends next.
 pub fn on_response(online: &mut Session, op: &Op, decoded: &DecodedMessage) -> Vec<Op> {
     let state = &mut online.configs;
     let absent = matches!(op, Op::ConfigQuery(..)) && content(decoded).is_some();
@@ -322,7 +318,7 @@ pub fn on_push(online: &mut Session, decoded: &DecodedMessage) -> Result<Option<
             });
             match online.configs.configs.get(&data_id) {
                 Some(content) => Ok(Some(vec![Op::ConfigListen(data_id, content.clone())])),
-                // The pending listen response will report the change too.
+                // Only query the config: the pending listen response will also report the change.
                 None if is_pending => Ok(Some(vec![Op::ConfigQuery(data_id, 0)])),
                 None => Err(format!("a notification of {data_id}, which is not listened to")),
             }
@@ -379,7 +375,6 @@ pub fn matches_data_id(pattern: &str, data_id: &str) -> bool {
     matches(&pattern, &format!("public@@g@@{data_id}"))
 }
 
-/// Compares what a client knows with the expected state.
 pub fn verify_client(online: &Session, log: &SimulatedLog) -> Result<(), String> {
     for (data_id, content) in &online.configs.configs {
         let expected = log.current_content(data_id);
@@ -397,7 +392,6 @@ pub fn verify_client(online: &Session, log: &SimulatedLog) -> Result<(), String>
     Ok(())
 }
 
-/// The shard's message for an input of the Raft core; `None` for other inputs.
 pub fn to_raft_core_message(input: &Input) -> Option<Message<'static>> {
     match input {
         Input::Applied { changes, slots } => {

@@ -65,7 +65,7 @@ impl DecodedMessage {
         names.into_iter().flatten().map(name).collect()
     }
 
-    /// The names in a fuzzy watch message, each with whether it exists.
+    /// Returns each name in a fuzzy watch message, and whether that resource now exists.
     pub fn fuzzy_changes(&self) -> Vec<(String, bool)> {
         let context = |value: &Value| {
             let name = value["serviceKey"].as_str().unwrap_or_default().to_owned();

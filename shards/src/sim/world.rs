@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 /// Unix time of tick 0.
 pub(super) const EPOCH_MS: u64 = 1_800_000_000_000;
 
-/// Earliest end of a run: the first cleanup scan (at 30 s) has run, and retries have ended.
+/// Minimum length of a simulation: by then the first cleanup scan (30 s) and all retries are done.
 const QUIESCE_MS_MIN: u64 = 36_000;
 
 /// Once the faults have ended, all work must be done by this time.
@@ -32,10 +32,10 @@ pub enum Event {
     Turn(Core),
     MessageArrival(Core, Input),
     ClientStep(usize),
-    /// A client performs this action, if it still has the connection.
+    /// A simulated client performs this action, unless the connection has closed.
     ClientAction(usize, ConnKey, Action),
     Health(usize, ConnKey),
-    /// A frozen or non-reading client continues.
+    /// A simulated client that was frozen, or had stopped reading, resumes.
     ResumeClient(usize, ConnKey),
     Deliver(usize, ConnKey, ServerMessage),
     Commit,
@@ -53,9 +53,9 @@ pub struct World {
     pub servers: Vec<SimulatedCore>,
     pub clients: Vec<Option<Session>>,
     pub services: Vec<ServiceKey>,
-    /// The queries of the probe (a client that reads the final state), with their responses.
+    /// The queries and responses of the probe, a client that reads the simulation's final state.
     pub probe_results: Vec<(Op, DecodedMessage)>,
-    /// Remaining queries of the probe. The first one is in progress, on `probe_stream`.
+    /// The remaining queries of the final-state probe. The first is in progress on `probe_stream`.
     pub probes: VecDeque<Op>,
     pub(super) probe_stream: Option<u32>,
     pub(super) probe: Option<usize>,
@@ -63,7 +63,7 @@ pub struct World {
     pub(super) verbose: bool,
     pub(super) healed: bool,
     pub(super) health_checks_off: bool,
-    /// Number of publications when the node began to stop.
+    /// Number of publications (client registrations) when the simulated node began to shut down.
     pub stopped: Option<usize>,
     pub(super) ports: u16,
     pub(super) connected: u64,

@@ -1,7 +1,7 @@
-//! Validates the naming calls of the HTTP API before the owner core gets them.
+//! Validates the naming calls of the HTTP API before the core that owns the service gets them.
 //!
-//! The order is that of Nacos: parameter check (its error is plain text in every API version), then
-//! the handler's own checks, whose error format depends on the version.
+//! As in Nacos, the generic parameter check runs first; its error is plain text in every API
+//! version. The handler's own checks follow, and their error format depends on the version.
 
 use crate::durable::naming::{EditMode, NamingChange, ServiceRef};
 use crate::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
@@ -33,7 +33,7 @@ pub struct CallContext<'a> {
     pub ids: &'a mut IdGenerator,
 }
 
-/// Validates a call and builds the request for the owner core. Errors are those of Nacos.
+/// Validates a naming call and builds the request for the service's core. Errors match Nacos'.
 pub fn validate_call(call: Call, context: &mut CallContext<'_>) -> Result<CheckedCall, CallError> {
     let rules = context.rules;
     match call {
@@ -222,7 +222,7 @@ fn check_instance(
     check(&params, rules)
 }
 
-/// These limits apply even with the parameter check off, because the instance is stored.
+/// Checks an instance's field sizes even if `param_check` is off, because the instance is stored.
 fn check_stored_field_limits(instance: &Instance<'_>) -> Result<(), CallError> {
     let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
     for (name, text) in fields {
@@ -319,7 +319,6 @@ fn checked_settings(
     Ok((service, settings))
 }
 
-/// Whether the SDK and version in this user agent accept UDP pushes.
 pub fn accepts_datagrams(agent: &str) -> bool {
     const MIN_VERSIONS: [(&str, [u32; 3]); 6] = [
         ("Nacos-Java-Client:v", [0, 1, 0]),

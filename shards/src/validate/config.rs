@@ -36,8 +36,8 @@ const TAG_UNITS_MAX: usize = 16;
 const TAGS_MAX: usize = 5;
 const ONE_TAG_UNITS_MAX: usize = 64;
 
-/// Maximum lengths of `additionMap` values, in UTF-16 units. The last three are the column sizes
-/// in Nacos, where longer values fail in the database. Nacos has no `comment`.
+/// Maximum lengths of `additionMap` values, in UTF-16 units. The last three match Nacos' database
+/// columns, which reject longer values. `comment` is a nacre extension.
 const ATTRIBUTE_UNITS_MAX: [(&str, usize); 9] = [
     ("comment", 512),
     ("desc", 128),
@@ -52,7 +52,7 @@ const ATTRIBUTE_UNITS_MAX: [(&str, usize); 9] = [
 
 #[derive(Debug, Clone, Copy)]
 pub struct Caller<'a> {
-    /// The address from the connection's setup, or the peer address if there was no setup.
+    /// The IP from the client's `ConnectionSetupRequest`, or the peer address if it sent none.
     pub client_ip: &'a str,
     /// The authenticated user; empty while authentication is off.
     pub user: &'a str,
@@ -67,7 +67,7 @@ enum WriteOrigin {
 }
 
 impl WriteOrigin {
-    /// Returns the limits for the writer's command. Fails if the writer may not change this config.
+    /// Returns the limits for a write from this origin. Fails if it may not change this config.
     fn limits(
         self,
         name: ConfigName<'_>,
@@ -106,7 +106,7 @@ pub enum ErrorClass {
 }
 
 impl From<ValidationError> for GrpcRejection {
-    /// gRPC: a typed response; only thrown exceptions have code 500.
+    /// Converts to a typed gRPC response. Only `ErrorClass::Exception` gets error code 500.
     fn from(ValidationError { class, text }: ValidationError) -> Self {
         let (code, message) = match class {
             ErrorClass::Param => (Code::InvalidParam, format!("Param check invalid:{text}").into()),
@@ -118,7 +118,7 @@ impl From<ValidationError> for GrpcRejection {
 }
 
 impl From<ValidationError> for CallError {
-    /// HTTP: always status 400. Errors of the parameter check are plain text.
+    /// Converts to an HTTP 400 error, in plain text if it comes from the generic parameter check.
     fn from(ValidationError { class, text }: ValidationError) -> Self {
         Self { is_plain_text: class == ErrorClass::Param, ..Self::invalid(text) }
     }
@@ -127,7 +127,7 @@ impl From<ValidationError> for CallError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct QueryOp<'a> {
     pub name: ConfigName<'a>,
-    /// The requested tag; never blank.
+    /// The gray release tag that the client requested; never blank.
     pub tag: Option<&'a str>,
 }
 
@@ -137,11 +137,11 @@ pub enum FuzzyOp {
     Cancel(Box<str>),
 }
 
-/// Validates a `ConfigPublishRequest` and encodes its Raft command. With `named`, the command
+/// Validates a `ConfigPublishRequest` and encodes its Raft command. If `named` is set, the command
 /// publishes that gray release.
 ///
-/// As in Nacos, a formal config keeps its application name and tags (read from `tables`) unless the
-/// request sets them; an empty value clears them.
+/// As in Nacos, a non-gray config keeps its application name and tags (read from `tables`) unless
+/// the request sets them; an empty value clears them.
 pub fn publish(
     request: &ConfigPublishRequest<'_>,
     named: Option<GrayDraft<'_>>,
@@ -241,7 +241,7 @@ fn checked_content<'a>(
     Ok(content)
 }
 
-/// Normalizes the addresses of a beta release into `buffer`. Other releases are returned unchanged.
+/// Normalizes a beta release's IP list, using `buffer`. Returns other gray releases unchanged.
 fn normalize_beta<'a>(
     mut gray: GrayDraft<'a>,
     buffer: &'a mut String,
@@ -254,7 +254,6 @@ fn normalize_beta<'a>(
     Ok(gray)
 }
 
-/// Validates a `ConfigRemoveRequest` and encodes its Raft command.
 pub fn removal_command(
     request: &ConfigRemoveRequest<'_>,
     rules: &ConfigSettings,
@@ -289,7 +288,7 @@ pub fn check_bulk_command(command: &[u8], tables: &Tables) -> Result<(), Validat
     }
 }
 
-/// Checks that a config does not belong to the AI registry, as stored or with these tags.
+/// Fails if the stored config belongs to the AI registry, or if it would with these `tags`.
 pub fn check_user_config(
     name: ConfigName<'_>,
     tags: &str,
@@ -413,7 +412,7 @@ pub(super) fn truncate_text(text: &str) -> &str {
     text.char_indices().nth(CHARS_MAX).map_or(text, |(end, _)| &text[..end])
 }
 
-/// Applies the parameter check. In the returned name the namespace is never blank.
+/// Validates the parts of a config name if `param_check` is on. A blank namespace becomes `public`.
 fn checked_name<'a>(
     [data_id, group, tenant]: [NamePart<'a>; 3],
     rules: &ConfigSettings,
@@ -423,7 +422,7 @@ fn checked_name<'a>(
     }
     let namespace = tenant.filter(|tenant| !is_blank(tenant)).map_or(PUBLIC, str::trim);
     let name = ConfigName { data_id: data_id.unwrap_or(""), group: group.unwrap_or(""), namespace };
-    // Invalid names only get here while the parameter check is off.
+    // A name can be invalid here only if the `param_check` setting is off.
     let text = "a part of the name is over 65535 bytes, or has a NUL";
     if name.is_valid() { Ok(name) } else { Err(invalid_error(text)) }
 }
@@ -492,7 +491,7 @@ fn exception_error(text: String) -> ValidationError {
     ValidationError { class: ErrorClass::Exception, text: text.into() }
 }
 
-/// Returns true if the client sent no tenant, so that its notifications omit it.
+/// Whether the client sent no tenant (namespace). Notifications to such a client omit the tenant.
 pub fn is_blank_tenant(tenant: &Option<Text<'_>>) -> bool {
     tenant.as_deref().is_none_or(is_blank)
 }

@@ -14,7 +14,7 @@ pub const UNIMPLEMENTED: u8 = 12;
 pub const UNAVAILABLE: u8 = 14;
 pub const UNAUTHENTICATED: u8 = 16;
 
-/// Sized at twice the server's limit of concurrent calls, to leave room for unread responses.
+/// The client's limit of concurrent calls: twice the server's, to leave room for unread responses.
 const CONCURRENT_CALLS: usize = 512;
 
 #[derive(Debug, thiserror::Error)]
@@ -52,8 +52,8 @@ impl From<grpc::CallError> for CallError {
 }
 
 impl CallError {
-    /// Replaces UNIMPLEMENTED with the disabled module that explains it. Every release implements
-    /// the config and naming services, unless its function mode disables them.
+    /// Turns UNIMPLEMENTED into an error that names the disabled module. Every release implements
+    /// the config and naming services, so only `nacos.functionMode` can cause that status.
     pub fn explain_disabled_module(self, path: &str) -> Self {
         let module = ["config", "naming"].into_iter().find(|it| path.split('.').nth(1) == Some(it));
         let module = module.filter(|_| matches!(self, Self::Status(UNIMPLEMENTED, _)));

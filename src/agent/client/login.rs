@@ -1,4 +1,4 @@
-//! Obtains an access token.
+//! Logs the agent in to a server to obtain an access token.
 
 use crate::http_client;
 use crate::report::Report;
@@ -23,7 +23,7 @@ pub enum LoginError {
     NoCredentials,
 }
 
-/// Logs in or reads the token, and returns the value of the `authorization` header.
+/// Returns the `authorization` header value, by logging in or by reading the configured token.
 pub async fn authorization_header(
     settings: &ConnectionSettings,
     server: &Server,

@@ -25,7 +25,7 @@ const RELEASE: &str = "/nacre.lock.v1.LockService/ReleaseLock";
 
 const RENEWALS_PER_LEASE: u32 = 6;
 
-/// The command is killed a tenth of the lease early, to cover scheduling delays and clock drift.
+/// Kill the command a tenth of the lease before it expires, to allow for delays and clock drift.
 const MARGIN_DIVISOR: u32 = 10;
 
 pub struct Lock {
@@ -37,7 +37,7 @@ pub struct Lock {
     is_in_doubt: Cell<bool>,
 }
 
-/// An acquired lock. All times are relative to [`clock`].
+/// An acquired lock. Its timestamps are readings of [`clock`].
 pub struct Grant {
     pub token: u64,
     /// The time by which the command must be killed.
@@ -59,7 +59,7 @@ impl Lock {
         Self { client, report, name: name.to_owned(), owner, lease, is_in_doubt: Cell::new(false) }
     }
 
-    /// Whether a failed or cancelled acquisition may have left this owner queued or as the holder.
+    /// Whether a failed or cancelled acquisition may have left this owner waiting or holding.
     pub fn is_in_doubt(&self) -> bool {
         self.is_in_doubt.get()
     }
@@ -117,7 +117,7 @@ impl Lock {
                         let deadline = Cell::new(kill_deadline(sent_at, lease_ms));
                         return Ok(Grant { token, deadline, sent_at });
                     }
-                    // The wait consumed part of the lease, so repeat the call to renew it.
+                    // The wait used up part of the lease, so repeat the acquire call to renew it.
                     if std::mem::replace(&mut was_granted, true) {
                         self.report_error("the server responds too slowly for this --lease");
                     }
@@ -192,7 +192,7 @@ impl Lock {
         }
     }
 
-    /// Releases the lock or leaves the queue. Retries until a server acknowledges that.
+    /// Releases the lock or leaves its wait queue. Retries until a server acknowledges the request.
     pub async fn release(&self) {
         let (key, owner) = (self.key(), self.owner.clone());
         let request = ReleaseLockRequest { key, owner, fencing_token: 0 };

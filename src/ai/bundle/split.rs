@@ -18,7 +18,7 @@ fn ancestors(path: &str) -> impl Iterator<Item = &str> {
 }
 
 impl SplitArchive {
-    /// Splits the files into bundles. A main file nested in another bundle is an ordinary file.
+    /// Splits files into bundles, one per `main_file`. A nested `main_file` is an ordinary file.
     pub fn new(files: Files, main_file: &str) -> Self {
         let roots: BTreeSet<String> = files
             .keys()

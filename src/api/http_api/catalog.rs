@@ -1,7 +1,6 @@
 //! Lists of services and instances for consoles and synchronisation tools (`http-api.md` 3.2, 7.3).
 //!
-//! The directory core returns a page of names; then the owners return each service's data, with
-//! many requests in parallel.
+//! The directory core returns a page of names; the owner cores are then queried in parallel.
 
 use super::input::Input;
 use super::route::Version;
@@ -24,7 +23,6 @@ use std::cmp::Ordering;
 
 const PAGE_SIZE_MAX: i64 = 500;
 
-/// Handles `/catalog/services` and v3's service list.
 pub(super) async fn get_services(api: &Api, input: &Input<'_>) -> Outcome {
     list_services(api, input, false).await
 }
@@ -122,10 +120,9 @@ async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Out
     })
 }
 
-/// Returns the count and one page of the non-empty services whose group and name contain the
-/// strings in `name`, in search order. With `unhealthy`, lists only services with an unhealthy
-/// instance or no available one, starting with those that cannot serve traffic. Queries all owner
-/// cores, because the directory has no instance data.
+/// Returns the count and one page of the non-empty services that match `name`, in search order.
+/// With `unhealthy`, lists only services with an unhealthy instance or no available one,
+/// unavailable ones first. Queries all owner cores, because the directory has no instance data.
 async fn list_by_health(
     api: &Api,
     name: &RawName,
@@ -230,13 +227,11 @@ fn list_with_count(version: Version, count: usize, key: &str, list: &[u8]) -> su
     response::versioned_json(version, Bytes::from(out))
 }
 
-/// Handles `/catalog/service`.
 pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
     let json = fetch_service_json(api, input, ServiceFormat::Catalog).await?;
     Ok(response::versioned_json(input.version, json.into()))
 }
 
-/// Handles the v3 console's page of a service's instances, from all clusters or from one.
 pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let (clusters, name) = (input.string("clusterName"), input.service_name()?);
     let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;

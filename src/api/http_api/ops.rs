@@ -1,5 +1,5 @@
-//! Operators' commands other than switches: log levels, Raft, push statistics, and stubs for
-//! Nacos' own storage (`http-api.md` 2.4, 3.2, 4.2, 4.3, 7, `ops.md` 7).
+//! Operator endpoints other than Nacos' runtime switches: log levels, Raft, push statistics, and
+//! stubs for Nacos' own storage (`http-api.md` 2.4, 3.2, 4.2, 4.3, 7, `ops.md` 7).
 
 use super::cluster::raft_address;
 use super::input::Input;
@@ -206,7 +206,7 @@ async fn run_raft_command(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let failed = |text: &str| match input.version {
         Version::V3 => response::error_in_body(Version::V3, text),
-        // On this route, v2 uses the v1 envelope.
+        // On this route, API v2 reports errors in the response format of v1.
         Version::V1 | Version::V2 => response::rest_failure(500, text),
     };
     if let Some(group) = body.group_id.as_deref()
@@ -251,7 +251,7 @@ async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(),
         || format!("{} is not the Raft address of a member", response::truncate_echo(peer));
     let address = named.or(local).ok_or_else(unknown)?.address.clone();
     let request = api.info.transfers.submit(address).ok_or("another transfer is in progress")?;
-    // The Raft core sets the outcome within the timeouts of its requests.
+    // This loop ends: the Raft core sets the outcome at the latest when its requests time out.
     loop {
         match request.outcome.get() {
             Some(outcome) => return outcome.as_ref().copied().map_err(ToString::to_string),

@@ -1,4 +1,4 @@
-//! Audit records of the requests on the administration socket that write.
+//! Audit records of write requests on the administration socket.
 
 use super::wire::{MemberChange, Request, UserChange};
 use nacre_node::audit::{self, Request as AuditRequest, RequestSource};

@@ -30,7 +30,7 @@ pub const MANIFEST: &str = "manifest.json";
 /// The file with the records: length-prefixed chunks, each with its own checksum.
 pub const STATE: &str = "state.nacre";
 
-/// Format version of both files; others are rejected. Encrypted backups use `ENCRYPTED_FORMAT`.
+/// Format version of an unencrypted backup's two files. Unknown versions are rejected.
 pub const FORMAT: u32 = 1;
 pub const ENCRYPTED_FORMAT: u32 = 2;
 
@@ -46,7 +46,6 @@ pub struct Manifest {
     pub format: u32,
     pub version: String,
     pub made_ms: u64,
-    /// The node and cluster that the backup was taken from.
     pub node: String,
     pub cluster: String,
     /// The term and index of the last log entry in the backup.
@@ -60,7 +59,7 @@ pub struct Manifest {
     /// The key that encrypts the chunks; `None` if they are plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<Envelope>,
-    /// The external database with the node's configs, namespaces and users, which the backup lacks.
+    /// The external database that holds the configs, namespaces and users missing from this backup.
     /// Not covered by the manifest's checksum, because older versions do not know this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,
@@ -77,7 +76,7 @@ pub struct Manifest {
 pub struct TableSummary {
     pub name: String,
     pub records: u64,
-    /// A sum over the checksums of the records.
+    /// The sum of the checksums of the table's records, in hexadecimal.
     pub digest: String,
 }
 
@@ -94,7 +93,7 @@ pub enum ManifestError {
 }
 
 impl Manifest {
-    /// The record counts and digests in the store's format. Fails if a digest is not hexadecimal.
+    /// Returns each table's record count and digest. Fails if a digest is not hexadecimal.
     pub fn totals(&self) -> Result<Totals, ManifestError> {
         let mut totals = Totals::default();
         for (number, table) in &self.families {
@@ -106,7 +105,6 @@ impl Manifest {
         Ok(totals)
     }
 
-    /// Encodes the manifest file: the manifest and its checksum.
     pub fn to_file_text(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
         let mut sealed = json!({ "manifest": manifest, "sha256": checksum(self)? });
@@ -116,7 +114,6 @@ impl Manifest {
         Ok(format!("{sealed:#}\n"))
     }
 
-    /// Parses and verifies the text that [`Manifest::to_file_text`] wrote.
     pub fn parse(text: &str) -> Result<Self, ManifestError> {
         let mut sealed: Value = serde_json::from_str(text)?;
         let format = &sealed["manifest"]["format"];
@@ -157,11 +154,11 @@ fn checksum(manifest: &Manifest) -> Result<String, serde_json::Error> {
     Ok(hex::encode(Sha256::digest(serde_json::to_vec(&covered)?)))
 }
 
-/// Sends a backup from the node to the tool: a header, then the checkpoint's chunks. `stale` is the
-/// reason that they may lack acknowledged writes.
+/// Sends a backup from the node to `nacre backup`: a header, then the checkpoint's chunks. If set,
+/// `stale` explains why the backup may lack acknowledged writes.
 ///
 /// # Errors
-/// The checkpoint that precedes the backup has failed.
+/// Fails if the checkpoint that precedes the backup fails.
 pub async fn send_backup(
     group: &Group<Replica>,
     stale: Option<&str>,
@@ -208,9 +205,8 @@ pub struct BackupWriter {
 }
 
 impl BackupWriter {
-    /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key.
-    ///
-    /// The key service is unavailable, or [`BackupWriter::new`] fails.
+    /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key. Fails if
+    /// the key service is unavailable or [`BackupWriter::new`] fails.
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
         let envelope = Envelope::read(&data.join(DIR));
         let create = |envelope: Envelope| Kms::new(envelope.kms).create_key();
@@ -221,10 +217,10 @@ impl BackupWriter {
         Ok(writer)
     }
 
-    /// Creates a temporary directory next to the target.
+    /// Creates a temporary directory next to `target`.
     ///
     /// # Errors
-    /// The target exists and is not empty, or the directory cannot be created.
+    /// Fails if `target` exists and is not empty, or if the directory cannot be created.
     pub fn new(target: &Path, key_store: Option<DataKeyStore>) -> Result<Self, CommandError> {
         let path = target.display();
         if fs::read_dir(target).is_ok_and(|mut entries| entries.next().is_some()) {
@@ -262,7 +258,7 @@ impl BackupWriter {
         })
     }
 
-    /// Called at the end of the response: syncs the files and gives the directory its final name.
+    /// Syncs the backup's files and renames its directory, once the node has sent everything.
     pub fn finish(
         mut self,
         done: &Value,
@@ -390,8 +386,8 @@ pub(super) fn format_warnings(manifest: &Manifest) -> String {
     database.chain(stale).collect()
 }
 
-/// Describes the backups in `directory` and two levels below it, which covers scheduled backups.
-/// Only their manifests are checked.
+/// Describes the backups in `directory` and up to two levels below it, where scheduled backups are
+/// stored. Only their manifests are verified.
 pub fn list_backups(directory: &Path) -> Result<Vec<Value>, CommandError> {
     let unreadable = |error| CommandError::cannot_run(format!("{}: {error}", directory.display()));
     fs::read_dir(directory).map_err(unreadable)?;
@@ -422,7 +418,7 @@ fn find_backups(path: &Path, depth: usize, rows: &mut Vec<Value>) {
     }
 }
 
-/// The sorted subdirectories, except hidden ones, in which scheduled backups are staged.
+/// Returns the sorted subdirectories. Skips hidden ones, which hold unfinished scheduled backups.
 fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut children = Vec::new();
     for entry in fs::read_dir(path)? {

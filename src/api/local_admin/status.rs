@@ -202,7 +202,7 @@ fn limits_json(
         limits.push(limit_json("commands waiting", counters.queue_items, QUEUE_ITEMS_MAX as u64));
         let bytes_max = QUEUE_BYTES_MAX as u64;
         limits.push(limit_json("bytes of commands waiting", counters.queue_bytes, bytes_max));
-        // Report reserve / free space as the utilization, which rises as the disk fills.
+        // Report the disk reserve divided by the free space, a ratio that rises as the disk fills.
         let reserve = settings.reserve_bytes;
         limits.push(limit_json("reserve of free bytes", reserve, counters.free_bytes));
     }

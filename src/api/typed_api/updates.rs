@@ -21,9 +21,8 @@ const RETRIES_MAX: u32 = 2 * STALL_MS / RETRY_MS;
 
 /// Sends one update and waits until the client can receive another.
 ///
-/// `read` returns the current state and the approximate size of its message, or `None` if there is
-/// nothing to send. `encode` returns the message, and a result that describes what was sent. Both
-/// may be called repeatedly.
+/// `read` returns the current state and its approximate encoded size; `None` means nothing to send.
+/// `encode` returns the message and a description of it. Both may be called repeatedly.
 pub async fn send_latest<S, T>(
     client: &ClientHandle,
     mut read: impl FnMut() -> RpcResult<Option<(S, usize)>>,

@@ -28,30 +28,29 @@ use std::time::Duration;
 /// over. Most take seconds; a Java client took 100 s after a one-minute Nacos outage.
 const REREGISTER_MS: u64 = 120_000;
 
-/// How long a mirror adopted from an earlier bridge run is kept without its original, whose server
-/// may just have restarted. The mirror gets no heartbeats meanwhile, so it may expire sooner.
+/// How long a mirror left by an earlier bridge run is kept while its source instance is unlisted,
+/// as after a server restart. The mirror gets no heartbeats meanwhile, so it may expire sooner.
 const ADOPTED_GRACE_MS: u64 = 15_000;
 
-/// Nacos reports that it is up before it has applied its Raft log. For this long, a persistent
-/// instance that appears or disappears there may come from that log.
+/// How long after startup Nacos may still be replaying its Raft log although it reports being up.
+/// Persistent instances that appear or disappear meanwhile may be replayed changes.
 const REPLAY_MS: u64 = 30_000;
 
 /// How long the instances of an unreachable server are kept on the other one.
 pub const RETENTION_MS: u64 = 600_000;
 
-/// How long a server is unreachable before its name is resolved again.
+/// How long a server must be unreachable before its host name is resolved again.
 const RESOLVE_AFTER_MS: u64 = 10_000;
 
-/// How long a round waits for an unreachable server. The other server's mirrors need heartbeats.
+/// How long a round waits for an unreachable server. Short, so that mirrors get their heartbeats.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often each server's connection count is read.
 const CONNECTIONS_POLL_MS: u64 = 5_000;
 
 #[derive(Debug, Clone)]
 struct ListedInstance {
     instance: Instance,
-    /// When its server last listed it; `None` if it is known only from an earlier run's mirror.
+    /// When its server last listed the instance; `None` if only an earlier run's mirror shows it.
     at_ms: Option<u64>,
 }
 
@@ -61,20 +60,19 @@ type Originals = HashMap<ServiceName, HashMap<InstanceKey, ListedInstance>>;
 struct ServerState<'a> {
     side: &'a Server,
     liveness: LivenessMonitor,
-    /// A request has timed out since the last [`ServerState::check_liveness`].
+    /// Whether a request has timed out since the last [`ServerState::check_liveness`].
     has_timed_out: AtomicBool,
     /// The mirrors that the bridge has registered on this server.
     records: HashMap<ServiceName, MirrorRecords>,
     connections: Option<u64>,
-    /// The instances that are not mirrors, as of the server's last reliable list.
+    /// The instances that clients registered (not the bridge), as of the last reliable listing.
     originals: Originals,
-    /// When the server last became reachable. Instances not listed since then get a grace period:
-    /// [`REREGISTER_MS`], or [`ADOPTED_GRACE_MS`] if the server has never been seen down.
+    /// When the server last became reachable. Instances that it has not listed since then are kept
+    /// for [`REREGISTER_MS`], or for [`ADOPTED_GRACE_MS`] if the server has never been seen down.
     up_since_ms: u64,
     has_been_down: bool,
-    /// When the server became unreachable; `None` while it is up.
     down_since_ms: Option<u64>,
-    /// The server counts as down because it is not ready, but still accepts mirrors.
+    /// Whether the server accepts mirrored instances although it counts as down, being not ready.
     is_write_only: bool,
     /// Whether the mirrors that earlier bridge runs left on this server have been adopted.
     has_adopted: bool,
@@ -82,44 +80,44 @@ struct ServerState<'a> {
 
 #[derive(Debug, Clone, Default)]
 pub struct RoundReport {
-    /// Instances that clients have registered on the old and the new server.
+    /// Number of instances that clients have registered on the old and on the new server.
     pub instances: [usize; 2],
     pub services: usize,
-    /// The number of mirrors and holds that had to be created, changed or removed.
+    /// Number of mirrored instances and holds (disabled addresses) created, changed or removed.
     pub changes: usize,
-    /// Changes that a server rejected.
+    /// Number of changes to mirrored instances that a server rejected.
     pub rejected: usize,
     /// Whether the old and the new server are reachable.
     pub is_up: [bool; 2],
     pub took_ms: u64,
-    /// Both addresses lead to the new server.
+    /// Whether the bridge's old and new addresses both lead to the new server.
     pub is_same_server: bool,
-    /// Both addresses lead to the new server and no mirrors remain, so the bridge is done.
+    /// Whether the bridge is done: both addresses reach the new server, and no mirrors remain.
     pub is_finished: bool,
     /// The number of gRPC connections of the old and the new server.
     pub connections: [Option<u64>; 2],
     pub failures: Vec<String>,
-    /// Mirrors that an operator has edited, and services that are withheld because of their scope.
+    /// Report lines for mirrors that an operator edited, and for MCP services left unmirrored.
     pub unsynced: Vec<String>,
-    /// The instances that a hold disables on the new server.
+    /// Report lines for the instances that the bridge keeps disabled on the new server.
     pub held: Vec<String>,
     pub persistent: Arc<PersistentInstances>,
 }
 
 pub struct EphemeralReconciler<'a> {
     servers: [ServerState<'a>; 2],
-    /// The overrides on the old server, if it does not report them.
+    /// Tracks operators' instance overrides on the old server, if it does not report them.
     pub overrides: OverrideTracker,
     pub holds: HoldTracker,
     clock: Epoch,
     jobs: usize,
     is_read_only: bool,
     services: BTreeSet<ServiceName>,
-    /// When both addresses were first found to lead to the same server.
+    /// When the old and the new address were first found to lead to the same server.
     same_since_ms: Option<u64>,
     connections_due_ms: u64,
     failures: Vec<String>,
-    /// A report line for each service that this round has withheld because of its scope.
+    /// A report line for each MCP service that was not mirrored because of its visibility scope.
     mismatches: BTreeSet<String>,
 }
 
@@ -178,7 +176,7 @@ impl<'a> EphemeralReconciler<'a> {
             .chain(self.holds.services());
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);
-        // Poll after reading the lists, so that a hung server is already marked as down.
+        // Poll connection counts after listing, when a hung server is already marked as down.
         if now_ms >= self.connections_due_ms {
             self.connections_due_ms = now_ms + CONNECTIONS_POLL_MS;
             for server in &mut self.servers {
@@ -197,11 +195,11 @@ impl<'a> EphemeralReconciler<'a> {
             self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
         if self.same_since_ms.is_some() || has_same_id || is_same_server(&lists) {
-            // The old server is gone, so all remaining holds are unresolved.
+            // The old server is gone, so only an operator can resolve the instances still held.
             let [held, unsynced] = HoldTracker::default().report_lines(&lists[1]);
             return RoundReport { held, unsynced, ..self.run_round_after_takeover(&lists, now_ms) };
         }
-        // Sync holds before mirrors: a hold can be changed only while its address has an instance.
+        // Sync holds (which keep an address disabled) first: changing one needs an instance there.
         let hold_changes = self.sync_holds(&lists, now_ms);
         let [held, unresolved] = self.holds.report_lines(&lists[1]);
         for at in [0, 1] {
@@ -222,7 +220,7 @@ impl<'a> EphemeralReconciler<'a> {
         RoundReport { changes, rejected, persistent, unsynced, held, ..self.base_report() }
     }
 
-    /// Sets and releases the holds on the new server. Returns the number of changes.
+    /// Sets and releases holds (disabled addresses) on the new server, and counts the changes.
     fn sync_holds(&mut self, lists: &Lists, now_ms: u64) -> usize {
         let ([old, new], unix_ms) = (&self.servers, wall_ms());
         self.holds.expire(unix_ms);
@@ -248,7 +246,7 @@ impl<'a> EphemeralReconciler<'a> {
         changes.len()
     }
 
-    /// Reads the overrides of the services in which an operator may have set or removed one.
+    /// Reads the instance overrides of services in which an operator may have changed one.
     fn read_overrides(&mut self, at: usize, lists: &mut HashMap<ServiceName, Vec<Instance>>) {
         let server = &self.servers[at];
         let is_original = |it: &&Instance| it.ephemeral && !is_mirror(it);
@@ -299,7 +297,7 @@ impl<'a> EphemeralReconciler<'a> {
         }
     }
 
-    /// Returns a report line for each mirror that an operator has edited or a client has claimed.
+    /// Returns a report line for each mirrored instance that an operator edited or a client took.
     fn describe_edited_mirrors(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
@@ -320,7 +318,7 @@ impl<'a> EphemeralReconciler<'a> {
         lines
     }
 
-    /// Adopts the mirrors left by an earlier bridge run, the first time that a server is read.
+    /// On the first read of each server, takes over the mirrors that an earlier bridge run left.
     fn adopt_existing_mirrors(&mut self, lists: &Lists) {
         for (to, from) in [(0, 1), (1, 0)] {
             if self.servers[to].has_adopted {
@@ -333,8 +331,7 @@ impl<'a> EphemeralReconciler<'a> {
                     let other =
                         lists[from].get(name).into_iter().flatten().find(|it| it.key() == key);
                     let has_client = || list.iter().any(|it| it.key() == key && !is_mirror(it));
-                    // If this mirror is itself mirrored, a client had claimed it in the earlier
-                    // run.
+                    // If the other server mirrors this mirror, a client took it in an earlier run.
                     let is_claimed = !self.servers[to].side.has_conditional_mirrors()
                         && self.servers[from].side.has_conditional_mirrors()
                         && other.is_some_and(is_mirror)
@@ -376,8 +373,8 @@ impl<'a> EphemeralReconciler<'a> {
         found
     }
 
-    /// Runs a round after the new server has taken over the old server's address. Mirrors are kept
-    /// until the old server's clients have re-registered.
+    /// Runs a sync round after the new server has taken over the old server's address. Mirrored
+    /// instances are kept until the old server's clients have re-registered.
     fn run_round_after_takeover(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
         let since_ms = *self.same_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
@@ -451,7 +448,7 @@ impl<'a> EphemeralReconciler<'a> {
         lists
     }
 
-    /// Lists the instances of whole namespaces (3.x only), and returns which servers are
+    /// Lists the instances of whole namespaces (Nacos 3.x API), and reports which servers are
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
     fn read_namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
         let servers = &self.servers;
@@ -478,8 +475,8 @@ impl<'a> EphemeralReconciler<'a> {
         (lists, is_unreachable)
     }
 
-    /// The services that must not be mirrored to server `to`: endpoints of MCP servers whose scope
-    /// differs there or is unknown.
+    /// Returns the services that must not be mirrored to server `to`: the endpoints of MCP servers
+    /// whose visibility scope on that server is different or unknown.
     fn withheld_services(&mut self, to: usize, lists: &Lists) -> HashSet<ServiceName> {
         let (origin, target) = (&self.servers[1 - to], &self.servers[to]);
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
@@ -495,7 +492,7 @@ impl<'a> EphemeralReconciler<'a> {
             }
             let is_withheld = result.map(|it| it.is_some()).unwrap_or_else(|error| {
                 self.failures.push(format!("scope of service {name}: {error}"));
-                // Keep existing mirrors during an outage of the origin server.
+                // If the origin server is only temporarily down, keep the service's mirrors.
                 !error.is_retryable() || !self.servers[to].records.contains_key(&name)
             });
             withheld.extend(is_withheld.then_some(name));
@@ -503,8 +500,8 @@ impl<'a> EphemeralReconciler<'a> {
         withheld
     }
 
-    /// Makes the mirrors on each of `sides` match the other server's originals. Returns the numbers
-    /// of changes and of rejected changes.
+    /// Makes the mirrors (instance copies) on each server in `sides` match the instances registered
+    /// on the other server. Returns the number of changes and the number of rejected changes.
     fn sync_mirrors(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), MirrorRecords::new());
         for &to in sides {
@@ -591,11 +588,11 @@ fn execute_mirror_step(
         MirrorStep::RemoveDuplicate(mirror) => {
             target.call(|_| writer.remove_duplicate(mirror)).map(|()| None)
         }
-        // On nacre, overrides were already copied while the client was registered there.
+        // A nacre target received the overrides while the client was registered there.
         MirrorStep::InheritOverride(_) if target.side.is_nacre() => Ok(None),
         MirrorStep::InheritOverride(mirror) => {
-            // Read the original's override, because lists hide one with default values. It must not
-            // be overwritten.
+            // Fetch the original instance's override so that it is not overwritten. Instance lists
+            // do not reveal an override that has default values.
             let existing =
                 origin.call(|it| it.get_overrides(name))?.remove(&mirror.key()).unwrap_or_default();
             let values = Override {
@@ -620,8 +617,8 @@ impl ServerState<'_> {
         }
     }
 
-    /// Sends a request. After a timeout, further requests fail immediately, so that a server that
-    /// hangs delays the heartbeats of the other server's mirrors only once.
+    /// Sends a request to this server. After a timeout, further requests fail immediately, so that
+    /// a hung server delays the bridge's heartbeats to the other server only once.
     fn call<T>(
         &self,
         request: impl FnOnce(&Server) -> Result<T, HttpError>,
@@ -655,12 +652,13 @@ impl ServerState<'_> {
         }
         self.mark_down(now_ms);
         if now_ms >= down_since_ms + RESOLVE_AFTER_MS {
-            // After a failed lookup the old addresses are kept, and the server stays unreachable.
+            // If the DNS lookup fails, the old addresses are kept and the server stays unreachable.
             let _ = self.side.http.resolver().refresh();
         }
     }
 
-    /// Whether the server has never been down but has not yet listed an adopted mirror's original.
+    /// Whether an instance is known only from the mirror that an earlier bridge run created: this
+    /// server has not listed it yet, and has never been down.
     fn awaits_original(&self, name: &ServiceName, key: &InstanceKey) -> bool {
         let listed = self.originals.get(name).and_then(|originals| originals.get(key));
         !self.has_been_down && listed.is_some_and(|it| it.at_ms.is_none())
@@ -679,7 +677,7 @@ impl ServerState<'_> {
         }
     }
 
-    /// Marks the unmarked mirrors in this server's lists, and drops the records of removed mirrors.
+    /// Flags the listed instances that the bridge registered, and forgets those that are gone.
     fn update_records(
         &mut self,
         lists: &mut HashMap<ServiceName, Vec<Instance>>,
@@ -695,8 +693,8 @@ impl ServerState<'_> {
         });
     }
 
-    /// Builds instance lists from the mirror records. They replace the lists of an unready node,
-    /// whose cluster would otherwise lose its mirrors.
+    /// Builds instance lists from the bridge's records of its mirrors. They stand in for the lists
+    /// of a node that is not ready, so that its cluster does not lose its mirrors.
     fn recorded_lists(&self, names: &BTreeSet<ServiceName>) -> HashMap<ServiceName, Vec<Instance>> {
         let mirrors = |name| {
             let records = self.records.get(name).into_iter().flat_map(MirrorRecords::values);
@@ -705,14 +703,13 @@ impl ServerState<'_> {
         names.iter().map(|name| (name.clone(), mirrors(name))).collect()
     }
 
-    /// Updates `originals` from this server's lists.
     fn update_originals(&mut self, lists: &HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
         for (name, list) in lists {
             let originals = self.originals.entry(name.clone()).or_default();
             let registered: Vec<_> =
                 list.iter().filter(|one| one.ephemeral && !is_mirror(one)).collect();
             let addresses: HashSet<InstanceKey> = registered.iter().map(|one| one.key()).collect();
-            // Remove nothing if the server restarted in this round: its lists may be empty.
+            // Keep all instances if the server restarted in this round, as its lists may be empty.
             if self.down_since_ms.is_none() {
                 let grace_ms = if self.has_been_down { REREGISTER_MS } else { ADOPTED_GRACE_MS };
                 let is_over = now_ms >= self.up_since_ms + grace_ms;
@@ -732,7 +729,7 @@ impl ServerState<'_> {
     }
 }
 
-/// Whether both addresses are one server: one lists a mirror registered through the other.
+/// Detects that both addresses reach one server: one lists a mirror registered via the other.
 fn is_same_server(lists: &Lists) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();

@@ -1,4 +1,4 @@
-//! Reconciles both servers' configs and persistent instances against their baselines.
+//! Reconciles configs and persistent instances on both servers against their last synced state.
 
 mod observed;
 mod plan;
@@ -28,19 +28,17 @@ use std::fmt;
 use std::io::{self, Write as _};
 use std::sync::Arc;
 
-/// The number of items that are read and reconciled per batch.
 const BATCH_ITEMS: usize = 64;
 
 const SCAN_INTERVAL_MS: u64 = 900;
 
-/// Minimum backoff between reads of an item that is not in sync.
+/// Minimum backoff before re-reading a config or instance that differs between the servers.
 const RETRY_MS_MIN: u64 = 900;
 const RETRY_MS_MAX: u64 = 60_000;
 
 /// The file that stores paused deletions, so that a restart does not release them.
 const PAUSED_FILE: &str = "paused.json";
 
-/// Why a round could not finish. The next round continues it.
 #[derive(Debug)]
 pub enum RoundError {
     Server(HttpError),
@@ -72,25 +70,25 @@ impl From<StateError> for RoundError {
 #[derive(Debug, Clone, Default)]
 pub struct StoredReport {
     pub configs: usize,
-    /// Writes to the old and the new server since the start.
+    /// Number of items copied to the old and to the new server since the bridge started.
     pub copied: [u64; 2],
     pub removed: [u64; 2],
-    /// Items that differ, for any reason.
+    /// Number of configs and persistent instances that differ between the two servers.
     pub differing: usize,
-    /// Number of items that appear equal in the lists but have not been read yet.
+    /// Number of items that look equal in both servers' lists but have not been read and compared.
     pub without_baseline: usize,
     pub conflicts: Vec<Conflict>,
     pub paused_deletions: usize,
     pub failures: Vec<String>,
-    /// Changes that the mode, or a dry run, does not copy.
+    /// Changes that were not copied because of the sync mode or a dry run.
     pub skipped: Vec<String>,
-    /// Number of skipped changes that the options require. They make `--once` fail.
+    /// Number of required changes that were skipped. Any such change makes `--once` fail.
     pub required_but_skipped: usize,
     /// Differences in data that the bridge does not synchronize.
     pub unsynced: Vec<String>,
     /// The error that stopped the last round, if any.
     pub stalled_by: Option<String>,
-    /// Both addresses lead to the new server.
+    /// Whether the bridge's old and new addresses both lead to the new server.
     pub is_same_server: bool,
 }
 
@@ -101,14 +99,13 @@ enum ProblemCause {
         write: String,
         is_required: bool,
     },
-    /// The item needs a second read before a decision is made.
+    /// The item must be read a second time before the bridge decides how to sync it.
     Unconfirmed,
 }
 
 struct ItemProblem {
     cause: ProblemCause,
-    /// The [`conflicts::conflict_id`] of the latest observed state, and when that state was first
-    /// seen.
+    /// The [`conflicts::conflict_id`] of the item's current state, and when it was first seen.
     first_seen: Option<(String, u64)>,
     delay_ms: u64,
     due_ms: u64,
@@ -121,22 +118,22 @@ pub struct StoredReconciler<'a> {
     journal: BaselineJournal<'a>,
     discovery: Detector<'a>,
     resources: ResourceReconciler<'a>,
-    /// The cluster ids that the caches belong to; `None` before the first scan.
+    /// The IDs of the clusters that the caches describe; `None` before the first scan.
     clusters: Option<[Option<ClusterId>; 2]>,
     /// Namespaces and persistent instances that an import has copied.
     imported: BTreeSet<Item>,
     /// Read queues by priority: first items that differ, then items that appear equal in the lists.
     queues: [BTreeSet<Item>; 2],
     sweep: Sweep,
-    /// Services and clusters whose settings differ.
+    /// The services and clusters whose settings differ between the two servers.
     settings_mismatches: BTreeSet<(ServiceName, String)>,
     problems: BTreeMap<Item, ItemProblem>,
-    /// Persistent instances that matched their baseline on each server since it last started.
+    /// For each server, the persistent instances seen in their last synced state since it started.
     matched_since_start: [HashSet<Item>; 2],
     paused: BTreeSet<Item>,
     deletions: DeletionWindow,
     requests: HashMap<String, Replica>,
-    /// The state that was last saved to the state directory.
+    /// The conflicts and paused deletions as last saved to the state directory.
     saved: (Option<ConflictList>, BTreeSet<Item>),
     scan_due_ms: u64,
     report: StoredReport,
@@ -172,7 +169,7 @@ impl<'a> StoredReconciler<'a> {
         })
     }
 
-    /// Scans both servers if that is due, and reconciles one batch of items.
+    /// Scans both servers for changes if a scan is due, and reconciles one batch of items.
     pub fn run_round(
         &mut self,
         instances: Arc<PersistentInstances>,
@@ -202,7 +199,7 @@ impl<'a> StoredReconciler<'a> {
         !self.report.is_same_server && self.queues.iter().any(|queue| !queue.is_empty())
     }
 
-    /// Whether an item needs a second observation, or a user's request is still pending.
+    /// Whether an item awaits a second read, or a user's conflict resolution is not applied yet.
     pub fn has_pending(&self) -> bool {
         self.resources.has_pending()
             || self.problems.values().any(|problem| match &problem.cause {
@@ -243,8 +240,8 @@ impl<'a> StoredReconciler<'a> {
         Ok([self.sides[0].cluster_id()?, self.sides[1].cluster_id()?])
     }
 
-    /// The new server's cluster ID, which baselines record. It is 0 for an older nacre, whose
-    /// restores can be detected only by revisions.
+    /// The new server's cluster ID, which is stored in each baseline (last synchronized state). It
+    /// is 0 for an older nacre, where only revisions reveal a restore from backup.
     fn baseline_cluster_id(&self) -> ClusterId {
         self.clusters.and_then(|ids| ids[1]).unwrap_or(ClusterId(0))
     }
@@ -272,7 +269,7 @@ impl<'a> StoredReconciler<'a> {
         entry.map(|it| it.registrations).unwrap_or_default()
     }
 
-    /// The baseline of an item, if it was recorded for these two servers.
+    /// An item's last synchronized state, if it was recorded for the current pair of servers.
     fn valid_baseline(&self, item: &Item) -> Option<&Baseline<Digest>> {
         let entry = self.journal.get(item).filter(|it| it.old_cluster == self.old_cluster_id())?;
         Some(&entry.baseline).filter(|it| it.cluster == self.baseline_cluster_id())
@@ -310,8 +307,8 @@ impl<'a> StoredReconciler<'a> {
             changes.notified.extend(self.paused.iter().cloned());
         }
         self.resources.scan(&mut self.discovery, &mut changes, now_ms);
-        // Queue every differing instance, even if its digests are unchanged: a copy can be written
-        // and lost again between two listings.
+        // Queue every instance that differs between the servers, even if its digests have not
+        // changed: the bridge's copy may have been written and lost again between two listings.
         let differing = instances.digests.iter().filter(|(_, [old, new])| old != new);
         let unnoticed = differing.filter(|(item, _)| !self.problems.contains_key(item));
         changes.listed.extend(unnoticed.map(|(item, _)| item.clone()));
@@ -332,8 +329,8 @@ impl<'a> StoredReconciler<'a> {
         Ok(self.resources.reconcile(&self.requests, now_ms)?)
     }
 
-    /// Re-reads all instances after a server restart, because the server may have been restored.
-    /// This includes deleted instances, which no list returns.
+    /// Re-reads all instances after a server restart, since the server may have been restored from
+    /// a backup. This includes deleted instances, which instance lists omit.
     fn detect_restarts(&mut self, incarnations: [Option<u64>; 2]) {
         for (at, incarnation) in incarnations.into_iter().enumerate() {
             if incarnation != self.discovery.instances.incarnations[at] {
@@ -358,8 +355,8 @@ impl<'a> StoredReconciler<'a> {
         Ok(())
     }
 
-    /// Creates namespaces that only one server has. Skips those that both servers once had, and
-    /// those that an import created on the new server because configs used them.
+    /// Creates each namespace on the server that lacks it. Skips namespaces that were synced
+    /// before, and those that an import created on the new server because configs used them.
     fn create_namespaces(&mut self, created: &[Vec<Namespace>; 2]) -> Result<(), RoundError> {
         for (from, to) in [(0, 1), (1, 0)] {
             for namespace in &created[from] {
@@ -523,8 +520,8 @@ impl<'a> StoredReconciler<'a> {
     fn skip_write(&mut self, write: &PlannedWrite, now_ms: u64) {
         let ObservedItem { item, id, .. } = &write.observed;
         self.paused.remove(item);
-        // In a one-way mode, an item that exists only on the mode's destination counts as a
-        // required change only with `overwrite`.
+        // In a one-way mode, an item that exists only on the mode's destination is a required
+        // change only if `overwrite` is set.
         let is_missed = write.observed.observation.version(write.target).digest.is_some();
         let is_required =
             !self.options.mode.writes_to(write.target) && (is_missed || self.options.overwrite);
@@ -536,7 +533,6 @@ impl<'a> StoredReconciler<'a> {
         );
     }
 
-    /// Records why an item is not in sync, and when to read it again.
     fn schedule_retry(
         &mut self,
         item: &Item,
@@ -554,7 +550,7 @@ impl<'a> StoredReconciler<'a> {
         self.problems.insert(item.clone(), problem);
     }
 
-    /// Turns unconfirmed deletions into conflicts if there are too many or some are already paused.
+    /// Turns unconfirmed deletions into conflicts if there are too many, or if others are paused.
     fn pause_mass_deletion(&mut self, writes: &mut Vec<PlannedWrite>, now_ms: u64) {
         let is_counted = |write: &PlannedWrite| {
             write.is_deletion() && write.write_reason != WriteReason::Request
@@ -579,7 +575,7 @@ impl<'a> StoredReconciler<'a> {
         let mut records = String::new();
         for write @ PlannedWrite { observed, target, .. } in &writes {
             let ObservedItem { item, id, states, observation: seen, .. } = observed;
-            // Keep the item due until the write is done, even if the state cannot be saved.
+            // Schedule a retry first, so that the item is not forgotten if saving the state fails.
             self.schedule_retry(item, ProblemCause::Unconfirmed, Some(id), now_ms);
             let (at, action) = (index(*target), write.action());
             records += &format_record(action, SIDE_NAMES[at], item, &json!(states[at].content));
@@ -614,7 +610,6 @@ impl<'a> StoredReconciler<'a> {
         Ok(())
     }
 
-    /// Records an acknowledged write.
     fn record_write(&mut self, write: &PlannedWrite, read_back: Option<&ItemState>) {
         let (ObservedItem { item, observation: seen, states, .. }, at) =
             (&write.observed, index(write.target));
@@ -624,8 +619,8 @@ impl<'a> StoredReconciler<'a> {
             if write.is_deletion() { &mut self.report.removed } else { &mut self.report.copied };
         counts[at] += 1;
         let source = seen.version(write.target.other());
-        // The server may store different attributes, such as a normalized type. They must not be
-        // copied back as a user's change, so the write stays pending and becomes a conflict.
+        // The target may have altered attributes, such as by normalizing the type. Such a write
+        // stays pending and becomes a conflict, so that it is not copied back as a user's change.
         let content = |digest: Option<Digest>| digest.map(|it| it.content);
         let is_altered = |it: &ItemState| {
             it.version != *seen.version(write.target)
@@ -644,8 +639,8 @@ impl<'a> StoredReconciler<'a> {
         } else if let replaced @ Some(_) = seen.version(write.target).revision
             && !read_back.is_some_and(is_altered)
         {
-            // A stale read still has the replaced revision; a user's next change has a higher one.
-            // An instance has no revision to distinguish them, so its write stays pending.
+            // Record the replaced revision: a stale read still has it, a user's next change has a
+            // higher one. Instances have no revision, so their writes stay pending.
             self.set_baseline(item, seen.after_write(write.target, replaced));
         }
     }

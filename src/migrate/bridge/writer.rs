@@ -1,4 +1,4 @@
-//! Writes the mirror at one address without disturbing a client that registers there.
+//! Writes a mirror (a copy of another server's instance) without disturbing a client's instance.
 
 use super::mirrors::{self, FORMS, MirrorForm, MirrorRecord, Occupant};
 use crate::http::HttpError;
@@ -12,12 +12,12 @@ pub struct MirrorWriter<'a> {
     pub record: Option<&'a MirrorRecord>,
 }
 
-/// The form of the mirror, if one was registered.
+/// The result of writing a mirrored instance: the form it was registered in, if it was.
 pub type MirrorWriteResult = Result<Option<MirrorForm>, HttpError>;
 
 impl MirrorWriter<'_> {
-    /// The form of the existing mirror, if the server can distinguish it from a client's
-    /// registration. Only such a mirror, or a duplicate, is ever deregistered.
+    /// The existing mirror's form, if the server can tell that mirror from a client's registration.
+    /// The bridge deregisters only such mirrors and duplicates.
     pub fn conditional_form(&self) -> Option<MirrorForm> {
         self.record.map(MirrorRecord::form).filter(|form| self.is_conditional(*form))
     }
@@ -26,7 +26,7 @@ impl MirrorWriter<'_> {
         self.target.has_conditional_mirrors() && form != MirrorForm::Unmarked
     }
 
-    /// Registers a mirror in the first form whose metadata fits, unless a client has the address.
+    /// Registers a mirror in the first form that fits the metadata limit, unless a client is there.
     pub fn register(&self, original: &Instance, occupant: Occupant) -> MirrorWriteResult {
         let mut result = self.register_as(original, FORMS[0], occupant);
         for form in &FORMS[1..] {
@@ -46,7 +46,7 @@ impl MirrorWriter<'_> {
         let mirror = mirrors::to_mirror(original, self.side_name, form);
         if !self.is_conditional(form) {
             if self.target.has_conditional_mirrors() {
-                // The heartbeats below would turn a marked mirror into a client's registration.
+                // Remove any marked mirror, or the heartbeats below would make it a client's.
                 self.target.remove_mirror(self.service, &mirror.key())?;
             }
             if occupant == Occupant::Vacant && self.target.create_mirror(self.service, &mirror)? {
@@ -59,12 +59,11 @@ impl MirrorWriter<'_> {
         self.target.register(self.service, &mirror).map(|()| Some(form))
     }
 
-    /// Re-checks what is registered at the address, because a client may have registered since the
-    /// list was read.
+    /// Whether the mirror may be written. A client may have taken its address since the listing.
     fn may_replace(&self, mirror: &Instance, occupant: Occupant) -> Result<bool, HttpError> {
         if occupant == Occupant::UnhealthyClient {
-            // Only an HTTP registration, which a heartbeat finds, can be replaced. A gRPC client
-            // would stay listed next to the mirror.
+            // Only an HTTP client's instance can be replaced, and a heartbeat succeeds only for
+            // those. A gRPC client's instance would stay listed next to the mirror.
             return self.target.send_heartbeat(self.service, &mirror.key());
         }
         let interval = self.target.heartbeat_interval(self.service, &mirror.key())?;
@@ -74,7 +73,7 @@ impl MirrorWriter<'_> {
         }))
     }
 
-    /// Removes a mirror that is listed beside a gRPC client. On nacre 0.1 it is left to expire.
+    /// Removes a mirror that duplicates a gRPC client's instance. On nacre 0.1 it just expires.
     pub fn remove_duplicate(&self, mirror: &Instance) -> Result<(), HttpError> {
         if self.target.has_conditional_mirrors() {
             return self.target.remove_mirror(self.service, &mirror.key());
@@ -82,7 +81,7 @@ impl MirrorWriter<'_> {
         if self.target.is_nacre() {
             return Ok(());
         }
-        // An HTTP client may have replaced the mirror since it was listed.
+        // An HTTP client may have replaced the mirrored instance since the bridge listed it.
         let interval = self.target.heartbeat_interval(self.service, &mirror.key())?;
         if interval.is_some_and(|ms| !mirrors::matches_interval(mirror, ms)) {
             return Ok(());
@@ -92,10 +91,10 @@ impl MirrorWriter<'_> {
         self.target.remove_mirror(self.service, &tombstone.key())
     }
 
-    /// Keeps the mirror of a healthy original alive.
+    /// Keeps a mirrored instance from expiring while the instance that it copies is healthy.
     pub fn renew(&self, original: &Instance) -> MirrorWriteResult {
         match self.conditional_form() {
-            // Re-register instead: this server would attribute a heartbeat to a client.
+            // Renew by re-registering, because this server would take a heartbeat for a client's.
             Some(form) => self.register_as(original, form, Occupant::Mirror).map(|_| None),
             None if self.target.send_heartbeat(self.service, &original.key())? => Ok(None),
             None => self.register(original, Occupant::Vacant),

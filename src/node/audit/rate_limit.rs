@@ -1,4 +1,4 @@
-//! Rate-limits audit records of denied and invalid requests. Command records are never suppressed.
+//! Rate-limits the audit records of denied and invalid requests, but never those of store commands.
 
 use crate::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::executor;
@@ -8,7 +8,7 @@ use std::time::Instant;
 
 const WINDOW_SECONDS: u64 = 10;
 
-/// Maximum records per window for one address, so that it cannot use up [`PER_NODE_MAX`].
+/// Maximum audit records per window from one address, so that it cannot use up [`PER_NODE_MAX`].
 const PER_ADDRESS_MAX: u32 = 200;
 const PER_NODE_MAX: u32 = 2_000;
 

@@ -10,7 +10,7 @@ use super::probe::{Observations, PeerProbeOutcome, ProbeObservation};
 use nacre_storage::raft::network::MemberRoutes;
 use nacre_storage::raft::store::redb_file::Identity;
 
-/// Resolves the current address of each member. `members` yields their IDs and recorded addresses.
+/// Resolves the current address of each member. `members` yields IDs and recorded addresses.
 pub fn resolve_routes<'a>(
     (own, own_address): (Identity, &str),
     members: impl Iterator<Item = (u64, &'a str)>,
@@ -58,7 +58,7 @@ pub fn resolve_routes<'a>(
     routes
 }
 
-/// Whether a member that did not respond at its recorded address can be considered gone from it.
+/// Whether a member that did not respond at its recorded address can be assumed to have left it.
 fn is_vacated(recorded: &ProbeObservation) -> bool {
     match &recorded.outcome {
         PeerProbeOutcome::Pending => false,
@@ -77,9 +77,8 @@ mod tests {
     use nacre_runtime::executor::now;
     use std::time::Duration;
 
-    /// Returns the resolved address of member 2, recorded at "old", and whether "new" is a
-    /// duplicate of it. `home` is the outcome of probing "old" at second `probed_s`; "new" was
-    /// first seen at second 1.
+    /// Resolves member 2, recorded at "old" and seen at "new" from second 1. Returns its address
+    /// and whether "new" is a clone. `home` is the result of probing "old" at second `probed_s`.
     fn locate(home: PeerProbeOutcome, probed_s: u64) -> (String, bool) {
         let start = now();
         let at = |seconds| start + Duration::from_secs(seconds);
@@ -107,11 +106,11 @@ mod tests {
             (PeerProbeOutcome::Unreachable, 2, "old", false),
             (PeerProbeOutcome::Unreachable, 20, "new", false),
             (responded("old", 2), 2, "old", true),
-            // The response may predate a quick move.
+            // The old address was probed before the new one appeared, so this may be a move.
             (responded("old", 2), 0, "old", false),
-            // Another member has taken the address.
+            // A different member now responds at this member's old address.
             (responded("old", 3), 2, "new", false),
-            // The same process responds at both addresses, so it is not a duplicate.
+            // One process responds at both the old and the new address, so it is not a clone.
             (responded("new", 2), 2, "new", false),
         ] {
             let case = format!("{home:?} at {probed_s} s");

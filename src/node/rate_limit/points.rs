@@ -1,5 +1,4 @@
-//! The rate limit points of client requests, which Nacos calls control points (`wire/plugins.md`
-//! 7.4).
+//! Rate limit points (Nacos' control points): classes of client requests (`wire/plugins.md` 7.4).
 
 use nacre_proto::request::Kind;
 
@@ -58,7 +57,7 @@ impl Point {
     }
 }
 
-/// The control point of each request kind. An unknown point name is a compile error.
+/// The rate limit point of each request kind. An unknown point name is a compile error.
 static POINT_BY_KIND: [Option<Point>; Kind::ALL.len()] = {
     let mut points = [None; Kind::ALL.len()];
     let mut at = 0;

@@ -24,7 +24,7 @@ const COMPRESS_BYTES_MIN: usize = 1_024;
 /// Maximum size of an acknowledgement (typically 70 bytes). Longer ones are dropped.
 const ACK_BYTES_MAX: usize = 512;
 
-/// Acknowledgements read before the executor's other tasks may run.
+/// Maximum acknowledgements read before yielding to the executor's other tasks.
 const ACK_BATCH_MAX: usize = 64;
 
 /// One core's UDP socket. An ephemeral port suffices, as clients acknowledge to the source address.
@@ -32,7 +32,7 @@ const ACK_BATCH_MAX: usize = 64;
 pub struct DatagramSocket {
     socket: UdpSocket,
     is_v4: bool,
-    /// The last list's sequence number and datagram, reused for the list's other subscribers.
+    /// The last instance list's sequence number and datagram, reused for its other subscribers.
     last: (u64, Bytes),
     dropped: Rc<Cell<u64>>,
 }
@@ -45,12 +45,12 @@ impl DatagramSocket {
         Ok(Self { socket, is_v4: ip.is_ipv4(), last: (0, Bytes::new()), dropped })
     }
 
-    /// Datagrams that the kernel rejected or that were too long.
+    /// Number of datagrams that the kernel rejected or that were too long.
     pub fn dropped(&self) -> u64 {
         self.dropped.get()
     }
 
-    /// Sends an instance list. On error it is dropped: UDP is lossy anyway, and the client polls.
+    /// Sends an instance list over UDP. Errors are ignored, because the client also polls.
     pub fn send(&mut self, to: SocketAddr, number: u64, list: &Bytes) {
         if self.last.0 != number {
             self.last = (number, encode_datagram(number, list));
@@ -62,7 +62,7 @@ impl DatagramSocket {
         }
     }
 
-    /// Returns an endless task that receives acknowledgements. Call it on the core's executor.
+    /// Returns an endless task that receives UDP push acknowledgements. Call it on the core.
     pub fn ack_receiver_task(
         &self,
         shard_client: ShardClient,
@@ -103,7 +103,7 @@ fn encode_datagram(number: u64, list: &Bytes) -> Bytes {
     let mut gzip = GzEncoder::new(Vec::with_capacity(out.len() / 4), Compression::fast());
     match gzip.write_all(&out).and_then(|()| gzip.finish()) {
         Ok(compressed) => Bytes::from(compressed),
-        // Writing to memory does not fail; if it did, the plain bytes are valid too.
+        // Compressing in memory cannot fail, but clients accept an uncompressed datagram anyway.
         Err(_) => Bytes::from(out),
     }
 }

@@ -1,5 +1,5 @@
-//! The lock service (`docs/locks.md`). It runs on the Raft core: turns requests into commands,
-//! notifies this node's waiters, and on the leader proposes expiries.
+//! The lock service (`docs/locks.md`), which runs on the Raft core. It turns requests into Raft
+//! commands, notifies this node's waiters, and on the leader proposes lease expiries.
 
 mod maintenance;
 mod renewal;
@@ -35,7 +35,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// How long a typed API client stays in a lock's queue after its node has stopped refreshing it.
+/// How long a typed API client stays in a lock's wait queue without a refresh from its node.
 const QUEUE_MS: u32 = 6_000;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -56,7 +56,7 @@ pub struct LockService {
 }
 
 impl LockService {
-    /// Must be called before the Raft group is opened.
+    /// Creates the lock service. Must be called before the Raft group is opened.
     pub fn new(
         replica: Rc<ReplicaHandle>,
         epoch: Epoch,
@@ -136,7 +136,7 @@ impl LockService {
                 service.reply(waiter, service.record_result(action, result));
             });
         }
-        // Proposed before the task runs, so that a later request cannot overtake it.
+        // Propose before spawning the task, so that a later request cannot overtake this one.
         let first = self.propose(command);
         let task = async move {
             let renewal = to_lock_operation(&request, predecessor.as_ref(), session, cluster);
@@ -146,7 +146,7 @@ impl LockService {
         executor::spawn(task).detach();
     }
 
-    /// Validates a request before it is proposed. Returns the id for [`Acquire::cluster`].
+    /// Validates a request before it is proposed. Returns the cluster ID for [`Acquire::cluster`].
     fn validate_request(&self, request: &LockRequest) -> Result<u64, LockError> {
         if request.key.name.trim().is_empty() || request.key.name.len() > LOCK_NAME_BYTES_MAX {
             return Err(LockError::Name);
@@ -197,7 +197,7 @@ impl LockService {
     ) {
         let deadline = executor::now() + Duration::from_millis(wait_ms.into());
         let (session, granted) = self.sessions.borrow_mut().add_call(waiter);
-        // Proposed before the task runs, so that a cancellation cannot overtake it.
+        // Propose before spawning the task, so that a cancellation cannot overtake the proposal.
         let first = self.propose(to_lock_operation(&request, None, session, cluster));
         let service = self.clone();
         let task = async move {
@@ -228,7 +228,7 @@ impl LockService {
         executor::spawn(task).detach();
     }
 
-    /// Extends a waiter's time in the queue. Also detects a grant that arrived in a snapshot.
+    /// Extends a waiter's time in the lock queue. Also detects a grant received in a Raft snapshot.
     async fn refresh_waiter(
         &self,
         request: &LockRequest,
@@ -266,7 +266,7 @@ impl LockService {
         result.map_or_else(LockReply::Failed, LockReply::Outcome)
     }
 
-    /// Called after commands were applied, before their results are returned to the proposers.
+    /// Delivers the lock events of applied commands, before the proposers get their results.
     fn on_applied(self: &Rc<Self>, locks: &Locks, events: Vec<LockEvent>) {
         for event in events {
             match event {

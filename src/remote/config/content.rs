@@ -8,7 +8,7 @@ use nacre_shards::naming::check::{is_blank, is_longer_than};
 use nacre_shards::validate;
 use std::io::Read;
 
-/// Maximum file size. Exceeds the server's default limit of 10 Mi UTF-16 units at 3 bytes each.
+/// Maximum config file size. It fits the server's default limit: 10 Mi UTF-16 units of 3 bytes.
 const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// A function from (config type, content) to the content's syntax errors.
@@ -18,7 +18,7 @@ pub fn md5_hex(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
 }
 
-/// Reads UTF-8 content verbatim, up to `FILE_BYTES_MAX`.
+/// Reads a config's UTF-8 content verbatim, up to `FILE_BYTES_MAX` bytes.
 pub fn read(source: impl Read) -> Result<String, String> {
     let mut bytes = Vec::new();
     source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
@@ -51,7 +51,7 @@ pub fn type_by_extension(data_id: &str) -> &'static str {
 
 /// Collects validation errors of config contents, so that one run reports all of them.
 pub struct ContentValidator {
-    /// `None` with `--no-validate`.
+    /// The syntax checker for config contents; `None` with `--no-validate`.
     check_format: Option<FormatCheck>,
     problems: Vec<String>,
 }

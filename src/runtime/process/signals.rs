@@ -1,14 +1,13 @@
 //! Waits for SIGTERM and SIGINT, and ignores SIGPIPE.
 //!
-//! The signals are blocked in the main thread before any other thread exists. All threads inherit
-//! this, so no system call of a core is interrupted by them. The main thread reads the signals from
-//! a file descriptor.
+//! The main thread blocks these signals before any other thread exists, and reads them from a file
+//! descriptor. All threads inherit the mask, so the signals interrupt no system call of a core.
 
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 
-/// The signals that stop the server, as a readable file descriptor.
+/// The signals that stop the server (SIGTERM and SIGINT), as a readable file descriptor.
 #[derive(Debug)]
 pub struct Signals {
     fd: OwnedFd,
@@ -16,7 +15,7 @@ pub struct Signals {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitEvent {
-    /// SIGTERM or SIGINT, by number.
+    /// SIGTERM or SIGINT arrived; the value is the signal number.
     Signal(i32),
     /// The descriptor passed to [`Signals::wait`] became readable.
     Other,

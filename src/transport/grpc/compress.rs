@@ -27,7 +27,7 @@ pub enum InflateError {
     TooLarge,
 }
 
-/// Inflates `input` into `out`, which is cleared first. Holds at most `bytes_max` + 1 bytes.
+/// Decompresses `input` into `out`, which is cleared first and grows to at most `bytes_max` + 1.
 pub fn inflate(input: &[u8], bytes_max: usize, out: &mut Vec<u8>) -> Result<(), InflateError> {
     out.clear();
     let mut reader = GzDecoder::new(input).take(bytes_max as u64 + 1);

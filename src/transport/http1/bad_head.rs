@@ -23,8 +23,8 @@ const HEAD_END: &[u8] = b"\r\n\r\n";
 
 const NO_HTTP_2: &str = "this port serves HTTP/1.1, not HTTP/2";
 
-/// Sends the error text and waits until the client has read it. `None` if a response is already
-/// being sent or the client has disconnected.
+/// Sends the error text and waits until the client has read it. Returns `None` if a response is
+/// already being sent or the client has disconnected.
 pub(super) fn send_error<S>(
     parts: Parts<Stream, S>,
     error: &hyper::Error,
@@ -43,7 +43,6 @@ pub(super) fn send_error<S>(
     Some(Box::pin(write_and_drain(stream, attach_error_body(&head, &text))))
 }
 
-/// Adds `text` as the body of a response that has only a head.
 fn attach_error_body(head: &[u8], text: &str) -> Vec<u8> {
     let mut response = Vec::with_capacity(head.len() + text.len() + 128);
     let is_kept = |line: &&[u8]| !line.is_empty() && !line.starts_with(b"content-length:");
@@ -82,7 +81,6 @@ async fn write_and_drain(mut stream: Stream, response: Vec<u8>) {
     }
 }
 
-/// Waits for the socket until the connection's deadline.
 async fn with_deadline<T>(
     state: &ConnectionState,
     mut poll: impl FnMut(&mut Context<'_>) -> Poll<io::Result<T>>,
@@ -123,14 +121,14 @@ fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Er
     }
 }
 
-/// The last head within the consumed bytes, without its final empty line.
+/// Returns the last request head in the bytes that hyper consumed, without its final empty line.
 fn last_request_head(consumed: &[u8]) -> Option<&[u8]> {
     let head = consumed.strip_suffix(HEAD_END)?;
     let before = head.windows(HEAD_END.len()).rposition(|window| window == HEAD_END);
     Some(before.map_or(head, |at| &head[at + HEAD_END.len()..]))
 }
 
-/// Describes the error in a head that hyper consumed: an invalid target or body length.
+/// Explains why hyper rejected a request head after parsing it: an invalid target or body length.
 fn diagnose_parsed(head: &[u8]) -> Option<String> {
     let mut lines = head_lines(head);
     let (_, target, version) = split_request_line(lines.next()?)?;
@@ -159,7 +157,6 @@ fn diagnose_parsed(head: &[u8]) -> Option<String> {
         .map(|name| format!("invalid header '{name}': cannot determine the length of the body"))
 }
 
-/// Describes the error in a head that hyper could not parse.
 fn diagnose_unparsed(head: &[u8]) -> Option<String> {
     const TLS_HANDSHAKE: u8 = 0x16;
     let mut lines = head_lines(head);
@@ -216,7 +213,6 @@ fn split_header(line: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((&line[..colon], &line[colon + 1..]))
 }
 
-/// Finds the first character that is not allowed in a request target.
 fn diagnose_target(target: &[u8]) -> Option<String> {
     // The fragment is not meant for the server and is not checked.
     let target = target.split(|byte| *byte == b'#').next()?;
@@ -250,7 +246,7 @@ fn diagnose_target(target: &[u8]) -> Option<String> {
     })
 }
 
-/// Returns true if `byte` is a token character (RFC 9110 5.6.2).
+/// Whether `byte` is a token character (RFC 9110 5.6.2).
 fn is_token(byte: u8) -> bool {
     byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte)
 }

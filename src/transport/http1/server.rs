@@ -29,7 +29,6 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-/// Counters of one core since its start.
 #[derive(Debug, Default)]
 pub struct Counters {
     pub accepted: Cell<u64>,
@@ -41,7 +40,7 @@ pub struct Counters {
     pub slow_responses: Cell<u64>,
     /// Connections closed because they were idle or did not read a response.
     pub idle_closed: Cell<u64>,
-    /// Connections closed because the core's budget for unfinished heads was exhausted.
+    /// Connections closed because the core's memory for incomplete request heads was used up.
     pub heads_rejected: Cell<u64>,
     /// Connections closed because of invalid HTTP or a disconnect in the middle of a message.
     pub protocol_errors: Cell<u64>,
@@ -213,7 +212,7 @@ async fn accept(listener: &Pollable<TcpListener>, batch: &mut usize) -> io::Resu
     }
 }
 
-/// Serves one connection from accept to close. `Ok` if the server itself decided to close it.
+/// Serves one connection until it closes. A close by the server is not an error.
 async fn run_connection<H, F>(
     stream: Socket,
     info: ConnectionInfo,
@@ -245,15 +244,15 @@ where
     Ok(())
 }
 
-/// A connection that waits for a deferred response without hyper's state.
+/// A connection that waits for a deferred response. hyper's state is freed meanwhile.
 struct SuspendedConnection {
     stream: Stream,
     reply: DeferredReply,
     keep_alive: KeepAliveMode,
 }
 
-/// Runs hyper until the connection ends or is suspended. `completed` is the deferred response for
-/// the synthetic request at the start of the input.
+/// Runs hyper until the connection ends or is suspended. On a resumed connection, `completed` is
+/// the deferred response; hyper sends it in reply to a synthetic first request.
 async fn serve_requests<F: Future<Output = Reply>>(
     stream: Stream,
     completed: Option<Box<Reply>>,
@@ -294,7 +293,7 @@ async fn serve_requests<F: Future<Output = Reply>>(
     });
     let mut served = http1::Builder::new()
         .max_buf_size(limits::HEAD_BYTES_MAX)
-        // Allow half-close; `ConnectionState` then cancels long-running responses.
+        // Let clients half-close. `ConnectionState` cancels long-running responses when they do.
         .half_close(true)
         // hyper's timers must be `Send`, so `ConnectionTable` enforces deadlines instead.
         .header_read_timeout(None)
@@ -328,7 +327,6 @@ fn has_valid_host(request: &Request) -> bool {
     has_host && hosts.next().is_none()
 }
 
-/// Polls the connection until it ends or its `ConnectionState` closes it.
 async fn drive_connection<I, S, B>(
     connection: &mut http1::Connection<I, S>,
     state: &ConnectionState,

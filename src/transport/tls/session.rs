@@ -11,8 +11,8 @@ use rustls::unbuffered::{
 use rustls::{Error, InvalidMessage, ProtocolVersion, ServerConfig};
 use std::sync::Arc;
 
-/// Maximum bytes of input that wait for a queued handshake, or for the rest of a handshake message.
-/// Enough for a long certificate chain, followed by requests that fill the HTTP/2 window.
+/// Maximum input buffered while a handshake is queued or a handshake message is incomplete. Enough
+/// for a long certificate chain, followed by requests that fill the HTTP/2 window.
 const BUFFERED_BYTES_MAX: usize = 128 * 1_024;
 
 /// Maximum plaintext per record, and the encryption overhead with a margin for a key update.
@@ -27,7 +27,7 @@ pub struct Session {
 }
 
 enum TlsLayer {
-    /// rustls handles every handshake, and TLS 1.2 sessions throughout.
+    /// rustls processes the records: during every handshake, and throughout a TLS 1.2 session.
     Rustls(Box<UnbufferedServerConnection>),
     Records(RecordLayer),
     Closed,
@@ -35,7 +35,7 @@ enum TlsLayer {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HandshakeStage {
-    /// Nothing has been sent to the client yet.
+    /// The server has not sent any TLS data to the client yet.
     New,
     Handshake,
     Open,
@@ -43,7 +43,7 @@ enum HandshakeStage {
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct ReceiveStatus {
-    /// Set only by the call that completes the handshake.
+    /// Whether this call completed the handshake.
     pub handshake_completed: bool,
     pub peer_closed: bool,
     pub is_incomplete: bool,
@@ -76,7 +76,7 @@ impl Session {
     /// Appends the decrypted application data to `plain`, and TLS protocol responses to `out`.
     ///
     /// # Errors
-    /// The client is rejected; `out` holds the alert.
+    /// Fails if the client is rejected. `out` then holds the TLS alert.
     pub fn receive(
         &mut self,
         bytes: &[u8],
@@ -112,7 +112,7 @@ impl Session {
         Ok(received)
     }
 
-    /// Encrypts `out[start..]` in place. Before the handshake completes, those bytes are discarded.
+    /// Encrypts `out[start..]` in place, or discards those bytes if the handshake is incomplete.
     pub fn encrypt_output(&mut self, out: &mut Vec<u8>, start: usize) {
         if out.len() == start {
             return;
@@ -131,7 +131,7 @@ impl Session {
                     write_records(tls, &mut self.buffered, out, capacity, |traffic, to| {
                         traffic.encrypt(&plain, to)
                     });
-                // Only a write flushes a key update that rustls has queued.
+                // Leave rustls only after a write, which flushes any key update that it has queued.
                 let is_drained = is_sent && self.buffered.is_empty() && !tls.is_handshaking();
                 if is_drained && tls.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
                     self.release_rustls();
@@ -161,7 +161,6 @@ impl Session {
     }
 }
 
-/// Processes the TLS records in `input` and returns the number of bytes consumed.
 fn process_records(
     tls: &mut UnbufferedServerConnection,
     input: &mut [u8],
@@ -216,7 +215,7 @@ fn process_records(
     }
 }
 
-/// Appends the records that `write` encrypts to `out`. Returns false on failure.
+/// Appends the TLS records that `write` encrypts to `out`. Returns false on failure.
 fn write_records(
     tls: &mut UnbufferedServerConnection,
     buffered: &mut [u8],

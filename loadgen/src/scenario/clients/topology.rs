@@ -1,7 +1,6 @@
 //! Assigns instances and subscriptions to services by arithmetic, without tables.
 
-/// Distributes clients over services. Each client publishes in `per_client` services, and each
-/// service has `per_service` publishers.
+/// Assigns each client to `per_client` services, so that each service has `per_service` publishers.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::scenario) struct Topology {
     pub(super) clients: usize,
@@ -52,8 +51,8 @@ impl Topology {
         instance / self.per_service
     }
 
-    /// Returns an instance of the service that the client's subscription `at` is for. A client with
-    /// one instance subscribes to its own service; with several, to those of other clients.
+    /// Returns an instance of the service that the client's subscription number `at` targets.
+    /// Clients with one instance subscribe to their own service, all others to other services.
     fn subscribed_instance(&self, client: usize, at: usize) -> usize {
         let shift =
             if self.per_client == 1 { 0 } else { self.total_instances() / 2 + self.per_service };
@@ -65,7 +64,8 @@ impl Topology {
         self.service_of(self.subscribed_instance(client, at))
     }
 
-    /// Returns (index among the client's subscriptions, index among the service's subscribers).
+    /// If `client` subscribes to `service`, returns that subscription's index among the client's
+    /// subscriptions, and the client's index among the service's subscribers.
     pub(super) fn find_subscription(
         &self,
         client: usize,

@@ -44,7 +44,6 @@ fn typical_patterns_cover_the_expected_resources() {
     }
 }
 
-/// Listing a whole namespace needs a permission that covers the literal name `*`.
 #[test]
 fn listing_group_or_namespace_needs_wildcard() {
     assert!(covers("ns:*:*", config_resource("ns", "", "")));
@@ -79,7 +78,6 @@ fn patterns_match_their_namespaces() {
     }
 }
 
-/// Names that contain `:` or `*` must not match permissions of other parts.
 #[test]
 fn colons_and_stars_in_names_do_not_bypass_permissions() {
     assert!(!covers("dev:*:*", config_resource("dev:x", "G", "a")), "a namespace with a colon");
@@ -132,7 +130,6 @@ proptest! {
         prop_assert_eq!(found, reference_glob(pattern.as_bytes(), whole.as_bytes()));
     }
 
-    /// Invariant: a permission that names one namespace never covers a resource in another.
     #[test]
     fn permissions_do_not_cross_namespaces(
         mine in "[a-c]{1,2}",
@@ -149,7 +146,6 @@ proptest! {
         prop_assert!(!ResourcePattern::new(&stored).covers(&resource), "{} of {:?}", stored, resource);
     }
 
-    /// Invariant: a user who may read any resource in a namespace also sees that namespace listed.
     #[test]
     fn pattern_that_covers_a_resource_also_matches_its_namespace(
         stored in "[a-b:*]{0,8}",

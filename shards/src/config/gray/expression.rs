@@ -26,7 +26,7 @@ pub(super) fn validate_single(expression: &str) -> Result<(), ExpressionError> {
     validate(expression)
 }
 
-/// Validates an expression of version 1.1.0.
+/// Validates the label expression of a gray release rule, in the syntax of version 1.1.0.
 pub(super) fn validate(expression: &str) -> Result<(), ExpressionError> {
     for conjunction in expression.split(OR) {
         let mut keys = BTreeSet::new();

@@ -63,7 +63,7 @@ fn full_scan_applies_every_criterion() {
     assert_eq!(found(Filter { ids: vec![2, 3, 999], ..any() }), ["d1", "d2"]);
 }
 
-/// The keys that a full scan finds, sorted by group and dataId.
+/// Returns the keys of the configs that match `filter` in a full scan, sorted by group and dataId.
 fn full_scan_keys(tables: &Tables, filter: &Filter) -> Vec<ConfigKey> {
     let walk = FullScan::run(tables, usize::MAX, |entry| filter.matches(entry));
     let mut keys: Vec<_> = walk.into_matches().iter().map(|entry| entry.key.clone()).collect();

@@ -45,7 +45,7 @@ impl Store {
         store
     }
 
-    /// Returns the number of changes that listeners are notified of.
+    /// Applies a command and returns the number of changes that listeners are notified of.
     fn apply(&mut self, command: &[u8]) -> usize {
         let reply = self.state.apply(1, command, &mut self.records);
         assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");

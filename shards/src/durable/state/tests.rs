@@ -207,7 +207,7 @@ fn listeners_are_notified_only_of_content_changes() {
     assert_eq!(formal.details().config_type, "yaml");
     assert_eq!((formal.created_ms, formal.modified_ms), (1_001, 1_002));
     assert_eq!(fixture.history_rows().len(), 2, "there is a history row anyway");
-    // The rule of a gray variant counts as content.
+    // Changing a gray release's rule notifies listeners, as a content change does.
     fixture.publish_tag("a", "t", "x");
     assert_eq!(summarize(&fixture.state.publish_tables()), [("a", true, None)]);
     fixture.publish_tag("a", "t", "x");
@@ -275,7 +275,7 @@ fn gray_variants_are_counted_and_outlive_the_formal_config() {
     );
     assert_eq!(fixture.content("a"), None);
     assert_eq!(fixture.content_for_tag("a", "y").as_deref(), Some("gy2"));
-    // Remove by tag, by variant name, and a variant that is already gone. Each succeeds.
+    // Remove a gray release by tag, one by name, and one that is already gone. All succeed.
     for gray in ["y", "tag_x", "x"] {
         assert!(matches!(fixture.remove("a", gray), CommandReply::Done { .. }));
     }
@@ -434,7 +434,6 @@ fn invalid_record_errors_name_table_and_reason() {
     );
 }
 
-/// While a snapshot loads or the store reopens, readers see the old state, then the new one.
 #[test]
 fn reload_is_atomic_for_readers() {
     let mut fixture = Fixture::new();
@@ -630,6 +629,6 @@ fn a_comment_counts_against_the_size_of_the_history() {
         state.apply(1, &Command::Publish(publish).encode(), &mut Vec::new());
         state.history().bytes()
     };
-    // The comment adds its three bytes plus one for its length.
+    // The comment "why" adds its three bytes, plus one byte for its length.
     assert_eq!(history_bytes("why"), history_bytes("") + 4);
 }

@@ -23,9 +23,9 @@ use ahash::RandomState;
 #[derive(Debug)]
 pub struct ConnectionUsers {
     users: Interner<Subject>,
-    /// The permission epoch at which the withheld pushes were last rechecked.
+    /// The version of the permissions at which withheld pushes were last rechecked.
     epoch: u64,
-    /// Connections in slots below this one have yet to be checked for a revoked user.
+    /// Progress of the scan for revoked users: connection slots below this one are still unchecked.
     unchecked_slots: u32,
     /// The connections that must reconnect, so that their subscriptions are authorized again.
     to_reauthorize: Vec<ConnKey>,

@@ -1,20 +1,19 @@
-//! Renders a view for the HTTP API: with the grouped service name (`naming.md` 4.4), or hosts only.
+//! Renders instance lists for the HTTP API: named `group@@service` (`naming.md` 4.4), or as arrays.
 
 use super::{Filter, HostSpan, View, tail_with_legacy_all_ips};
 use bytes::Bytes;
 use nacre_proto::json;
 use nacre_proto::quirks::Quirks;
 
-/// The start of every body, before the value of the name.
+/// The prefix of every JSON instance list, up to the service name.
 const BEFORE_NAME: &str = "{\"name\":";
 
 impl View {
-    /// [`View::body`] with the name `group@@service`, for HTTP responses and UDP pushes.
+    /// Like [`View::body`], but names the service `group@@service`, for HTTP and UDP clients.
     pub fn grouped_body(&self, filter: &Filter) -> Bytes {
         self.grouped_body_with_quirks(filter, Quirks::default())
     }
 
-    /// Like [`View::grouped_body`], with the workarounds that a client with these quirks needs.
     pub fn grouped_body_with_quirks(&self, filter: &Filter, quirks: Quirks) -> Bytes {
         let plain = self.body(filter);
         let mut name = Vec::with_capacity(self.service.service().len() + 2);
@@ -40,7 +39,7 @@ impl View {
         self.json_array(&selected, protected)
     }
 
-    /// The number of instances, disabled ones included, and one page of them as a JSON array.
+    /// Returns the number of instances, including disabled ones, and one page as a JSON array.
     pub fn hosts_page(&self, filter: &Filter, start: usize, items: usize) -> (usize, Bytes) {
         let selected = self.select_hosts(filter, false);
         let end = start.saturating_add(items).min(selected.len());

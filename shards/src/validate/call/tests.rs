@@ -42,7 +42,7 @@ fn blank_namespace_and_group_get_defaults() {
     assert_eq!(call.service().unwrap().text(), "dev@@g@@s");
 }
 
-/// Errors of the parameter check are plain text; those of the handler's own checks have codes.
+/// The generic parameter check returns plain-text errors; the handler's checks return error codes.
 #[test]
 fn registrations_are_checked_in_nacos_order() {
     let cluster =

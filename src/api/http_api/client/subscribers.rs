@@ -1,4 +1,4 @@
-//! Lists a service's subscribers by page (`service/subscribers`). Each node knows only its own.
+//! Lists a service's subscribers by page (`service/subscribers`), gathered from their nodes.
 
 use super::find::format_address;
 use super::service::{may_read, query_subscribers, service_key};
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::HashSet;
 
-/// Maximum subscribers of one page; also v1's default.
+/// Maximum subscribers per page, and the default page size of the v1 API.
 const PAGE_SIZE_MAX: i64 = 1_000;
 
 /// Maximum subscribers that are deduplicated for a page, which takes some tens of milliseconds.
@@ -26,9 +26,9 @@ const DEDUP_SUBSCRIBERS_MAX: u64 = 100_000;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SubscriberQuery {
     name: ResourceName,
-    /// Whether to match every service in the namespace whose group and name contain `name`'s.
+    /// Whether the group and service in `name` match as substrings instead of exactly.
     is_like: bool,
-    /// If set, connections of the same client count as one subscriber.
+    /// Whether several connections of the same client count as one subscriber.
     are_merged: bool,
 }
 
@@ -54,7 +54,7 @@ pub struct SubscriberPage {
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Subscriber {
-    /// Namespace, grouped name, group and name.
+    /// The service's namespace, `group@@name`, group and name.
     service: [String; 4],
     address: String,
     ip: String,
@@ -164,7 +164,6 @@ async fn cluster_page(
     Ok(all)
 }
 
-/// One page of this node's subscribers, deduplicated if requested.
 pub async fn local_page(
     api: &Api,
     search: &SubscriberQuery,

@@ -83,7 +83,7 @@ pub async fn remove_rate_limit(api: &Api, input: &Input<'_>) -> Result<Value, Ca
     put_cluster_rule(api, Some(parse_point(input)?), String::new()).await
 }
 
-/// Limits that the request omits are disabled.
+/// Replaces the cluster's connection limit rule. Limits that the request omits are disabled.
 pub async fn set_connection_limit(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let max = input.get("countLimit").map(|text| {
         text.parse::<i64>().map_err(|_| {

@@ -22,15 +22,15 @@ const CACHE_TTL_US: u64 = 5_000_000;
 const REPORTED_PER_NAMESPACE_MAX: usize = 1_000;
 const REPORTED_MAX: usize = 5_000;
 
-/// Maximum services listed for one namespace. The count includes all services.
+/// Maximum problem services listed for a namespace. The reported total is not limited.
 const ROWS_MAX: usize = 100;
 
-/// The latest scan results, shared by all cores.
+/// The latest results of the scans for service health problems, shared by all cores.
 #[derive(Debug, Default)]
 pub struct ProblemCache {
-    /// The scan that counts only this node's subscribers.
+    /// The cached problem scan that counts only this node's subscribers.
     local: ArcSwapOption<CachedScan>,
-    /// The scan that counts the subscribers of all nodes.
+    /// The cached problem scan that counts the subscribers of all nodes.
     cluster: ArcSwapOption<CachedScan>,
 }
 
@@ -44,11 +44,11 @@ struct CachedScan {
 struct ProblemScan {
     problems: Vec<Problem>,
     unreachable: Vec<String>,
-    /// Another node did not report all its subscribers.
+    /// Whether another node's report of subscriber counts was truncated.
     is_truncated: bool,
 }
 
-/// Returns the cached scan, or rescans if it has expired. Concurrent requests get the stale scan.
+/// Returns the cached problem scan, or rescans if it expired. Concurrent calls get the old one.
 async fn cached_scan(
     api: &Api,
     cache: &ArcSwapOption<CachedScan>,
@@ -77,7 +77,7 @@ enum ProblemKind {
     Down,
     /// All instances are disabled, so clients get an empty list.
     Disabled,
-    /// Too few instances are healthy, so clients receive all of them.
+    /// Too few instances are healthy, so clients also receive the unhealthy ones.
     Protected,
     Degraded,
     /// The service has subscribers, but was never registered.
@@ -149,8 +149,8 @@ impl Problem {
     }
 }
 
-/// Reports this node's problems to another node. Includes only services with local subscribers,
-/// because the other node already has the same instances.
+/// Builds this node's report of service problems for another node. It includes only services with
+/// local subscribers, because the other node already has the instance data.
 pub async fn local_problem_report(api: &Api) -> Result<Value, CallError> {
     let scan = cached_scan(api, &api.info.problems.local, scan_node(api)).await?;
     let (mut namespaces, mut count) = (BTreeMap::new(), 0);
@@ -212,7 +212,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
     Ok(ProblemScan { problems, ..ProblemScan::default() })
 }
 
-/// Combines the local scan with the subscriber counts of the other nodes.
+/// Combines this node's problem scan with the subscriber counts of the other nodes.
 async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
     let responses = nodes::query_other_nodes(api, &NodeQuery::Troubles).await;
     let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);
@@ -236,7 +236,7 @@ async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
     Ok(ProblemScan { problems, unreachable: responses.unreachable, is_truncated })
 }
 
-/// The problems of one namespace and the counts of the others, limited to readable services.
+/// Lists one namespace's service problems and counts them per namespace. Omits unreadable services.
 pub async fn list_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let requested = input.get("namespaceId").unwrap_or(PUBLIC);
     let scan = cached_scan(api, &api.info.problems.cluster, scan_cluster(api)).await?;

@@ -1,4 +1,4 @@
-//! Limits the bytes that tasks queue in one turn (event loop iteration). Waiting tasks pass in
+//! Limits the bytes that tasks queue in one event loop iteration. Waiting tasks are admitted in
 //! arrival order, so that a stream that changes continuously cannot starve the others.
 
 use std::cell::{Cell, RefCell};
@@ -15,8 +15,8 @@ const WAKES_PER_TURN: usize = 64;
 #[derive(Debug, Default)]
 pub struct SendGate {
     queued_bytes: Cell<usize>,
-    /// Whether the previous iteration reached the limit. The tasks woken at its end are no longer
-    /// in `waiting`, but must be admitted before new ones.
+    /// Whether the previous event loop iteration reached the byte limit. The tasks woken at its end
+    /// are no longer in `waiting`, but must be admitted before new ones.
     was_full: Cell<bool>,
     last_ticket: Cell<u64>,
     waiting: RefCell<BTreeMap<u64, Waker>>,
@@ -43,7 +43,7 @@ impl SendGate {
         self.queued_bytes.set(self.queued_bytes.get() + bytes);
     }
 
-    /// Wakes the oldest tasks, after the reactor has taken all queued messages.
+    /// Wakes the longest-waiting tasks. Call it after the reactor has taken all queued messages.
     pub fn end_iteration(&self) {
         self.was_full.set(self.queued_bytes.take() >= BYTES_PER_TURN_MAX);
         let mut waiting = self.waiting.borrow_mut();
@@ -73,7 +73,7 @@ mod tests {
                     passed.push(task);
                 }
             }
-            // Poll the task that was just admitted first; it must not overtake the others.
+            // Poll the just-admitted task first, to check that it cannot overtake the others.
             order.sort_by_key(|task| tickets[*task]);
             gate.end_iteration();
         }

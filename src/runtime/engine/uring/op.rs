@@ -10,13 +10,13 @@ pub(super) enum Op {
     Receive = 2,
     Send = 3,
     Close = 4,
-    /// Creates a short-lived descriptor for sending FIN.
+    /// Installs a fixed (ring-registered) socket as a regular descriptor, in order to send FIN.
     Install = 5,
-    /// A cancel that found no request; successes are not reported.
+    /// A cancellation found no request to cancel. A success produces no completion.
     Cancel = 6,
-    /// A socket option that could not be set; successes are not reported.
+    /// Setting a socket option failed. A success produces no completion.
     Option = 7,
-    /// A descriptor other than a socket is readable; `index` says which.
+    /// A watched descriptor (not a socket) is readable. The tag's `index` identifies it.
     Watch = 8,
     Ignored = 9,
 }

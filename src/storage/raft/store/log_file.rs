@@ -1,8 +1,7 @@
-//! `log.wal`: the vote, the log entries, and the last purged entry. Lives on the log thread.
+//! `log.wal`: the Raft vote, the log entries, and the last purged entry. Used on the log thread.
 //!
-//! The log is append-only, with one write and one fsync per commit. The file consists of fixed-size
-//! slots. A slot is reused once all its entries are purged, so that the file system does not have
-//! to allocate new space.
+//! The log is append-only, with one write and one fsync per commit. It consists of fixed-size
+//! slots, which are reused once their entries are purged, to avoid file system allocations.
 
 mod layout;
 pub(crate) mod legacy;
@@ -47,11 +46,11 @@ pub struct OpenedLog {
     pub is_new: bool,
     pub vote: Option<Vote>,
     pub purged: Option<LogId>,
-    /// All entries after the purged ones, without a gap.
+    /// All log entries after the last purged one, with consecutive indexes.
     pub entries: Vec<StoredEntry>,
 }
 
-/// The log file. Used only on the log thread.
+/// The Raft log file. Used only on the log thread.
 #[derive(Debug)]
 pub struct LogFile {
     shared: StoreContext,
@@ -68,13 +67,12 @@ impl LogFile {
         Self { shared: shared.clone(), first_error, open: None, bytes_since_release: 0 }
     }
 
-    /// Whether a log file exists, in the current or the legacy format.
     pub fn exists(files: &dyn crate::raft::StoreFiles) -> io::Result<bool> {
         Ok(files.exists(NAME)? || files.exists(legacy::NAME)?)
     }
 
-    /// Opens the file, or creates it with `new_identity`. Fails on an unknown format, a gap, a bad
-    /// checksum, or if the log is missing although a checkpoint exists (`has_state`).
+    /// Opens the Raft log, or creates it with `new_identity`. Fails on an unknown format, a gap, a
+    /// bad checksum, or if the log is missing although a checkpoint exists (`has_state`).
     pub fn open(
         &mut self,
         new_identity: Identity,
@@ -111,8 +109,8 @@ impl LogFile {
                 .remove(legacy::NAME)
                 .map_err(|error| self.first_error.classify_io("clear", &error))?;
         }
-        // The read buffers are already freed. The entries are freed later by their users, so the
-        // next idle maintenance releases memory again.
+        // Return the freed read buffers to the system now. Callers free the entries later, so make
+        // the next idle maintenance release memory again.
         memory::release_free_pages();
         self.bytes_since_release = RELEASE_MEMORY_LOG_BYTES;
         Ok(opened)
@@ -143,8 +141,7 @@ impl LogFile {
         Ok(OpenedLog { identity, is_new, vote, purged, entries })
     }
 
-    /// Creates the file atomically: writes it under a temporary name, copies the legacy log into it
-    /// if there is one, and renames it.
+    /// Creates the log file atomically (via a rename), with the entries of the legacy log, if any.
     fn create(
         &mut self,
         identity: Identity,
@@ -169,8 +166,7 @@ impl LogFile {
         Ok(())
     }
 
-    /// Closes the file and opens it again, after the disk was full. Its last entry may be one that
-    /// was never acknowledged.
+    /// Reopens the log after the disk was full. Its last entry may never have been acknowledged.
     pub fn reopen(&mut self) -> Result<OpenedLog, StoreError> {
         self.open = None;
         let exists = self.shared.files.exists(NAME);
@@ -186,7 +182,7 @@ impl LogFile {
         self.with_writer("append", |open| open.append(entries))
     }
 
-    /// Saves a vote and syncs it to disk.
+    /// Saves the Raft vote and syncs it to disk.
     pub fn save_vote(&mut self, vote: &Vote) -> Result<(), StoreError> {
         self.with_writer("vote", |open| {
             open.begin_commit()?;
@@ -197,7 +193,7 @@ impl LogFile {
         })
     }
 
-    /// Removes all entries from this index on.
+    /// Removes all log entries with an index of `from` or higher.
     pub fn truncate(&mut self, from: u64) -> Result<(), StoreError> {
         self.with_writer("truncate", |open| {
             while open.rows.back().is_some_and(|row| row.key >= first_row_key(from)) {
@@ -217,9 +213,8 @@ impl LogFile {
         }
     }
 
-    /// Purges up to `upto` and syncs immediately. Used after a snapshot installation, when the log
-    /// continues after an entry that it does not contain. The purge must be durable before the next
-    /// append.
+    /// Purges up to `upto` and syncs immediately. After a snapshot is installed, the log resumes
+    /// after an entry that it lacks, so the purge must be durable before the next append.
     pub fn purge_and_sync(&mut self, upto: LogId) -> Result<(), StoreError> {
         self.with_writer("purge", |open| {
             open.purge(upto);
@@ -228,7 +223,7 @@ impl LogFile {
         })
     }
 
-    /// Reads a range of entries, up to [`LOG_READ_BYTES_MAX`] unless the first alone is larger.
+    /// Reads log entries totalling at most [`LOG_READ_BYTES_MAX`], but always at least one.
     pub fn read_entries(&mut self, from: u64, to: u64) -> Result<Vec<StoredEntry>, StoreError> {
         let read = match &self.open {
             Some(open) => open.read_entries(from, to),
@@ -291,16 +286,16 @@ struct LogWriter {
     counters: Arc<Counters>,
     vote: Option<Vote>,
     purged: Option<LogId>,
-    /// The last purge is not on the disk yet.
+    /// Whether the latest log purge still has to be written to disk.
     purge_unsaved: bool,
     /// Index of an incomplete entry on disk, which must be truncated before the next append.
     torn_from: Option<u64>,
     rows: VecDeque<RowLocation>,
     slots: VecDeque<LiveSlot>,
-    /// Unused slots of the file. `slot_count` is the total number of slots.
+    /// The indexes of the log file's unused slots.
     free: BTreeSet<u32>,
     slot_count: u32,
-    /// Offset of the next commit in the last slot. `next_commit` is that commit's sequence number.
+    /// The offset in the last slot at which the next commit is written.
     next_offset: usize,
     next_commit: u64,
     /// The buffer of the next commit, which begins with space for its header.
@@ -377,7 +372,7 @@ impl LogWriter {
         }
     }
 
-    /// Starts a commit with the pending truncate and purge records, which must come first.
+    /// Starts a commit with any pending truncate and purge records, which must precede all others.
     fn begin_commit(&mut self) -> Result<(), FileError> {
         if let Some(from) = self.torn_from.take() {
             self.add_record(LogRecordKind::Truncate, from, &[])?;
@@ -470,8 +465,8 @@ impl LogWriter {
         }
     }
 
-    /// Truncates the unused slots that a burst has left at the end of the file. The purge of their
-    /// entries is committed first, or the missing entries would look like a gap.
+    /// Truncates the unused slots that a burst of writes left at the end of the file. It first
+    /// commits the purge of their entries, or recovery would mistake them for a gap in the log.
     fn truncate_free_slots(&mut self) -> Result<(), FileError> {
         self.free_purged_slots();
         let mut slot_count = self.slot_count;

@@ -60,7 +60,7 @@ fn verify_detects_bit_flips_that_affect_data() {
         let (name, _) = file.unwrap();
         let mask = 1 << seed.below(8);
         disk.flip_bits(name, at, mask);
-        // A panic on invalid contents counts as a finding.
+        // The test fails if checking the corrupted files panics.
         let after = mute_panics(|| check_files(&disk, CheckDepth::Thorough)).unwrap();
         seen += usize::from(!after.findings.is_empty());
         if after.findings.is_empty() && after.digest != intact.digest {

@@ -124,8 +124,7 @@ fn unknown_command_halts_node_and_newer_binary_resumes_at_its_entry() {
     });
 }
 
-/// With a partly applied entry in the checkpoint, a restarted node or a snapshot receiver would
-/// apply the entry's first commands twice.
+/// A partly applied entry in a checkpoint would have its first commands applied twice after a load.
 #[test]
 fn checkpoint_never_contains_a_partly_applied_entry() {
     block_on(async {

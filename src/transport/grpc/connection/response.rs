@@ -6,7 +6,6 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
 impl Connection {
-    /// Responds to a unary call: headers, message, and success trailers.
     pub fn reply(
         &mut self,
         stream: u32,
@@ -74,14 +73,13 @@ impl Connection {
         self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
     }
 
-    /// Ends a bidirectional stream with `grpc-status: 0`.
     pub fn finish(&mut self, stream: u32, codec: &mut Codec, out: &mut Vec<u8>) -> Outcome {
         let end = ResponseEnd::Trailers(HeaderBlock::OkTrailers);
         self.send(stream, (HeaderBlock::OkHeaders, &Body::default(), end), codec, out)
     }
 
-    /// Ends a call with a status. Further input of the client is dropped, but flow-control credit
-    /// is given for it, so the connection stays usable.
+    /// Ends a call with a gRPC status. Further data from the client is discarded, but its
+    /// flow-control credit is returned, so the connection stays usable.
     pub fn fail(
         &mut self,
         stream: u32,
@@ -128,7 +126,6 @@ impl Connection {
         outcome
     }
 
-    /// Marks the call as completed and drops its request.
     fn end_call(&mut self, stream: u32, codec: &mut Codec) {
         let Some(open) = self.http2.streams_mut().get_mut(stream) else { return };
         if open.call.is_idle_stream() {

@@ -1,15 +1,13 @@
-//! Dynamic table entries for `grpc-timeout`: a number with a unit, packed into 30 bits.
+//! HPACK dynamic table entries for `grpc-timeout`: a number with a unit, packed into 30 bits.
 //!
-//! Go's gRPC adds a new `grpc-timeout` to the table on every call, so the table of an idle Go
-//! client has about 70 of them. Interning them as atoms would cost a few kilobytes per connection
-//! and one allocation per call.
+//! Go's gRPC adds a new `grpc-timeout` to the table on every call, so an idle Go client has about
+//! 70 of them. Interning them would cost a few kilobytes per connection and an allocation per call.
 
 pub const NAME: &[u8] = b"grpc-timeout";
 
 const DIGITS_MAX: usize = 8;
 const UNITS: &[u8; 6] = b"HMSmun";
 
-/// A `grpc-timeout` value with its number and unit packed into 30 bits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PackedTimeout(pub u32);
 

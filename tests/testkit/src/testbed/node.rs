@@ -18,7 +18,6 @@ use std::sync::Arc;
 pub struct Node {
     pub binary: PathBuf,
     pub data: PathBuf,
-    /// The value of `nacos.member.list`.
     pub member_list: Vec<String>,
     /// Extra settings, each as `key=value`.
     pub settings: Vec<String>,
@@ -42,7 +41,6 @@ impl NodeStatus {
         self.json["store"]["cluster"].as_str().unwrap_or_default().to_owned()
     }
 
-    /// The sorted addresses of the voters, or of the learners.
     pub fn members(&self, is_voter: bool) -> Vec<String> {
         let all = self.json["store"]["members"].as_array().into_iter().flatten();
         let selected = all.filter(|member| member["votes"] == is_voter);
@@ -136,7 +134,6 @@ impl Node {
         wait_for(&format!("node {} to exit", self.index), || self.try_wait().ok_or("still running"))
     }
 
-    /// Sends SIGKILL, if the node is running, and waits for its exit.
     pub fn kill(&mut self) {
         if let Some(process) = &mut self.process {
             process.kill().expect("kill a node");
@@ -156,7 +153,7 @@ impl Node {
         command
     }
 
-    /// Runs [`Node::command`]. Returns its output, as the error if it fails.
+    /// Runs [`Node::command`] and returns its output: as `Ok` on success, as `Err` on failure.
     pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
         let output = self.command(arguments).output().expect("run nacre");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

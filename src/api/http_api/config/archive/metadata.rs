@@ -71,7 +71,7 @@ pub fn parse(text: &str) -> Result<Vec<Item>, ArchiveError> {
     list.into_iter().enumerate().map(item).collect()
 }
 
-/// Parser options. Servers may write duplicate keys; the last one wins.
+/// YAML parser options. Nacos servers may write duplicate keys; the last one wins.
 fn parser_options() -> Options {
     let nodes = ENTRIES_MAX * NODES_PER_CONFIG_MAX;
     serde_saphyr::options! {
@@ -145,8 +145,8 @@ pub fn encode_item(item: &Item) -> String {
     escape_unprintable(std::str::from_utf8(&out).expect("written from text")).into_owned()
 }
 
-/// One line of `.meta.yml`: `group.dataId.app=name`, with the last dot of the dataId replaced by a
-/// tilde. Empty without an application name.
+/// Encodes one line of `.meta.yml`: `group.dataId.app=name`, with the dataId's last dot replaced by
+/// a tilde. Returns an empty string if the config has no application name.
 pub fn encode_app_name(item: &Item) -> String {
     match &*item.app_name {
         "" => String::new(),

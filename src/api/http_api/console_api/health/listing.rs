@@ -1,5 +1,5 @@
-//! The console's filtered list of a service's instances. It is sorted by address, because Nacos'
-//! order puts disabled instances last, so disabling one would move it to another page.
+//! The console's filtered list of a service's instances, sorted by address. Nacos puts disabled
+//! instances last, an order in which disabling an instance would move it to another page.
 
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, unexpected_reply, unexpected_result};
@@ -21,14 +21,14 @@ pub struct InstancePage {
     pub counts: InstanceCounts,
 }
 
-/// Counts for the whole service, regardless of the filter.
+/// Instance counts for the whole service, regardless of the listing's filter.
 #[derive(Serialize)]
 pub struct InstanceCounts {
     all: usize,
     healthy: usize,
     disabled: usize,
     available: usize,
-    /// Healthy and enabled, but with a weight of 0.
+    /// Number of instances that are healthy and enabled, but have a weight of 0.
     drained: usize,
 }
 
@@ -38,7 +38,7 @@ struct Filter {
     enabled: Option<bool>,
     /// Lower-case text to find in the address or the metadata.
     text: String,
-    /// If `text` is `key=value`, the form in which that pair appears in the metadata's JSON.
+    /// If the search text is `key=value`, that pair as it appears in the metadata's JSON.
     pair: Option<String>,
 }
 
@@ -67,7 +67,6 @@ impl Filter {
     }
 }
 
-/// Returns up to `items` matching instances, after skipping the first `start`.
 pub async fn get_instance_page(
     api: &Api,
     input: &Input<'_>,
@@ -95,7 +94,7 @@ fn build_listing(
     start: usize,
     items: usize,
 ) -> serde_json::Result<InstancePage> {
-    // Overrides apply to an address, so several registrations of one address are one row.
+    // Show one row per address, because an operator's override applies to all its registrations.
     let mut hosts: Vec<_> = service
         .hosts
         .iter()

@@ -33,8 +33,7 @@ pub enum NodeKind {
     Mapping {
         entries: u32,
     },
-    /// `has_mappings`: all items are mappings. `has_pairs`: all items are mappings with exactly one
-    /// entry.
+    /// `has_mappings`: all items are mappings. `has_pairs`: all are mappings of exactly one entry.
     List {
         has_mappings: bool,
         has_pairs: bool,

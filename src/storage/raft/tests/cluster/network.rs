@@ -16,7 +16,7 @@ pub struct SimNetwork {
     pub lost_percent: Cell<u32>,
     /// End time of each one-way partition, keyed by (sender, receiver).
     partitions: RefCell<BTreeMap<(usize, usize), Instant>>,
-    /// End time of each member's stall.
+    /// The time at which each member's simulated network stall ends.
     stalled: RefCell<BTreeMap<usize, Instant>>,
     pub lost: Cell<u64>,
     pub late: Cell<u64>,
@@ -143,7 +143,6 @@ async fn call(
     Ok(response)
 }
 
-/// Simulates a connection that times out because its peer acknowledges nothing.
 async fn time_out() -> Result<Bytes, CallError> {
     sleep(IDLE_TIMEOUT).await;
     Err(CallError::NoResponse("silence".to_owned()))
