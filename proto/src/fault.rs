@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// A JSON body does not match its declared type. Boxed, so that hot-path results fit in registers.
+/// Error for a JSON body that does not match its declared type. Boxed to keep results small.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ParseError(Box<ErrorDetail>);
 

@@ -9,7 +9,7 @@
 use crate::fields::Fields;
 use std::fmt;
 
-/// The owned prost version of `Payload`, for clients.
+/// The protobuf envelope of Nacos' gRPC messages as an owned prost type, for clients.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Payload {
     #[prost(message, optional, tag = "2")]
@@ -33,7 +33,7 @@ pub struct Metadata {
 /// The prost version of `google.protobuf.Any`. In Nacos, `value` is JSON, not a nested message.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Any {
-    /// Empty from Java and Go, the type name from the Rust SDK. Never read.
+    /// The Java and Go SDKs leave this empty; the Rust SDK sends the type name. It is never read.
     #[prost(string, tag = "1")]
     pub type_url: String,
     #[prost(bytes = "vec", tag = "2")]
@@ -49,10 +49,9 @@ pub enum PayloadError {
     Truncated,
     /// A varint of more than ten bytes, a field number 0, or a wire type that does not exist.
     Malformed,
-    /// Groups nested deeper than any encoder produces.
+    /// Protobuf groups are nested deeper than any encoder produces.
     TooDeep,
     NotUtf8(&'static str),
-    /// More than [`HEADERS_MAX`] headers.
     TooManyHeaders,
 }
 
@@ -72,14 +71,14 @@ impl fmt::Display for PayloadError {
 
 impl std::error::Error for PayloadError {}
 
-/// A zero-copy view of a received payload. Decoding should take a third of prost's time.
+/// A zero-copy view of a received payload, meant to decode three times as fast as prost.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PayloadView<'a> {
-    /// `Metadata.type`; empty when absent.
+    /// The body's message type (`Metadata.type`); empty when absent.
     pub kind: &'a str,
     /// `Metadata.clientIp`; empty when absent.
     pub client_ip: &'a str,
-    /// `Any.value`: the JSON.
+    /// The JSON body (`Any.value`).
     pub body: &'a [u8],
     /// The whole message, which header lookups parse again. Empty if there are no headers.
     bytes: &'a [u8],
@@ -123,7 +122,7 @@ impl<'a> PayloadView<'a> {
         Headers(RawHeaders { payload: Fields(self.bytes), metadata: Fields(&[]) })
     }
 
-    /// Merges a `Metadata`; returns how many headers it has.
+    /// Merges an encoded `Metadata` message into this view; returns how many headers it has.
     fn merge_metadata(&mut self, bytes: &'a [u8]) -> Result<usize, PayloadError> {
         let mut headers = 0;
         let mut fields = Fields(bytes);
@@ -201,13 +200,12 @@ impl<'a> Iterator for RawHeaders<'a> {
     }
 }
 
-/// Parses one entry of the header map and checks that it is UTF-8.
 fn parse_header(bytes: &[u8]) -> Result<(&str, &str), PayloadError> {
     let (key, value) = parse_entry(bytes)?;
     Ok((decode_utf8(key, "header name")?, decode_utf8(value, "header value")?))
 }
 
-/// Parses one entry of the header map. Absent parts are empty; of repeated ones the last wins.
+/// Parses one header map entry. A missing key or value is empty; if repeated, the last one wins.
 fn parse_entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
     let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields(bytes);
@@ -246,7 +244,7 @@ pub fn encode_head(kind: &str, client_ip: &str, body_len: usize, out: &mut Vec<u
     }
 }
 
-// Tags of length-delimited fields: number × 8 + 2.
+// Protobuf tags of length-delimited fields: the field number shifted left by 3, plus wire type 2.
 const METADATA_TAG: u8 = 2 << 3 | 2;
 const BODY_TAG: u8 = 3 << 3 | 2;
 const TYPE_TAG: u8 = 3 << 3 | 2;
@@ -267,7 +265,6 @@ fn any_len(body_len: usize) -> usize {
 }
 
 fn varint_len(value: usize) -> usize {
-    // Seven bits per byte; zero takes one byte.
     (usize::BITS - (value | 1).leading_zeros()).div_ceil(7) as usize
 }
 

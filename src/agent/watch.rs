@@ -85,7 +85,7 @@ impl Watch {
 
     fn mark_stale(&self) {
         if self.is_live.replace(false) {
-            // Called for its side effect: it records the current time if the store was still live.
+            // Called for its side effect: a live store records that its data is current now.
             self.context.store.current_at_unix_ms();
             self.context.store.live_watches.update(|count| count - 1);
         }

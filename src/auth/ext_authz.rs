@@ -30,7 +30,7 @@ pub struct ExtAuthzSettings {
     pub address: PolicyAddress,
     pub namespaces: Vec<String>,
     pub timeout: Duration,
-    /// Whether requests are allowed when the service does not respond.
+    /// Whether requests are allowed when the policy service does not respond.
     pub fail_open: bool,
     /// How long a decision is cached. Zero disables the cache.
     pub cache_ttl: Duration,
@@ -59,9 +59,9 @@ pub struct ExtAuthzCounters {
     pub allowed: u64,
     pub denied: u64,
     pub cached: u64,
-    /// Checks for which the service timed out or was unreachable.
+    /// Authorization checks for which the policy service timed out or was unreachable.
     pub unavailable: u64,
-    /// Checks that were not sent because too many were in flight.
+    /// Authorization checks that were not sent because too many were in flight.
     pub busy: u64,
 }
 
@@ -106,8 +106,7 @@ impl ExtAuthz {
         sources.iter().chain([resource]).any(|resource| self.0.settings.applies_to(resource))
     }
 
-    /// Builds the check for a resource and its linked sources; `None` if the policy service
-    /// controls none of them.
+    /// Builds the check of a resource and its linked sources; `None` if none needs one.
     pub fn build_check(
         &self,
         caller: &Rc<Principal>,
@@ -237,7 +236,7 @@ impl ExtAuthz {
 /// The policy service's per-namespace decisions for one caller, for multi-resource requests.
 #[derive(Debug, Clone, Default)]
 pub struct NamespaceAccess {
-    /// `None` if no policy service is configured.
+    /// The policy service's settings; `None` if none is configured.
     settings: Option<Arc<ExtAuthzSettings>>,
     tables: Option<Arc<Tables>>,
     /// `[read, write]` decisions per configured namespace. Empty if the service was not queried.
@@ -245,7 +244,7 @@ pub struct NamespaceAccess {
 }
 
 impl NamespaceAccess {
-    /// The default before the policy service is queried: denies everything in its namespaces.
+    /// Denies access to every namespace that the policy service controls. Used until it is queried.
     pub fn deny_all(service: Option<&ExtAuthz>) -> Self {
         Self {
             settings: service.map(|service| service.0.settings.clone()),
@@ -285,8 +284,8 @@ impl NamespaceAccess {
         })
     }
 
-    /// Whether the policy service allows the action, or does not control the resource. For a
-    /// service, its linked sources must be allowed too, because streams and catalogs follow links.
+    /// Whether the policy service allows the action, or does not control the resource. A service's
+    /// sharing-link sources must be allowed too, because streams and catalogs expose them.
     pub fn allows(&self, action: Action, resource: &Resource<'_>) -> bool {
         let allows = |resource: &Resource<'_>| match resource {
             Resource::Item { namespace, .. } => self.allows_in(action, namespace),
@@ -304,7 +303,6 @@ impl NamespaceAccess {
         }
     }
 
-    /// Whether the policy service allows reading in a namespace, or does not control it.
     pub fn may_read_in(&self, namespace: &str) -> bool {
         self.allows_in(Action::Read, namespace)
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// Failure counters in a table of fixed size; keys with the same hash share an entry.
 #[derive(Debug)]
 struct FailureTable {
-    /// For each slot, the monotonic time until which its failures count.
+    /// Per hash slot, the monotonic time at which its recorded login failures have all expired.
     until_ms: Box<[AtomicU64]>,
     failure_ttl_ms: u64,
     /// Number of failures before attempts are rejected.
@@ -103,7 +103,6 @@ mod tests {
     fn user_is_throttled_across_addresses() {
         let throttle = LoginThrottle::default();
         let mut tried = 0;
-        // One attempt every 100 ms for a minute, each from another address.
         for at in 0..600 {
             let now_ms = at * 100;
             if throttle.allows("nacos", test_address((at % 200) as u8), now_ms) {

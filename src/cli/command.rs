@@ -373,7 +373,7 @@ impl Command {
         }
     }
 
-    /// The settings given as flags, as (key, value, flag). `-D` is first, so other flags win.
+    /// The command line's settings as (key, value, flag). `-D` is first, so other flags win.
     pub fn flags(&self) -> Vec<(String, String, String)> {
         let server = self.server_flags();
         let mut flags: Vec<_> = server

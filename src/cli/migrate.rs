@@ -230,7 +230,7 @@ fn import(
     let from = source.server().map_or("file", |side| side.http.base());
     let bases = [from, target.http.base()];
     let state = match command.servers.state_directory(bases, data, environment, options.dry_run) {
-        // Continue without state, e.g. in a read-only container; the plan reports the effect.
+        // Go on without a state directory (e.g. in a read-only container); the plan mentions it.
         Err(_) if command.servers.state.is_none() => None,
         state => Some(state?),
     };
@@ -255,7 +255,7 @@ fn import(
         let text = "nothing was written: this was a dry run\n";
         return Ok((text.to_owned(), u8::from(plan.has_failures())));
     }
-    // From here on, SIGINT and SIGTERM are deferred while a config's history is being replayed.
+    // From here on, SIGINT and SIGTERM take effect only once a config's history is fully copied.
     let (signals, stopped) = (Signals::install()?, AtomicBool::new(false));
     let is_stopped = &|| {
         stopped.fetch_or(signals.take_pending(), Ordering::Relaxed);
@@ -265,7 +265,7 @@ fn import(
     Ok((report, u8::from(!is_complete)))
 }
 
-/// Reads an exported file into a single namespace, `public` by default.
+/// Reads an exported zip file into a single namespace, `public` by default.
 fn read_archive(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
     let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
     let namespace = match namespaces {

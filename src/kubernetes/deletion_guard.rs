@@ -10,16 +10,16 @@ use std::collections::BTreeSet;
 #[derive(Debug, Default)]
 pub struct DeletionGuard {
     recent: DeletionWindow,
-    /// Deletions that are in progress. Their retries do not count again.
+    /// Deletions in progress. Retrying one does not count towards the deletion limit again.
     permitted: BTreeSet<String>,
     paused: BTreeSet<String>,
 }
 
 impl DeletionGuard {
-    /// Removes paused deletions from `batch`, and returns how many are newly paused. `deletions` is
-    /// the subset of the batch that would be deleted. `is_source_empty` is true if several services
-    /// are all missing at the source and this node has never seen them there, which suggests a wipe
-    /// or the wrong cluster.
+    /// Removes from `batch` the objects whose deletion is paused; returns how many are newly
+    /// paused. `deletions` is the part of `batch` that would be deleted. `is_source_empty` means
+    /// that the source has none of several expected services and this node has never seen them
+    /// there, which suggests that the source was wiped or is the wrong cluster.
     pub fn filter(
         &mut self,
         batch: &mut Vec<String>,
@@ -49,7 +49,6 @@ impl DeletionGuard {
         self.paused.remove(object);
     }
 
-    /// Permits all paused deletions, and returns them.
     pub fn confirm(&mut self) -> BTreeSet<String> {
         self.permitted.extend(self.paused.iter().cloned());
         std::mem::take(&mut self.paused)
@@ -67,7 +66,7 @@ mod tests {
     use nacre_reconcile::deletions::WINDOW_MS;
     use std::ops::Range;
 
-    /// Returns how many of the deletions are permitted.
+    /// Requests deletions of the numbered services; returns how many the guard permits.
     fn request_deletions(guard: &mut DeletionGuard, numbers: Range<usize>, now_ms: u64) -> usize {
         let deletions: BTreeSet<_> = numbers.map(|number| number.to_string()).collect();
         let mut batch = deletions.iter().cloned().collect();

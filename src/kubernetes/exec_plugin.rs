@@ -23,7 +23,7 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 #[serde(rename_all = "camelCase")]
 pub struct Credential {
     pub token: Option<String>,
-    /// In PEM format.
+    /// The client certificate in PEM format.
     pub client_certificate_data: Option<String>,
     pub client_key_data: Option<String>,
     expiration_timestamp: Option<Time>,
@@ -52,7 +52,7 @@ impl Credential {
     }
 }
 
-/// Kills the plugin and its children if it is still running when dropped.
+/// Kills a still-running credential plugin and its child processes when dropped.
 struct PluginGuard(Child);
 
 impl Drop for PluginGuard {

@@ -1,5 +1,5 @@
 //! Checks planned writes to Kubernetes against the config history. A config may be absent or
-//! different because nacre lost data, which the baseline alone cannot reveal.
+//! different because nacre lost data, which the record of the last sync alone cannot reveal.
 
 use super::importer::call_error;
 use super::limits::HISTORY_ROWS_MAX;
@@ -12,8 +12,8 @@ use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 
-/// Turns a planned deletion into a conflict unless the history confirms it, and marks whether each
-/// value that is about to be replaced is in the history.
+/// Turns a planned deletion into a conflict unless the config history confirms it. Also records,
+/// for each value about to be overwritten, whether the history contains it.
 pub fn check_against_history(
     items: &mut [PlannedKey],
     namespace: &str,
@@ -58,7 +58,7 @@ fn apply_history(item: &mut PlannedKey, rows: &[HistoryRow]) {
     let formal = || rows.iter().filter(|row| row.gray.is_none());
     let replaced = item.observed.remote.digest.as_deref().unwrap_or_default();
     let is_in_history = formal().any(|row| row.md5.eq_hex(replaced));
-    // Ignore older deletions: the config may have been deleted and recreated before the last sync.
+    // Ignore deletions from before the last sync: the config may have been recreated since.
     let modified_ms = item.record.as_ref().and_then(|record| record.baseline.local_revision);
     let is_deleted = formal().any(|row| {
         row.operation == Operation::Delete

@@ -2,7 +2,7 @@
 //!
 //! [`start()`] takes the [`SyncSettings`] and spawns one thread for all I/O with the API server and
 //! one per reconciler. They reach the shards through [`RaftCoreSync`], and work only while this
-//! node is the Raft leader. Each step follows from the current state of both sides.
+//! node is the Raft leader. Reconciliation compares the current states of nacre and Kubernetes.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 
@@ -72,7 +72,7 @@ pub struct SyncSettings {
     pub access: ApiAccess,
     pub import: Option<ImportSettings>,
     pub export: Option<ExportSettings>,
-    /// The namespaces in which resources of `nacos-controller` are reconciled.
+    /// The namespaces in which the custom resources of `nacos-controller` are reconciled.
     pub resources: Option<NamespaceMap>,
     /// Maximum size of an instance's metadata, in UTF-16 units.
     pub metadata_units_max: usize,
@@ -94,7 +94,7 @@ pub struct ExportSettings {
 
 pub struct SyncContext {
     pub tables: Arc<Tables>,
-    /// True if authentication is enabled, which hides private AI resources.
+    /// Whether private AI resources are hidden, which is the case if authentication is enabled.
     pub hides_private: bool,
     pub cores: u16,
     pub epoch: Epoch,
@@ -139,7 +139,7 @@ impl RaftCoreSync {
                 applied,
                 cluster_version,
             });
-            // Until a new leader has applied its log, recent configs look deleted or reverted.
+            // A new leader first applies its log, or recent configs would look deleted or reverted.
             leader.set_term(
                 (replica.tables.is_ready() && applied >= applied_at_election).then_some(term),
             );

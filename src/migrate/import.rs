@@ -21,17 +21,15 @@ use std::fmt::Write;
 #[derive(Debug, Clone)]
 pub struct ImportOptions {
     pub policy: ConflictPolicy,
-    /// Only print the plan.
     pub dry_run: bool,
     /// The namespaces to import; all if empty.
     pub namespaces: Vec<String>,
-    /// Maximum concurrent requests.
     pub jobs: usize,
-    /// Previous versions to copy per config.
+    /// The number of history versions to copy per config.
     pub history: usize,
-    /// Configs that have only a beta release.
+    /// Configs that exist only as a beta release. No API lists them, so the operator names them.
     pub beta_only: Vec<Name>,
-    /// Maximum deletions. If the plan has more, nothing is written.
+    /// The maximum number of deletions. If the import plan has more, nothing is written.
     pub deletions_max: usize,
 }
 
@@ -41,14 +39,13 @@ pub struct Import<'a> {
     pub options: &'a ImportOptions,
     /// The new node's data directory, which is needed to import password hashes.
     pub node: Option<TargetNode>,
-    /// The state directory; `None` when importing a file, or if no directory is usable.
+    /// Where import state is saved; `None` when importing a file, or if no directory is usable.
     pub state: Option<&'a StateDirectory>,
-    /// Whether a stop signal was received.
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
     pub clock: Epoch,
 }
 
-/// The comparison of both servers before anything is written.
+/// The result of comparing source and target, before the import writes anything.
 #[derive(Default)]
 pub struct ImportPlan {
     namespaces: Vec<Namespace>,
@@ -56,7 +53,7 @@ pub struct ImportPlan {
     configs: copy_configs::ConfigDiff,
     services: copy_services::ServiceDiff,
     accounts: Accounts,
-    /// The AI resources of each of `namespaces`.
+    /// The AI resources in each namespace to import, by namespace ID.
     ai: BTreeMap<String, AiResources>,
     /// Descriptions of the data that cannot be imported, with workarounds.
     unsupported: Vec<String>,
@@ -65,27 +62,26 @@ pub struct ImportPlan {
     /// Items that cannot be compared, with the reason. Any failure makes the import incomplete.
     failures: Vec<String>,
     warnings: Vec<String>,
-    /// Items that this and earlier imports saw on the source, and that the target may still have.
+    /// Items that this or an earlier import saw on the source, and that the target may still have.
     imported: ImportedItems,
     /// Imported items that the source no longer has but the target still has.
     removed_on_source: Vec<Item>,
     /// Imported items that the source still has but that were deleted on the target.
     deleted_on_target: BTreeSet<Item>,
-    /// The subset of `deleted_on_target` that the policy does not copy again.
+    /// The subset of `deleted_on_target` that the conflict policy excludes from being copied again.
     excluded: BTreeSet<Item>,
-    /// Items that the source has and the target lacks.
     absent: BTreeSet<Item>,
 }
 
 impl ImportPlan {
-    /// Whether any item differs on the target or was removed on one side.
+    /// Whether any item differs between source and target, or was deleted on only one of them.
     pub fn has_conflicts(&self) -> bool {
         self.configs.differing + self.configs.differing_betas + self.services.differing > 0
             || !self.removed_on_source.is_empty()
             || !self.deleted_on_target.is_empty()
     }
 
-    /// Returns the number of items that `--conflict overwrite` would delete.
+    /// The number of items that `--conflict overwrite` would delete.
     pub fn deletion_count(&self) -> usize {
         self.removed_on_source.len()
     }
@@ -104,7 +100,7 @@ impl ImportPlan {
 }
 
 impl Import<'_> {
-    /// Compares source and target without writing anything.
+    /// Compares source and target, and returns the import plan. Nothing is written.
     pub fn plan(&self) -> Result<ImportPlan, HttpError> {
         self.check_distinct()?;
         let mut plan = ImportPlan::default();
@@ -158,7 +154,6 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Compares a namespace's configs and services. Also returns the comparison failures.
     fn compare_namespace(
         &self,
         id: &str,
@@ -192,7 +187,7 @@ impl Import<'_> {
         };
         let earlier = state.load_imported().map_err(|it| HttpError::rejected(it.to_string()))?;
         plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
-        // Keep the item list after a restore of the target, which may bring removed items back.
+        // Keep the item list even if the target was restored, which can revive deleted items.
         let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
         let is_same_pair = earlier.clusters == plan.imported.clusters;
         let copied = if is_same_pair { earlier.copied } else { BTreeSet::new() };
@@ -217,8 +212,7 @@ impl Import<'_> {
             match found {
                 Ok([false, false]) => continue,
                 Ok([false, true]) => match item.namespace().map(|id| plan.ai.get_mut(id)) {
-                    // Keep the item: its namespace could not be compared, so it may belong to an AI
-                    // resource.
+                    // Keep it: its namespace was not compared, so an AI resource may own it.
                     Some(None) => {}
                     Some(Some(ai)) => plan
                         .removed_on_source
@@ -232,8 +226,8 @@ impl Import<'_> {
             plan.imported.items.insert(item);
         }
         let ImportedItems { items, copied, .. } = &mut plan.imported;
-        // Users resolve an AI conflict by deleting the target's resource, so that deletion must not
-        // count as a conflict in the next import.
+        // Users resolve an AI resource conflict by deleting the resource on the target. Forget that
+        // it was copied, so that the next import does not report that deletion as a conflict.
         let is_in_conflict = |item: &Item| {
             item.namespace()
                 .and_then(|id| plan.ai.get(id))
@@ -273,7 +267,7 @@ impl Import<'_> {
         saved.map_err(|error| HttpError::rejected(error.to_string()))
     }
 
-    /// Saves which items this run has created. `absent` lists those that the target still lacks.
+    /// Saves which items this import created. `absent` lists the items that the target still lacks.
     fn save_copied(
         &self,
         plan: &ImportPlan,
@@ -316,7 +310,7 @@ impl Import<'_> {
         Ok(())
     }
 
-    /// Adds notes on data that no API lists, and warns if the target rejects the source's tokens.
+    /// Warns of data that no Nacos API lists, and if the target server rejects the source's tokens.
     fn plan_warnings(&self, source: &Server, plan: &mut ImportPlan) {
         let beta =
             "configs that have only a beta release: no API lists them; specify each with --beta";
@@ -353,8 +347,7 @@ impl Import<'_> {
         if !source.requires_login || !self.target.requires_login {
             return;
         }
-        // Probe with any route that checks tokens. A missing user or permission gives a different
-        // error.
+        // Try a source token on the target. A missing user or permission gives a different error.
         let pairs = [("dataId", "nacre-token-check"), ("group", "DEFAULT_GROUP")];
         let response = self.target.http.get_with_token_of(&source.http, "/v1/cs/configs", &pairs);
         if response.and_then(Result::err).is_some_and(|error| error.is_invalid_token()) {
@@ -371,7 +364,7 @@ impl Import<'_> {
         let (mut from, existing) = match both {
             Ok(both) => both,
             Err(error) => {
-                // A server without these routes has no users.
+                // These statuses mean that the server has no user API, and therefore no users.
                 let has_users = !matches!(error.status, 404 | 410 | 501);
                 let lines = if has_users { &mut plan.failures } else { &mut plan.unsupported };
                 lines.push(format!("users, roles and permissions: {error}"));
@@ -474,7 +467,7 @@ impl Import<'_> {
             isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
         }
         if self.source.server().is_some() {
-            // Create users before their AI resources, because a newly created user owns nothing.
+            // Create users first, because a user cannot own AI resources that were created earlier.
             isolate("", Ok(plan.accounts.create_on(self.target, self.node.as_ref())?))?;
         }
         let ImportPlan { configs, .. } = plan;
@@ -598,7 +591,7 @@ impl Import<'_> {
         append_section(&mut text, "deleted on the new server since an earlier import:", &deleted);
         append_section(&mut text, "failed:", &plan.failures);
         append_section(&mut text, "cannot be imported:", &plan.unsupported);
-        // List all of them, because the operator must publish each one manually.
+        // Do not truncate this list, because the operator must publish each resource manually.
         if !plan.ai_missing.is_empty() {
             text.push_str(
                 "AI resources that cannot be imported; publish them on the new server:\n",

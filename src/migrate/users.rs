@@ -22,7 +22,6 @@ const PERMISSIONS: Paths<'_> = Paths { v1: "/v1/auth/permissions", v3: "/v3/auth
 /// The administrator role, which cannot be granted over the HTTP API.
 const ADMINISTRATOR: &str = "ROLE_ADMIN";
 
-/// A user, with the password hash if the server returns it.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct User {
     pub name: String,
@@ -38,14 +37,13 @@ impl User {
 #[derive(Clone, Default)]
 pub struct Accounts {
     pub users: BTreeSet<User>,
-    /// Role and user.
+    /// Role assignments as (role, user).
     pub roles: BTreeSet<(String, String)>,
-    /// Role, resource and action.
+    /// Permissions as (role, resource, action).
     pub permissions: BTreeSet<(String, String, String)>,
 }
 
 impl Accounts {
-    /// Reads all users, roles and permissions of a server.
     pub fn load(side: &Server) -> Result<Self, HttpError> {
         let mut accounts = Self::default();
         for_each_row(side, USERS, |row| {
@@ -62,9 +60,9 @@ impl Accounts {
         Ok(accounts)
     }
 
-    /// Removes and returns the rows that grant nothing and that the other server lacks: roles of
-    /// deleted users, and permissions of roles without members. Nacos keeps such rows; nacre
-    /// rejects them, or would grant them to its own user or role of that name.
+    /// Removes and returns the orphaned rows that `target` lacks: roles of deleted users, and
+    /// permissions of roles without members. Nacos keeps such rows; nacre would reject them, or
+    /// apply them to an unrelated user or role of the same name.
     pub fn take_orphans(&mut self, target: &Accounts) -> BTreeSet<Item> {
         let users: BTreeSet<_> = self.users.iter().map(|user| &user.name).collect();
         let (bound, unbound): (Vec<_>, Vec<_>) =
@@ -81,7 +79,7 @@ impl Accounts {
         orphans
     }
 
-    /// The entries that the target lacks, including the administrator's account if it has none yet.
+    /// The users, roles and permissions that `target` lacks. May include the administrator account.
     pub fn missing_from(&self, target: &Accounts) -> Accounts {
         let is_new = |user: &&User| !target.users.iter().any(|other| other.name == user.name);
         let is_grantable = |(role, _): &&(String, String)| role != ADMINISTRATOR;
@@ -92,7 +90,7 @@ impl Accounts {
         }
     }
 
-    /// All entries except the administrator's role and account, which an import never removes.
+    /// All users, roles and permissions except the administrator's, which an import never removes.
     pub fn items(&self) -> BTreeSet<Item> {
         let users = self.users.iter().filter(|user| user.name != FIRST_ADMINISTRATOR);
         let mut items: BTreeSet<_> = users.map(|user| Item::User(user.name.clone())).collect();
@@ -123,14 +121,14 @@ impl Accounts {
         self.users.iter().filter(lacks).map(|user| &*user.name).collect()
     }
 
-    /// The administrators other than the first; they become ordinary users on the new server.
+    /// All administrators except `nacos`. They become ordinary users on the new server.
     pub fn extra_administrators(&self) -> impl Iterator<Item = &str> {
         let is_other =
             |(role, user): &&(String, String)| role == ADMINISTRATOR && user != FIRST_ADMINISTRATOR;
         self.roles.iter().filter(is_other).map(|(_, user)| &**user)
     }
 
-    /// Adds the entries to a server. Returns those that were rejected.
+    /// Creates the users, roles and permissions on a server. Returns a message for each rejection.
     pub fn create_on(
         &self,
         side: &Server,
@@ -172,7 +170,7 @@ impl User {
                 _ => UserChange::Add { name, hash },
             });
         }
-        // A random password blocks logins until a new one is set.
+        // The hash cannot be imported, so a random password blocks logins until a new one is set.
         let password = password::generate();
         let pairs = [("username", name.as_str()), ("password", &password.0)];
         side.http.bytes(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
@@ -199,7 +197,7 @@ fn for_each_row(
     Ok(())
 }
 
-/// The data directory of the new node, if it is local and accessible.
+/// The data directory of the migration's target node, which runs on this machine.
 pub struct TargetNode(PathBuf);
 
 impl TargetNode {

@@ -332,7 +332,7 @@ fn unknown_keys_produce_one_warning() {
     assert_eq!(warnings, [line]);
     let many: String = (0..30).map(|number| format!("x.y{number}=1\n")).collect();
     assert!(read(&many).unwrap().warnings[0].ends_with("and 10 more"));
-    // An ignored prefix must not hide a misspelling of a supported key.
+    // A misspelt supported key gets a warning even if it is under a prefix that is ignored.
     for misspelt in ["spring.sql.init.plattform=mysql", "nacos.remote.server.rpc.tls.enableTsl=1"] {
         let warnings = read(misspelt).unwrap().warnings;
         assert!(warnings[0].contains("(nearest: "), "{warnings:?}");
@@ -384,7 +384,7 @@ fn reads_files_in_other_encodings() {
         assert!(settings.auth.clients && settings.http[0].port() == 1234);
         assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
     }
-    // The encoding does not matter in a comment, but in a value it does.
+    // Non-UTF-8 bytes are ignored in a comment, but cause a warning in a value.
     let gbk = b"# \xCB\xB5\xC3\xF7\nnacos.core.auth.ldap.basedc=ou=\xD1\xD0\nserver.port=1\n";
     let settings = read(gbk.to_vec()).unwrap();
     let warning = &settings.warnings[0];

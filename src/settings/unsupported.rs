@@ -1,5 +1,4 @@
-//! Rejects settings of unsupported features, where ignoring them could make data seem lost or leave
-//! the server unprotected.
+//! Rejects settings of unsupported features if ignoring them could hide data or weaken security.
 
 use super::{Reader, file_error};
 use crate::settings::keys::{self, Key};

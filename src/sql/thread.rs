@@ -28,7 +28,7 @@ use std::thread;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 use std::{fmt, io};
 
-/// A message to the core. Rows precede the replies that depend on them.
+/// A message from the database thread to the core. Rows precede the replies that depend on them.
 #[derive(Debug)]
 pub enum Report {
     /// A full reload starts, which invalidates the rows reported earlier.
@@ -52,7 +52,6 @@ pub enum Report {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DatabaseProblems {
     pub count: usize,
-    /// The first [`PROBLEMS_LISTED_MAX`] problems.
     pub listed: Vec<String>,
 }
 
@@ -60,7 +59,7 @@ pub struct DatabaseProblems {
 pub enum Health {
     #[default]
     Starting,
-    /// Connected to the named server.
+    /// Connected to a writable database server; the string is its name.
     Writable(String),
     /// The named server is reachable but read-only, and no other server is writable.
     ReadOnly(String),
@@ -82,7 +81,7 @@ impl fmt::Display for Health {
     }
 }
 
-/// The core's ends of the job and report channels.
+/// The core's ends of the channels to and from the database thread.
 #[derive(Debug)]
 pub struct DatabaseChannels {
     pub jobs: SyncSender<Job>,
@@ -118,7 +117,6 @@ struct ReportSender {
 }
 
 impl ReportSender {
-    /// Sends a report and wakes the core. Blocks while the report queue is full.
     fn send(&mut self, report: Report) {
         self.is_closed |= self.sender.send(report).is_err();
         self.core_waker.wake_if_asleep();
@@ -133,7 +131,7 @@ struct Worker {
     tenants: TenantMapping,
     connection: Option<Connection>,
     is_loaded: bool,
-    /// [`Connection::unsupported`] and [`Connection::zone_lead_s`], as last logged.
+    /// The last logged [`Connection::unsupported`] and [`Connection::zone_lead_s`] warnings.
     logged_warnings: (Option<String>, i32),
     queue: JobQueue,
     /// How long a write is retried while its rows are locked: the URL's `socketTimeout`.
@@ -197,7 +195,7 @@ impl Worker {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            // The core has at most `JOBS_MAX` jobs outstanding.
+            // This loop is bounded, because the core has at most `JOBS_MAX` jobs outstanding.
             inbox.try_iter().for_each(|job| self.queue.push(job, now()));
             if let Some(pending) = self.queue.pop(now()) {
                 self.execute(pending);
@@ -212,7 +210,7 @@ impl Worker {
         }
     }
 
-    /// Continues the verifications in `syncs[index..]`, and replies to those that are complete.
+    /// Continues the up-to-date checks in `syncs[index..]`, and replies to those that are complete.
     fn advance_verifications(&mut self, mut index: usize) {
         while let Some((ticket, verification)) = self.syncs.get_mut(index)
             && let Some(connection) = self.connection.as_mut().filter(|_| self.is_loaded)
@@ -247,7 +245,7 @@ impl Worker {
         }
     }
 
-    /// Connects, and keeps the current connection unless the new one is writable.
+    /// Opens a database connection. An existing connection is replaced only by a writable one.
     fn connect(&mut self) {
         match connect(&self.targets) {
             Ok(opened) if !opened.is_writable && self.connection.is_some() => {}
@@ -311,8 +309,7 @@ impl Worker {
         let polled = self.check_clock_and_schema().and_then(|()| self.load_or_poll());
         let Some(connection) = &self.connection else { return };
         let (server, is_writable) = (connection.target.clone(), connection.is_writable);
-        // Use the shorter of the last two poll times, so that one stall does not lengthen the
-        // pause.
+        // Use the shorter of the last two poll times, so one stall does not lengthen the pause.
         let elapsed = started_at.elapsed();
         let typical = std::mem::replace(&mut self.poll_time, elapsed).min(elapsed);
         let mut pause = (typical * POLL_PAUSE_FACTOR).clamp(POLL_PAUSE_MIN, POLL_PAUSE_MAX);
@@ -432,8 +429,7 @@ impl Worker {
         let outcome = match Command::decode(command).map(|command| self.run_command(&command)) {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(LockError(reason))) => {
-                // Back off for as long as the attempt took, so that locked rows use at most half of
-                // the thread's time.
+                // Back off as long as the attempt took, so that retries use at most half the time.
                 let retry_at = now() + started_at.elapsed();
                 for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
                     self.reject_timed_out(&expired, &reason);
@@ -445,7 +441,7 @@ impl Worker {
         self.reports.send(Report::Changed { ticket, outcome });
     }
 
-    /// Rejects a job that has timed out. Nothing has been written for it.
+    /// Rejects a job that timed out before anything was written to the database.
     fn reject_timed_out(&mut self, job: &Job, reason: &str) {
         tracing::warn!(
             target: "nacre::external_store::thread",
@@ -547,7 +543,6 @@ impl Worker {
     }
 }
 
-/// The rejection of a command whose values the database does not accept.
 fn rejection_reply(reason: String) -> CommandReply {
     let text = format!("The database rejected the write: {reason}");
     CommandReply::Rejected(CommandRejection { code: Code::ServerError, text: text.into() })
@@ -563,7 +558,7 @@ mod tests {
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         let report_sender = ReportSender { sender, core_waker, is_closed: false };
         let mut worker = Worker::new(Vec::new(), TenantMapping { both: true }, true, report_sender);
-        // A write that does run fails with `Database`, because there is no connection.
+        // A write that has not expired fails with `Database`, because there is no connection.
         for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };
             worker.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());

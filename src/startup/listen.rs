@@ -59,8 +59,8 @@ impl Reservation {
     fn try_acquire(address: SocketAddr) -> io::Result<Self> {
         let reserved = bind_shared(address)?;
         let exclusive = create_socket(address)?;
-        // A minimum TTL of 255 drops connection attempts, so that no client mistakes this listener
-        // for a ready node. Sandboxes with their own network stack may lack the option.
+        // A minimum TTL of 255 drops connection attempts, so that no client mistakes this temporary
+        // listener for a ready node. Errors are ignored, because sandboxes may lack the option.
         let _ = match address {
             SocketAddr::V4(_) => set_option(&exclusive, libc::IPPROTO_IP, libc::IP_MINTTL, 255),
             SocketAddr::V6(_) => {

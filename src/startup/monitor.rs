@@ -25,7 +25,6 @@ use std::time::{Duration, Instant};
 
 const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Pause between attempts to hand leadership to a better connected voter.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(2);
 
 const BEHIND_ALERT: &str = "this node has not stored or applied committed entries and is not ready; \
@@ -46,9 +45,8 @@ pub struct ClusterMonitor {
     lag: LagDetector,
     started_at: Instant,
     transfer_at: Instant,
-    /// When the cluster last had a quorum.
     quorum_at: Option<Instant>,
-    /// Members that were up and are now down.
+    /// Members that were up earlier and are now down.
     lost: BTreeSet<u64>,
     /// The memory limit that each member last reported. A member that is down keeps its entry,
     /// because the state must fit when it returns.
@@ -81,8 +79,7 @@ impl ClusterMonitor {
         let node = self.node.clone();
         let (status, observations) = (self.group.status(), node.prober.observations());
         let cluster = node.survey(&status, &observations);
-        // Besides the known members, probe those that connected from a new address, and any leader
-        // that peers report.
+        // Probe known members, members that connected from a new address, and reported leaders.
         let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
         let moved = node
             .port
@@ -138,8 +135,8 @@ impl ClusterMonitor {
         assessment
     }
 
-    /// Transfers leadership to a better connected voter. Followers that cannot reach the leader
-    /// cannot write, even if they form a quorum.
+    /// Transfers leadership if another voter is better connected, because followers that cannot
+    /// reach the leader cannot write, even if they form a quorum.
     fn update_leadership(&mut self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let better = assessment.better_leader.and_then(|node| cluster.address(node));
         let Some(to) = better.filter(|_| now() >= self.transfer_at) else { return };
@@ -162,7 +159,7 @@ impl ClusterMonitor {
         let (applied, has_leader) =
             (cluster.status.applied.unwrap_or(0), cluster.status.is_current);
         self.lag.observe(now(), applied, cluster.commit_index(), has_leader);
-        // A follower with a hung disk still applies some entries from memory, late and in bursts.
+        // Check the disk too: with a hung disk, a follower still applies some entries from memory.
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
             && (assessment.has_quorum || readiness.has(Impairment::Behind));
         readiness.set_impairment(Impairment::Behind, self.lag.is_behind() || is_stalled);
@@ -175,8 +172,8 @@ impl ClusterMonitor {
         let complete = assessment.replacements.iter().filter_map(|node| cluster.peer(*node));
         let complete = least_loaded_peer(complete, mode);
         readiness.set_impairment(Impairment::IncompleteView, complete.is_some());
-        // A stale store also affects instance lists (persistent instances, overrides). Redirect
-        // only to a ready member, so that at least one node always keeps serving lists.
+        // A stale store also makes persistent instances and overrides in instance lists stale.
+        // Redirect clients only to a ready member, so that at least one node keeps serving lists.
         let ready = cluster.peers().filter(|hello| readiness.has_stale_store() && hello.is_ready());
         readiness.set_replacement(complete.or_else(|| least_loaded_peer(ready, mode)));
         self.group.set_ineligible(match self.node.shared.stop.phase() {
@@ -290,7 +287,7 @@ impl ClusterMonitor {
                 _ if *id == status.node => {
                     (MemberStatus::Local, Some(node.local_node.clients.get()))
                 }
-                // Instances are exchanged only once this node is a member.
+                // Until this node joins, it replicates nothing, so any responding peer is up.
                 Some(hello) if differ.is_some() || !node.is_member.get() => {
                     (MemberStatus::Up, Some(hello.clients))
                 }
@@ -306,7 +303,7 @@ impl ClusterMonitor {
                 differing_slots: differ,
                 clients,
             };
-            // A node that lost its data shares an address with the member it replaces.
+            // A node that lost its data rejoins at its old address, so prefer the entry that is up.
             if member_status != MemberStatus::Down || !members.contains_key(address.as_str()) {
                 members.insert(address, member);
             }
@@ -344,8 +341,8 @@ impl ClusterMonitor {
     }
 }
 
-/// The peer with the fewest clients among those that can take over the naming clients of a node
-/// in this `mode`.
+/// Returns the peer with the fewest clients among those that serve every module of `mode`, as a
+/// redirect target for naming clients. `None` if `mode` excludes the naming module.
 fn least_loaded_peer<'a>(
     peers: impl Iterator<Item = &'a Hello>,
     mode: FunctionMode,

@@ -1,4 +1,4 @@
-//! The names of all services, rescanned on change while any wildcard subscription exists.
+//! The names of all services, rescanned on change while any xDS wildcard subscription exists.
 
 use super::limits::{LIST_CHANGES_MAX, RETRY_DELAY, SCAN_TIME_DIVISOR};
 use super::list_changes::ServiceListWatcher;
@@ -27,24 +27,21 @@ pub struct ServiceCatalog {
     task: RefCell<Option<Task<()>>>,
 }
 
-/// The names of all services, and a log of recent changes.
 #[derive(Debug, Default)]
 pub struct ServiceList {
-    /// False until the first scan has completed.
     is_loaded: bool,
     pub names: BTreeSet<ServiceKey>,
     /// Recent changes, oldest first: `true` if the service was added, `false` if it was removed.
     changes: VecDeque<(ServiceKey, bool)>,
-    /// Number of the latest change.
+    /// Sequence number of the latest change to the service list.
     latest_change: u64,
-    /// See [`service_entry::displaced_services`]. Computed on demand; the previous result is kept
-    /// so that only new collisions are logged.
+    /// The cached [`service_entry::displaced_services`], which lost a host name collision. The
+    /// previous result is kept so that only new collisions are logged.
     displaced: OnceCell<BTreeSet<ServiceKey>>,
     displaced_before: BTreeSet<ServiceKey>,
 }
 
 impl ServiceList {
-    /// The sequence number of the latest change, for [`ServiceList::changes_since`].
     pub fn latest_change(&self) -> u64 {
         self.latest_change
     }
@@ -75,7 +72,7 @@ impl ServiceList {
         self.displaced.get_or_init(find).contains(key)
     }
 
-    /// Replaces the names with the result of a scan. Returns whether anything changed.
+    /// Replaces the service names with the result of a scan. Returns whether anything changed.
     fn update(&mut self, scanned: BTreeSet<ServiceKey>) -> bool {
         let added = scanned.difference(&self.names).map(|key| (key.clone(), true));
         let removed = self.names.difference(&scanned).map(|key| (key.clone(), false));
@@ -99,7 +96,7 @@ impl ServiceCatalog {
         Rc::new(Self { shard_client, tables, cores, list, streams, task })
     }
 
-    /// Notifies a stream of changes until its signal is dropped.
+    /// Signals changes of the service names to an xDS stream, until `signal` is dropped.
     pub fn subscribe(self: &Rc<Self>, signal: &Rc<ChangeSignal>) {
         self.streams.borrow_mut().push(Rc::downgrade(signal));
         let mut task = self.task.borrow_mut();
@@ -165,7 +162,7 @@ async fn scan_loop(weak: Weak<ServiceCatalog>) {
         let succeeded = names.is_some();
         let has_changed = names.is_some_and(|names| catalog.list.borrow_mut().update(names));
         if !catalog.notify_streams(has_changed) {
-            // The next stream must not see a stale list.
+            // No stream is left and scanning stops, so clear the list before it goes stale.
             *catalog.list.borrow_mut() = ServiceList::default();
             return;
         }

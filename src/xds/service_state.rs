@@ -57,14 +57,14 @@ pub struct ServiceState {
     pub cluster_name: Rc<str>,
     cluster: UnnamedResource,
     endpoints: UnnamedResource,
-    /// The endpoints grouped by weight, computed on demand; `None` if equal to `endpoints`.
+    /// The endpoints split into localities by weight, built on demand; `None` if all weights are 1.
     endpoints_by_weight: OnceCell<Option<UnnamedResource>>,
-    /// The `ServiceEntry` with the plain host (index 0) and with the unique host (index 1).
+    /// The Istio `ServiceEntry` with the plain host name (0), and with a collision-free one (1).
     entries: [OnceCell<Option<service_entry::EncodedEntry>>; 2],
 }
 
 impl ServiceState {
-    /// Keeps the port of the `previous` state, because the cluster name depends on it.
+    /// Builds the resources. Keeps the port of `previous`, because the cluster name depends on it.
     pub fn new(
         key: &ServiceKey,
         view: Arc<View>,
@@ -113,7 +113,7 @@ impl ServiceState {
         self.endpoints.with_name(name)
     }
 
-    /// The endpoints for clients that honour only locality weights.
+    /// The endpoints in localities by weight, for clients that honour only locality weights.
     pub fn endpoints_by_weight(&self, name: &Rc<str>) -> Rc<Resource> {
         let make = || {
             let endpoints = endpoints::group_by_weight(&instances(&self.view))?;
@@ -123,7 +123,7 @@ impl ServiceState {
         other.as_ref().unwrap_or(&self.endpoints).with_name(name)
     }
 
-    /// Returns `None` if the service has no port yet or its name cannot be a host name.
+    /// The Istio `ServiceEntry`; `None` if the service has no port yet or no valid host name.
     pub fn service_entry(
         &self,
         names: &ResourceNames,
@@ -149,14 +149,13 @@ impl ServiceState {
     }
 }
 
-/// Enabled instances, healthy or not.
 fn instances(view: &View) -> Vec<Instance> {
     // The server encoded this JSON itself, so it is valid.
     let info: Result<ServiceInfo, _> = serde_json::from_slice(&view.body(&Filter::all()));
     info.map(|info| info.hosts).unwrap_or_default()
 }
 
-/// An unnamed cluster; its endpoints resource has the same name as the cluster.
+/// Builds an xDS cluster with an empty name. Its endpoints are looked up by the cluster's name.
 fn cluster(protocol: AppProtocol) -> Cluster {
     let http2 = ExplicitHttpConfig { http2_protocol_options: Some(Empty {}) };
     let options = HttpProtocolOptions { explicit_http_config: Some(http2) };

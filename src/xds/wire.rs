@@ -19,7 +19,7 @@ use nacre_transport::grpc::Status;
 use std::collections::HashSet;
 use std::rc::Rc;
 
-/// Initial capacity for a response without its resources. Enough unless it lists removals.
+/// Initial buffer size for an xDS response, excluding resources. It suffices if none are removed.
 const HEAD_BYTES: usize = 160;
 
 /// The wildcard name: subscribes to all resources of a type, in addition to named ones.
@@ -31,7 +31,7 @@ impl Session {
     pub fn on_request(&mut self, message: &[u8]) -> RpcResult<()> {
         match self.protocol {
             Protocol::Sotw => {
-                // Only the first request of a stream identifies the client.
+                // Keep the flag: only a stream's first request identifies the client.
                 self.is_grpc_library |= is_from_grpc_library(message, 2);
                 let (others, names) = digest_names(message, self.hasher());
                 self.on_sotw_request(decode(&others)?, names, message)
@@ -55,7 +55,7 @@ impl Session {
         }
     }
 
-    /// Returns the index of the watch for a type, and whether it was just created.
+    /// Returns the index of the watch for the xDS type `url`, and whether it was just created.
     fn watch_for_type(&mut self, mut url: String) -> RpcResult<(usize, bool)> {
         if url.is_empty() {
             url = self.fixed_type.unwrap_or_default().to_owned();
@@ -118,7 +118,7 @@ impl Session {
         match (is_wildcard, watch.is_wildcard) {
             (true, false) if watch.kind.supports_wildcard() => self.add_wildcard(at)?,
             (false, true) => {
-                // The next response waits for the named resources, so that none is dropped.
+                // The wildcard is dropped. Delay the response until the named resources are loaded.
                 watch.must_respond = true;
                 self.remove_wildcard(at);
             }
@@ -143,8 +143,8 @@ impl Session {
         Ok(())
     }
 
-    /// Adopts the cluster names of a reconnecting state-of-the-world proxy, which reveals them only
-    /// in its endpoints request. Applies only while its clusters request has not been answered.
+    /// Takes the xDS cluster names that a reconnecting state-of-the-world proxy already uses from
+    /// its endpoints request. Does so only while its clusters request is still unanswered.
     fn adopt_cluster_names(&mut self, names: &HashSet<&str>) {
         self.grace_end = None;
         let is_resumed =

@@ -11,7 +11,7 @@ use std::net::TcpStream;
 const ALLOW_LOOPBACK: &str = "nacos.console.ai.mcp.import.allowed-private-addresses=127.0.0.1";
 const SSE_HEAD: &str = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n";
 
-/// An MCP server whose behaviour depends on the path.
+/// A mock MCP server whose behaviour depends on the request path.
 struct MockMcpServer(MockServer);
 
 impl MockMcpServer {

@@ -112,7 +112,6 @@ impl Fixture {
         Http { port: self.ports[node][1], context_path: "", ..self.anonymous_client(node) }
     }
 
-    /// Creates a user with the given (resource, action) permissions and returns a logged-in client.
     pub fn create_user(&self, node: usize, name: &str, permissions: Fields<'_>) -> Http {
         let (admin, role) = (self.admin(node), format!("role-{name}"));
         admin.post("/v3/auth/user", &[("username", name), ("password", PASSWORD)]).data();

@@ -15,7 +15,7 @@ fn run_git(cli: &Cli, line: &str) {
     assert!(output.status.success(), "{line}: {output:?}");
 }
 
-/// Commits files of group `G` as a new branch.
+/// Commits `files`, as configs of group `G`, on a new git branch.
 fn commit(cli: &Cli, branch: &str, files: &[(&str, &str)]) {
     run_git(cli, &format!("-C repo checkout -b {branch}"));
     files.iter().for_each(|(name, content)| cli.write(&format!("repo/d/G/{name}"), content));
@@ -71,7 +71,7 @@ fn apply_rejects_skipped_or_diverged_commit() {
     create_repository(&cli);
     clone_branch(&cli, "second", 1);
     cli.ok(APPLY);
-    // The workspace and its state file are reused.
+    // Check out an older commit in the same workspace, which keeps its state file.
     run_git(&cli, "-C ci fetch --depth=1 origin first");
     run_git(&cli, "-C ci checkout FETCH_HEAD");
     cli.fails(1, "config diff ci/d --source s", "has applied a newer commit");
@@ -99,7 +99,7 @@ fn without_git_reapplying_superseded_files_is_a_conflict() {
         if cli.path("ci").exists() {
             fs::remove_dir_all(cli.path("ci")).unwrap();
         }
-        // An empty repository keeps git from finding one that encloses the test directory.
+        // Create an empty repository, so that git does not use one around the test directory.
         run_git(&cli, "init ci");
         names.split(' ').for_each(|name| cli.write(&format!("ci/d/G/{name}"), "1"));
         cli.exits(code, &format!("{APPLY}{flags}"))
@@ -111,7 +111,7 @@ fn without_git_reapplying_superseded_files_is_a_conflict() {
     pipeline(5, "a b", "");
     pipeline(0, "a b", " --revision 4");
     pipeline(5, "a", " --revision 3");
-    // The working copy that applied the last version may change its files to any content.
+    // The working copy that made the latest apply may go back to files that were applied before.
     pipeline(0, "a b", "");
     fs::remove_file(cli.path("ci/d/G/b")).unwrap();
     assert_contains(&cli.ok(APPLY), "1 deleted");

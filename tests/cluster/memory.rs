@@ -10,7 +10,7 @@ use serde_json::json;
 fn writes_are_limited_by_the_smallest_members_memory_budget() {
     let mut nodes = Nodes::start(3);
     nodes.nodes[2].kill();
-    // The shards reserve about half of the memory that the kernel allows.
+    // 16 shards reserve about half of this 256 MiB data limit, leaving less for the state.
     nodes.nodes[2].add_env_var(DATA_LIMIT, "268435456");
     nodes.nodes[2].add_arguments(&["-D", "nacre.shards=16"]);
     nodes.nodes[2].start_again();

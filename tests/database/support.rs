@@ -58,7 +58,7 @@ pub fn wait_for_content(node: &Server, data_id: &str, expected: Option<&str>) ->
     })
 }
 
-/// Publishes a config of group `g` with further header lines.
+/// Publishes a config of group `g`, with extra HTTP header lines.
 pub fn publish_with(node: &Server, header: &str, form: &str) -> Response {
     let lines = format!("content-type: application/x-www-form-urlencoded\r\n{header}\r\n");
     send_with(node, "POST", CONFIGS, &lines, format!("group=g&{form}").as_bytes())
@@ -72,7 +72,7 @@ pub fn status_exit_code(node: &Server) -> Option<i32> {
     node.run_command(&["status"]).status.code()
 }
 
-/// Waits until the node has polled all tables since this call, without changing any config.
+/// Waits until the node has polled all database tables again. No config is changed.
 pub fn wait_for_poll(engine: &DatabaseServer, node: &Server) {
     let is_listed =
         || call(node, "GET", "/nacos/v1/console/namespaces", "").text().contains("probe");

@@ -48,7 +48,6 @@ impl Page {
     }
 }
 
-/// The anchor of a heading, as GitHub generates it.
 fn anchor(heading: &str) -> String {
     let is_allowed = |c: &char| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_');
     heading
@@ -103,7 +102,7 @@ fn citations(text: &str) -> impl Iterator<Item = (&str, &str)> {
         let start = before.trim_end_matches(is_name).len();
         let continues = rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
         let is_address = before[start..].starts_with("//");
-        // Link targets are checked separately.
+        // Markdown link targets are checked by another test.
         let is_target = before[..start].ends_with("](");
         let name = &text[start..at + ending.len()];
         let is_cited = start < at && !continues && !is_address && !is_target;
@@ -123,7 +122,6 @@ fn normalize_path(path: &Path) -> PathBuf {
     out
 }
 
-/// Every text file of the repository, by its path from the root.
 struct TextFiles(BTreeMap<PathBuf, String>);
 
 impl TextFiles {
@@ -175,7 +173,7 @@ fn find_page<'p>(
     numbered.or_else(|| at(&sibling)).or_else(|| at(Path::new(name))).or_else(in_docs)
 }
 
-/// Returns the sections and the heading cited in `rest` that do not exist in the page.
+/// Returns the cited sections and heading that `page` lacks. `rest` is the text after its name.
 fn missing_sections(page: &Page, rest: &str) -> Vec<String> {
     let sections =
         section_numbers(rest).into_iter().filter(|number| !page.section_numbers.contains(*number));

@@ -1,5 +1,4 @@
-//! Rules that clippy cannot check: dependencies between modules, size limits, a README in each
-//! directory, and valid citations.
+//! Rules that clippy cannot check: module dependencies, size limits, READMEs and valid citations.
 
 mod citations;
 mod imports;
@@ -58,7 +57,6 @@ impl Source {
             || self.path.ends_with("tests.rs")
     }
 
-    /// The non-test code: everything above the file's `mod tests`.
     fn non_test_code(&self) -> &str {
         match self.text.find("#[cfg(test)]\nmod tests {") {
             Some(at) => &self.text[..at],
@@ -159,7 +157,7 @@ fn shards_crate_does_no_io() {
     assert_no_violations("shards must not use I/O, clocks, threads or async", &violations);
 }
 
-/// Log targets are a released interface, so they must not follow the names of crates and modules.
+/// Log targets are a public interface, so they must not change when a crate or module is renamed.
 #[test]
 fn log_statements_name_their_target() {
     let mut violations = Vec::new();

@@ -19,7 +19,6 @@ fn get_history(server: &Server) -> Vec<Value> {
     send_ok(server, "GET", path).json()["data"]["pageItems"].as_array().expect("rows").clone()
 }
 
-/// Returns the comments of the history rows, newest first.
 fn comments(server: &Server) -> Value {
     get_history(server).iter().map(|row| row["comment"].clone()).collect()
 }

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 /// Nacos' limit for a message, 10 MiB.
 const MESSAGE_BYTES_MAX: usize = 10 << 20;
-/// The checklist's time limit for the response to a setup.
+/// The time within which the server must acknowledge a connection setup.
 const SETUP_ACK_MAX: Duration = Duration::from_millis(100);
 
 #[test]
@@ -180,7 +180,7 @@ fn measure_setup_ack_latency(server: &Server) -> Duration {
     after
 }
 
-/// The Rust SDK does not notice a killed server if the stream had no response headers.
+/// The Rust SDK notices a killed server only if its stream has received response headers.
 #[test]
 fn stream_gets_response_headers_when_it_opens() {
     let server = shared_server();
@@ -424,7 +424,7 @@ fn expired_deadline_returns_deadline_exceeded() {
 /// measured, because the kernel acknowledges a connection's first segments immediately anyway.
 const NAGLE_CALLS: u32 = 200;
 const NAGLE_MEASURED: usize = 100;
-/// Limit of the median latency: half of the kernel's minimum delayed-ACK timeout.
+/// The highest acceptable median latency: half of the kernel's minimum delayed-ACK timeout.
 const NAGLE_MEDIAN_MAX: Duration = Duration::from_millis(20);
 
 #[test]

@@ -30,7 +30,6 @@ fn restart_in_mode(server: &mut Server, mode: &str) {
     server.start_again();
 }
 
-/// Routes of a module that have neither `/ns/` nor `/cs/` in their path.
 fn unprefixed_routes(disabled: &str) -> &'static [&'static str] {
     match disabled {
         "naming" => &[
@@ -149,8 +148,8 @@ fn disabled_module_keeps_its_data_and_runs_no_health_checks() {
     port.set_open(false);
     assert_eq!(send_ok(&server, "GET", CONFIG).text(), "one");
     assert_eq!(found(&server), [1, 0]);
-    // Use a second node with probes enabled as a reference. The first probe is due after 2 to 5 s
-    // and the next 3 s later, so once that node has completed two, `server` would have run one.
+    // Use a second node with probes enabled as a clock. A first probe runs within 2 to 5 s and the
+    // next 3 s later, so when that node has run two, `server` would have run at least one.
     let control = start_in_mode("all");
     create_instance(&control);
     until_metric(&control, r#"nacre_health_probes_total{outcome="failed"}"#, 2.0);

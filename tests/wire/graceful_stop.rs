@@ -63,7 +63,6 @@ fn disconnects_during_shutdown_do_not_change_instance_lists() {
         publisher.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
         publisher.kill();
     }
-    // Read all pushes until the connection closes.
     let mut got_reset = false;
     while let Ok(push) = watcher.next_push(WAIT) {
         got_reset |= push.kind == reset;

@@ -15,7 +15,7 @@ fn first_host(server: &Server, service: &str) -> Value {
     send_ok(server, "GET", &path).json()["hosts"][0].clone()
 }
 
-/// The override also applies after the instance is registered again (`naming.md` 11).
+/// An operator's update still applies after the instance registers again (`naming.md` 11).
 #[test]
 fn updated_metadata_overrides_registered_metadata() {
     let mut server = Server::start();
@@ -30,7 +30,7 @@ fn updated_metadata_overrides_registered_metadata() {
     assert_eq!(first_host(&server, "laid")["metadata"], expected);
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=9"));
     assert_eq!(first_host(&server, "laid")["metadata"], json!({"a": "9", "b": "2", "c": "2"}));
-    // An update also overrides what the client of an ephemeral instance registers.
+    // An operator's update also overrides the values that a client registers for its instance.
     let client = client(&server);
     let name = service("laid_over_clients");
     client.register(&name, &instance("10.0.0.1", 80, &[("a", "1")])).unwrap();

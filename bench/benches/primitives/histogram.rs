@@ -6,10 +6,10 @@ use nacre_node::telemetry::metrics::Metrics;
 use nacre_proto::request::Kind;
 use std::hint::black_box;
 
-/// Budget for the server's metrics: four plain stores per request.
+/// Time allowed for recording one latency in the server's metrics, which takes four plain stores.
 const METRICS_BUDGET_NS: u64 = 20;
 
-/// Budget for the HDR histogram, which finds and increments one of 27,000 counters.
+/// Time allowed for one HDR histogram update, which finds and increments one of 27,000 counters.
 const HDR_BUDGET_NS: u64 = 30;
 
 /// Histogram range (one minute) and significant digits, the same as in `loadgen`.

@@ -11,7 +11,6 @@ pub union RawSocketAddr {
 }
 
 impl RawSocketAddr {
-    /// `AF_INET` or `AF_INET6`.
     pub(super) fn family(&self) -> i32 {
         // SAFETY: every variant begins with the family, and `From` is the only constructor.
         i32::from(unsafe { self.family })

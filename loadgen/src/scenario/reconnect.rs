@@ -13,13 +13,12 @@ use std::io;
 use std::process::{Child, Command};
 use std::time::Duration;
 
-/// The settings of a run. The fleet's `hold` is the time before the server stops.
+/// The settings of a reconnect run. `fleet.hold` is how long clients wait before the restart.
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub fleet: fleet::Plan,
     /// A shell command that restarts the server. Without one, the run awaits an external restart.
     pub restart: Option<String>,
-    /// How long to wait for the server to stop.
     pub wait: Duration,
     /// Interval at which clients re-register and resubscribe (3 s in the Java SDK).
     pub redo: Duration,

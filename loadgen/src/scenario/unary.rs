@@ -55,9 +55,9 @@ pub enum Request {
 pub struct Plan {
     pub request: Request,
     pub connections: usize,
-    /// Closed loop: calls in progress, over all connections.
+    /// The number of concurrent calls in a closed-loop run, over all connections.
     pub in_flight: usize,
-    /// Open loop: calls per second.
+    /// Calls per second in an open-loop run; `None` in a closed-loop run.
     pub rate: Option<u64>,
     pub warmup: Duration,
     pub duration: Duration,
@@ -121,7 +121,7 @@ fn run_on_native_driver(plan: &Plan, target: &Target, report: &mut Report) -> io
 }
 
 /// Ends the warm-up. Nacos serves a new config only some time after acknowledging the publish, so
-/// warm-up errors that begin with "config data not exist" become a note, not a failure.
+/// if the first warm-up error is "config data not exist", the errors are only noted.
 fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
     if checker.errors().1.is_some_and(|first| first.contains("config data not exist")) {
         let count = checker.take_wrong_count();
@@ -129,7 +129,7 @@ fn end_warmup(checker: &mut ResponseChecker, report: &mut Report) {
     }
 }
 
-/// Reports the wire size of a request and of its response, for comparison with `echo`.
+/// Reports the bytes sent and received per call, for comparison with the `echo` scenario.
 fn report_wire_sizes(first: Traffic, last: Traffic, done: u64, report: &mut Report) {
     let per_call = |last: u64, first: u64| (last - first) as f64 / done.max(1) as f64;
     let sent = per_call(last.sent_bytes, first.sent_bytes);
@@ -139,7 +139,6 @@ fn report_wire_sizes(first: Traffic, last: Traffic, done: u64, report: &mut Repo
     report.add_hidden_figure("answer_wire_bytes", received);
 }
 
-/// The request's name on the command line and in reports.
 pub fn request_name(request: Request) -> &'static str {
     match request {
         Request::HealthCheck => "health-check",
@@ -165,7 +164,6 @@ fn describe_workload(plan: &Plan) -> String {
     format!("{connections} connections, {services} services, {load}, {seconds} s")
 }
 
-/// Connects all clients and registers the data that the requests need.
 fn connect_and_seed(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     let empty = RequestSource::Cycle(Vec::new());
     let mut setup =
@@ -178,7 +176,7 @@ fn connect_and_seed(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     let Some(requests) = setup_requests(plan) else { return Ok(()) };
     (setup.feed, setup.checker) = requests;
     if plan.request == Request::ServiceQuery {
-        // Send each batch only once: a repeat from another client would add instances.
+        // Register each instance batch only once: a repeat by another client would add instances.
         setup.limit = plan.services as u64;
     }
     setup.window = (0, u64::MAX);
@@ -200,7 +198,6 @@ fn connect_and_seed(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     }
 }
 
-/// Returns the requests that create the data for the measurement, and their response checker.
 fn setup_requests(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
     match plan.request {
         Request::HealthCheck | Request::ServerCheck => None,
@@ -239,7 +236,6 @@ fn batch_request(run: &str, service: usize) -> BatchInstanceRequest {
     }
 }
 
-/// Returns the requests of the measured phase and their response checker.
 fn measured_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let service = |at| Some(feed::service_name(&plan.run, at));
     let (public, group) = (Some("public".to_owned()), Some("DEFAULT_GROUP".to_owned()));

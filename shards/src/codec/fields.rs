@@ -140,7 +140,7 @@ macro_rules! encoded {
     };
 }
 
-/// Declares an enum whose variants each have a stored tag and a name in the APIs.
+/// Declares an enum whose variants each have a numeric tag for storage and a name for the APIs.
 macro_rules! named {
     ($(#[$meta:meta])* pub enum $name:ident {
         $($(#[$doc:meta])* $variant:ident = ($tag:literal, $text:literal),)+

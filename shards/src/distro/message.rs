@@ -43,7 +43,6 @@ pub fn encode(mut packed: Vec<Bytes>, digests: &[EncodedDigests]) -> Bytes {
     message.into()
 }
 
-/// Decodes a message into its items and digests; `None` if it is truncated.
 pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     let items = item::unpack(&mut message)?;
     let Ok(first) = message.try_get_u16_le() else { return Some((items, None)) };
@@ -114,19 +113,19 @@ impl SyncResponse {
 #[derive(Debug, PartialEq, Eq)]
 pub struct PolledPage {
     pub slots: SlotRange,
-    /// All publications of the responder's own clients in these slots.
+    /// All instances that the responding node's own clients have published in these slots.
     pub items: Items,
 }
 
 impl PolledPage {
-    /// The tag byte of a polled page. The other responses start with 0, 1 or 2.
+    /// The first byte of an encoded `PolledPage`. Other responses start with 0, 1 or 2.
     const TAG: u8 = 3;
 
     pub fn encode(&self) -> Bytes {
         [vec![Self::TAG], self.slots.encode(), item::pack(&self.items)].concat().into()
     }
 
-    /// Decodes a page; `None` for any other response.
+    /// Decodes a peer's response as a page of replicated slots; `None` for any other response.
     pub fn decode(response: &Bytes) -> Option<Self> {
         let (&Self::TAG, rest) = response.split_first()? else { return None };
         let slots = SlotRange::decode(rest)?;

@@ -16,10 +16,9 @@ use crate::message::CoreRequest;
 use crate::message::effect::Effect;
 use std::collections::VecDeque;
 
-/// An empty queue frees its buffer if the capacity exceeds this many entries.
+/// An empty queue frees its buffer if the buffer's capacity exceeds this many entries.
 const IDLE_CAPACITY_MAX: usize = 64;
 
-/// One core's outgoing requests to the other cores, in flight and queued.
 #[derive(Debug)]
 pub struct CoreQueues {
     core: Core,
@@ -29,7 +28,7 @@ pub struct CoreQueues {
     queued: usize,
     /// For each destination core, the number of queued requests that are optional.
     optional: Vec<u32>,
-    /// Enables [`crate::settings::PlantedBug::WaitingIsOvertaken`].
+    /// Enables the test-only bug [`crate::settings::PlantedBug::WaitingIsOvertaken`].
     has_reordering_bug: bool,
 }
 
@@ -53,7 +52,7 @@ impl CoreQueues {
         }
     }
 
-    /// Enables the injected bug [`crate::settings::PlantedBug::WaitingIsOvertaken`].
+    /// For simulation tests: enables the bug [`crate::settings::PlantedBug::WaitingIsOvertaken`].
     pub fn with_reordering_bug(self, has_reordering_bug: bool) -> Self {
         Self { has_reordering_bug, ..self }
     }
@@ -117,7 +116,7 @@ impl CoreQueues {
         }
     }
 
-    /// Counts a request from this core's `OwnerState` (`CoreRequest::UpdateName`) as in flight.
+    /// Counts a `CoreRequest::UpdateName` sent by this core's `OwnerState` as in flight.
     pub fn count_owner_request(&mut self, to: Owner) {
         if to.0 != self.core {
             self.in_flight[usize::from(to.0.0)] += 1;

@@ -34,15 +34,15 @@ pub(crate) type Outcome = Result<Option<Body>, GrpcRejection>;
 pub(crate) struct UnaryCall<'a> {
     pub waiter: Waiter,
     pub kind: Kind,
-    /// The header `Vipserver-Tag`.
+    /// The config tag that the client sent in the `Vipserver-Tag` header.
     pub tag: Option<&'a str>,
-    /// The authenticated user of a persistent write or service list; empty without authentication.
+    /// The authenticated user if the request is a persistent write or lists services; else empty.
     pub author: &'a str,
 }
 
 /// A unary request type. No method has a default, so that a new type cannot omit one by mistake.
 pub(crate) trait UnaryRequest {
-    /// The required permission (`grpc-protocol.md` 9.1, 11), if any.
+    /// The permission that the request requires (`grpc-protocol.md` 9.1, 11), if any.
     fn permission(&self) -> Option<(Action, Resource<'_>)>;
 
     fn creates_subscription(&self) -> bool;
@@ -69,10 +69,8 @@ pub(crate) fn handler<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
     }
 }
 
-/// The permission that a request needs; `None` if it needs none.
-///
-/// For a batch listen, this covers only the first context. All contexts are checked by
-/// [`config_batch_listen::retain_allowed`].
+/// The permission that a request needs, if any. For a batch listen, this covers only the first
+/// config; [`config_batch_listen::retain_allowed`] checks all of them.
 pub fn permission<'r>(request: &'r Request<'_>) -> Option<(Action, Resource<'r>)> {
     handler(request).permission()
 }

@@ -9,20 +9,18 @@ use nacre_proto::link::ConnectionSetupRequest;
 pub struct ClientProfile {
     pub client_version: Box<str>,
     pub tenant: Box<str>,
-    /// Label `AppName`, `-` if absent.
+    /// The client's application name, from its `AppName` label; `-` if absent.
     pub app: Box<str>,
     pub source: ClientSource,
     pub module: Module,
     /// The labels as sent, truncated to [`PROFILE_BYTES_MAX`].
     pub labels: Box<[(Box<str>, Box<str>)]>,
-    /// The client's ability table; `None` if it sent none.
     pub abilities: Option<Abilities>,
 }
 
-/// Ability names, each with a flag that is true if the client supports it.
 pub type Abilities = Box<[(Box<str>, bool)]>;
 
-/// The setup's `source` label: the kind of peer.
+/// The kind of client, from the `source` label of its connection setup.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum ClientSource {
     Sdk,
@@ -32,7 +30,7 @@ pub enum ClientSource {
     Other,
 }
 
-/// The setup's `module` label. Identifies naming clients, and labels the metrics.
+/// The client type, from the `module` label of its connection setup. Also labels the metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum Module {
     Naming,
@@ -48,7 +46,7 @@ impl Module {
     pub const ALL: [Module; 5] =
         [Module::Naming, Module::Config, Module::Lock, Module::Ai, Module::Other];
 
-    /// The name in the metrics.
+    /// The module's label value in metrics.
     pub fn name(self) -> &'static str {
         match self {
             Module::Naming => "naming",

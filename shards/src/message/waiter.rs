@@ -3,16 +3,16 @@
 use crate::key::{ConnKey, Home};
 use std::num::NonZeroU32;
 
-/// The origin of a proposal, which determines the type of the response.
+/// The kind of request that caused a Raft proposal, which determines the type of the response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     /// A config publish; the response is `ConfigPublishResponse`.
     Publish,
     /// A config removal; the response is `ConfigRemoveResponse`.
     Remove,
-    /// `InstanceResponse` of a persistent registration.
+    /// A persistent instance's registration; the response is `InstanceResponse`.
     Register,
-    /// `InstanceResponse` of a persistent deregistration.
+    /// A persistent instance's deregistration; the response is `InstanceResponse`.
     Deregister,
     /// A proposal by the cleanup of unused services or by a health check. No response is sent.
     Maintenance,
@@ -31,18 +31,17 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    /// Creates the waiter of an HTTP API call. The response to any core request then becomes an
+    /// Creates the waiter of an HTTP API call. A core's response to it is delivered as an
     /// [`crate::message::effect::Effect::ApiReply`], with an encoded body as `CallResult::Body`.
     pub const fn for_ticket(home: Home, ticket: u32) -> Self {
         Self { conn: ConnKey::from_ticket(home, ticket), stream: 1 }
     }
 
-    /// Creates the waiter of a core's [verification round](crate::home::config::verify).
+    /// Creates the waiter for a [check that this node is current](crate::home::config::verify).
     pub const fn for_verification(home: Home) -> Self {
         Self { conn: ConnKey::from_ticket(home, 0), stream: 2 }
     }
 
-    /// Creates a waiter for a connection's request that needs no response, such as a cleanup.
     pub const fn without_response(conn: ConnKey) -> Self {
         Self { conn, stream: 0 }
     }
@@ -52,7 +51,6 @@ impl Waiter {
         Self::without_response(ConnKey::from_ticket(home, 0))
     }
 
-    /// The stream that receives the response; `None` if no response is sent.
     pub const fn response_stream(self) -> Option<NonZeroU32> {
         NonZeroU32::new(self.stream)
     }

@@ -108,7 +108,7 @@ pub fn is_blank(text: &str) -> bool {
 }
 
 pub fn is_longer_than(text: &str, units_max: usize) -> bool {
-    // A UTF-16 unit is at least one byte of UTF-8.
+    // The byte length is a cheap first test: it is never less than the number of UTF-16 units.
     text.len() > units_max && text.encode_utf16().count() > units_max
 }
 
@@ -134,7 +134,7 @@ fn is_valid_ip(text: &str) -> bool {
         || !text.chars().any(|char| is_chinese(char) || is_java_space(char))
 }
 
-/// The fast path for nearly all names. The loop has no early exit, so that it is vectorized.
+/// The fast path of name validation. The loop has no early exit, so that it is vectorized.
 fn is_printable_ascii_without_at(text: &str) -> bool {
     text.bytes().fold(true, |all, byte| all & byte.is_ascii_graphic() & (byte != b'@'))
 }
@@ -164,12 +164,12 @@ fn is_java_space(char: char) -> bool {
     matches!(char, ' ' | '\t' | '\n' | '\u{b}' | '\u{c}' | '\r')
 }
 
-/// Matches the line terminators that Java's regex `.` excludes.
+/// Whether `char` is a line terminator, which `.` does not match in a Java regex.
 fn is_line_end(char: char) -> bool {
     matches!(char, '\n' | '\r' | '\u{85}' | '\u{2028}' | '\u{2029}')
 }
 
-/// Returns true if the non-blank keys and values together exceed the limit.
+/// Whether the metadata's non-blank keys and values together exceed `units_max` UTF-16 units.
 fn is_metadata_oversized(metadata: &Pairs<'_>, units_max: usize) -> bool {
     let bytes: usize = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
     if bytes <= units_max {
@@ -286,7 +286,6 @@ mod tests {
             assert_eq!(error_text(params_with(name, &at_limit)), None);
             assert_eq!(error_text(params_with(name, &over)), Some(too_long_message(name, *max)));
         }
-        // Each emoji is two UTF-16 units.
         let emojis = "😀".repeat(257);
         let input = Params { service: Some(&emojis), ..Params::default() };
         assert_eq!(error_text(input), Some(too_long_message("serviceName", 512)));

@@ -23,7 +23,7 @@ pub struct Environment {
     pub reachability: Reachability,
     /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
     pub stalled_ms: u64,
-    /// `cacheMillis` from the settings; a switch may override it.
+    /// The configured `cacheMillis` for instance lists. A runtime switch may override it.
     configured_cache_ms: u64,
 }
 
@@ -46,7 +46,7 @@ impl Environment {
         ViewContext { cache_ms: self.rules.cache_ms, hasher: &self.hasher }
     }
 
-    /// Running time of the process, ms: the time since the start without stalls.
+    /// Milliseconds since the process started, excluding the time during which it was stalled.
     pub fn run_time_ms(&self, now: Now) -> u64 {
         now.tick_ms.saturating_sub(self.stalled_ms)
     }
@@ -66,8 +66,8 @@ impl Environment {
         self.tables.switches().load().health_check_enabled
     }
 
-    /// The heartbeat interval returned to a client. Its metadata takes precedence over the switch,
-    /// but Nacos' default value in the metadata counts as not set.
+    /// The heartbeat interval to return to a client: `interval_ms` from the instance's metadata,
+    /// unless that is Nacos' default value, in which case the server-wide switch applies.
     pub fn heartbeat_interval(&self, interval_ms: u32) -> u32 {
         if i64::from(interval_ms) != HeartbeatTimes::DEFAULT.interval_ms {
             return interval_ms;
@@ -76,7 +76,7 @@ impl Environment {
         u32::try_from(switched).unwrap_or(u32::MAX)
     }
 
-    /// Applies the switches that override settings. Called on every tick.
+    /// Applies the operator's runtime switches that override settings. Called on every tick.
     pub fn apply_switches(&mut self) {
         let switches = self.tables.switches().load();
         let switched = switches.push_cache_ms.and_then(|cache_ms| u64::try_from(cache_ms).ok());

@@ -1,5 +1,5 @@
-//! Long polls for changes of the service names that this core lists. A reader only learns that
-//! something changed, and reads the names again.
+//! Long polls for changes of the service names that this core lists. The reply only reports that
+//! something changed, so the polling core must then read the names again.
 
 use crate::key::{Core, Home};
 use crate::limits::LIST_HOLD_MS;
@@ -10,10 +10,10 @@ use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::time::Now;
 
-/// The pending long polls, at most one from each core.
+/// The pending long polls for service list changes, at most one from each core.
 #[derive(Debug, Default)]
 pub struct ListReaders {
-    /// Sequence number of the latest change.
+    /// Sequence number of the latest change to the service list.
     latest: u64,
     pending_reads: Vec<PendingRead>,
     /// True if a pending read may be ready to complete.
@@ -24,18 +24,17 @@ pub struct ListReaders {
 struct PendingRead {
     from: Core,
     waiter: Waiter,
-    /// Monotonic time at which the read times out.
     until_ms: u64,
 }
 
 impl ListReaders {
-    /// Records that a name was added or removed, or that a service became empty or non-empty.
+    /// Records that the service list changed: a service was added, removed, emptied or refilled.
     pub fn record_change(&mut self) {
         self.latest += 1;
         self.mark_complete(|_| true);
     }
 
-    /// Returns the latest change number if it differs from `after`; otherwise holds the request.
+    /// Returns the latest change number, or holds the long poll if that number equals `after`.
     fn read(
         &mut self,
         now_ms: u64,
@@ -50,7 +49,7 @@ impl ListReaders {
         None
     }
 
-    /// Cancels a read. It completes immediately, since every request needs a reply.
+    /// Cancels a long poll by completing it immediately, since every request needs a reply.
     fn cancel(&mut self, waiter: Waiter) {
         self.mark_complete(|pending| pending.waiter == waiter);
     }
@@ -65,7 +64,7 @@ impl ListReaders {
         self.is_due
     }
 
-    /// Removes the completed reads, and returns each with the latest change number.
+    /// Removes the completed long polls, and returns each with the latest change number.
     fn take_replies(&mut self, now_ms: u64) -> impl Iterator<Item = (Core, Waiter, u64)> {
         self.is_due = false;
         let latest = self.latest;
@@ -93,7 +92,6 @@ impl ListReaders {
         Some(change_reply(waiter, latest))
     }
 
-    /// Replies to readers that were waiting for a change.
     pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
         for (from, waiter, latest) in self.take_replies(now.tick_ms) {
             out.push(Effect::CoreReply {

@@ -1,4 +1,4 @@
-//! Nacos' read-only HTTP paths, and the status paths.
+//! The agent's HTTP server: Nacos' read-only paths, and the status paths.
 
 use super::{CLIENT_TIMEOUT, status, wait_for_value};
 use crate::context::Context;
@@ -121,7 +121,6 @@ fn has_local_host(request: &Request<Incoming>) -> bool {
 struct Query<'a>(HashMap<Cow<'a, str>, Cow<'a, str>>);
 
 impl Query<'_> {
-    /// Returns the value of the first of these parameters that is not empty.
     fn first_non_empty(&self, names: &[&str]) -> Option<&str> {
         names.iter().filter_map(|name| self.0.get(*name)).map(|it| &**it).find(|it| !it.is_empty())
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 pub struct Service {
     pub key: Key,
-    /// An empty `ip` means the local address of the connection to the server.
+    /// The instance to register. An empty `ip` means the local address of the server connection.
     pub instance: Instance,
     pub lease: Duration,
     pub check: Check,
@@ -61,7 +61,7 @@ impl Service {
         })
     }
 
-    /// The name in logs and in the status.
+    /// The service's name in logs and in the agent's status output.
     pub fn label(&self) -> String {
         format!("{}:{}", self.key, self.instance.port)
     }

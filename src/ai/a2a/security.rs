@@ -69,7 +69,7 @@ fn fill_in_requirements(owner: &mut Value) {
             required_scopes(requirement).map(|(name, list)| (name, json!({"list": list})));
         json!({"schemes": schemes.collect::<Value>()})
     };
-    // Drafts of A2A 1.0 put the 1.0 format in `security`, where no client can parse it. Rewrite it.
+    // A2A 1.0 drafts put the 1.0 format in `security`, which clients cannot parse. Convert it.
     let declared = owner["security"].as_array().or(owner["securityRequirements"].as_array());
     let Some(declared) = declared else { return };
     let (old, new) = (declared.iter().map(to_old).collect(), declared.iter().map(to_new).collect());

@@ -61,7 +61,6 @@ fn version_summary(record: &Record, version: &Version) -> Value {
     })
 }
 
-/// Summaries of all versions, newest first.
 fn version_summaries(record: &Record) -> Vec<Value> {
     record.versions.iter().rev().map(|version| version_summary(record, version)).collect()
 }

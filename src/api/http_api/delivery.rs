@@ -12,18 +12,17 @@ use nacre_shards::message::inspection::{
 use nacre_shards::validate::call::validated_key;
 use serde_json::{Value, json};
 
-/// Maximum number of clients listed; all are counted.
+/// The maximum number of clients listed in a delivery report. The counts include all clients.
 const ROWS_MAX: usize = 100;
 
-/// The delivery status of one config or service among this node's clients.
 #[derive(Default)]
 struct DeliveryReport {
     clients: usize,
     up_to_date: usize,
     slowest_ms: u64,
     long_polls: usize,
-    /// The config's MD5 on this node, or empty if it does not exist. Reveals a lagging follower,
-    /// whose listeners only appear to be up to date.
+    /// The config's MD5 on this node, or empty if it does not exist. It reveals a lagging node,
+    /// whose listeners match that node's stale content and so appear to be up to date.
     md5: Option<String>,
     /// Outdated clients, which are listed first.
     outdated: Vec<Value>,
@@ -44,7 +43,7 @@ pub(super) async fn local_config_delivery(api: &Api, key: ConfigKey) -> Outcome 
 pub(super) async fn get_service_delivery(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.service_name()?;
     let key = validated_key(&name, false)?;
-    // Rejects invalid names and unknown services.
+    // Called only to reject invalid names and unknown services.
     api.call_shard(Call::Service { name, with_instances: false }).await?;
     query_delivery(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
         .await

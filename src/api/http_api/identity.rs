@@ -23,20 +23,19 @@ use serde_json::{Value, json};
 
 const PAGE_ENTRIES_MAX: usize = 1_000;
 
-/// The response to a denied request, in the format of Nacos' web framework.
 pub(super) fn denial_reply(denial: Denial, path: &str) -> Reply {
     let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
     response::framework_error(status, denial.text(), path)
 }
 
-/// Issues a token for a name and password, or for a valid token.
+/// Issues an access token in exchange for a user name and password, or for a valid token.
 pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     let credentials = input.credentials();
     let issue = async || api.authenticator.login(&credentials, input.source).await;
     let mut login = issue().await.map_err(denial_to_error)?;
     if !login.is_stored && api.authenticator.is_ldap_user(&login.user) {
         create_ldap_user(api, &login.user).await;
-        // Log in again to bind the token to the new user row. The password is cached by now.
+        // Log in again, with the password now cached, to bind the token to the new user row.
         login = issue().await.map_err(denial_to_error)?;
         if !login.is_stored {
             check_case_conflict(api, &login.user)?;
@@ -45,8 +44,8 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(login_reply(&login))
 }
 
-/// Rejects an LDAP user whose row could not be created because the database ignores case in user
-/// names. Such a user could never be given a role.
+/// Rejects an LDAP user whose name differs from an existing one only in case. A case-insensitive
+/// database cannot store both, so the new user could never be given a role.
 fn check_case_conflict(api: &Api, user: &str) -> Result<(), CallError> {
     let (all, lower) = (api.authenticator.identities().load_full(), user.to_lowercase());
     let Some((other, _)) =
@@ -61,7 +60,6 @@ fn check_case_conflict(api: &Api, user: &str) -> Result<(), CallError> {
     Err(CallError::new(ErrorKind::from_http_status(403), Code::AccessDenied, text))
 }
 
-/// Builds the response to a login, in Nacos' format.
 pub(super) fn login_reply(login: &Login) -> Reply {
     let body = json!({
         "accessToken": login.token,
@@ -76,8 +74,7 @@ pub(super) fn login_reply(login: &Login) -> Reply {
     reply
 }
 
-/// Creates a local user at an LDAP user's first login, without password and roles, so that an
-/// administrator can assign roles.
+/// Adds a local user without password or roles at first LDAP login, so that roles can be assigned.
 async fn create_ldap_user(api: &Api, user: &str) {
     // No password matches this hash. It is random so that a deleted user's tokens stay revoked.
     let placeholder = format!("!{:032x}", rand::random::<u128>());
@@ -107,7 +104,7 @@ pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> 
         None => password::generate(),
     };
     let hash = hash_password(api, &chosen).await?;
-    // Check after hashing, because the users may have changed while the hash was queued.
+    // Check after hashing the password, because the users may have changed in the meantime.
     let all = api.authenticator.identities().load_full();
     if !has_token && !all.has_administrator() && all.user(FIRST_ADMINISTRATOR).is_some() {
         let text = "user nacos already exists; to replace its password and make it the \

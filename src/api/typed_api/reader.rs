@@ -16,9 +16,9 @@ pub struct StreamAccess {
     authenticator: Authenticator,
     metadata: CallMetadata,
     peer: IpAddr,
-    /// `None` for an anonymous reader, and if client authentication is off.
+    /// The authenticated user; `None` for an anonymous reader or if client authentication is off.
     user: Option<Subject>,
-    /// The epoch of the permissions at the last check.
+    /// The version of the user and permission tables at the last check.
     epoch: u64,
     /// The namespaces that the policy service allowed when the stream began.
     namespace_access: NamespaceAccess,
@@ -27,7 +27,6 @@ pub struct StreamAccess {
 }
 
 impl StreamAccess {
-    /// Authenticates the client of a stream, if authentication is required.
     pub async fn new(
         authenticator: &Authenticator,
         metadata: CallMetadata,
@@ -36,7 +35,7 @@ impl StreamAccess {
         Self::open(authenticator, metadata, peer, None).await
     }
 
-    /// A reader without credentials, limited to `namespaces`. The policy service may deny it.
+    /// Creates access without credentials, limited to `namespaces`. The policy service may deny it.
     pub async fn anonymous(
         authenticator: &Authenticator,
         peer: IpAddr,
@@ -87,12 +86,11 @@ impl StreamAccess {
         Ok(self.authenticator.verify_credentials(&self.credentials(), self.peer).await?)
     }
 
-    /// Whether permissions and the scopes of AI resources apply.
+    /// Whether client authentication is on, so that permissions and AI resource privacy apply.
     pub fn is_restricted(&self) -> bool {
         self.authenticator.is_enabled_for(Scope::Clients)
     }
 
-    /// Fails when the user is revoked; never completes otherwise.
     pub async fn until_revoked<T>(&self) -> Result<T, RpcError> {
         Err(self.authenticator.wait_until_revoked(self.user.as_ref()).await.into())
     }

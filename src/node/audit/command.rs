@@ -39,7 +39,7 @@ impl AuditedChange {
         }
     }
 
-    /// Describes a command's changes: none for housekeeping; for a batch, itself and each write.
+    /// Returns a command's audit entries: none for housekeeping, and extra ones per batched write.
     pub fn from_command(command: &[u8]) -> Vec<Self> {
         let all = match Command::decode(command) {
             Ok(command @ Command::Batch(batch)) => {
@@ -103,7 +103,7 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
         Command::Sharing { request } => describe_sharing(sharing::decode(request).ok()?),
         Command::Identity(change) => describe_identity(change)?,
         Command::Naming(change) => describe_naming(change)?,
-        // Skip the server's credential baselines, which are derived from password hashes.
+        // Do not audit the stored credential baselines: they are derived from password hashes.
         Command::SetSwitch { entry: BASELINES_ENTRY, .. } => return None,
         Command::SetSwitch { entry, value } => {
             ("switch.set", format!("switch/{entry}"), format!("value={value}"))

@@ -30,9 +30,8 @@ pub struct LocalNode {
     pub list_checksum: u64,
     /// The node and cluster IDs. Set once the node belongs to a Raft group.
     pub identity: Cell<Option<Identity>>,
-    /// When the grace period for clients of the previous run to reconnect ends.
+    /// The end of the grace period in which clients may reconnect after this node's restart.
     pub grace_ends_at: Instant,
-    /// The most recent count of connected clients.
     pub clients: Cell<u64>,
     pub is_serving: Cell<bool>,
     /// The replicated cluster version. Peers that do not support it are rejected.
@@ -40,7 +39,7 @@ pub struct LocalNode {
     pub view: RefCell<ClusterView>,
 }
 
-/// A node's view of its cluster. Nodes of version 1 send none.
+/// A node's view of its cluster. Nodes on cluster version 1 do not send one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterView {
     /// The address of the leader, if the node is in contact with one.
@@ -50,26 +49,24 @@ pub struct ClusterView {
     pub is_ready: bool,
     pub applied: u64,
     pub voters: u16,
-    /// Log index of the node's current membership entry.
     pub membership_index: u64,
-    /// The address of the node that should bootstrap. Set only while this node is empty and may
-    /// take part in a bootstrap.
+    /// The address of the node that, in this node's view, should bootstrap the cluster. Set only
+    /// while this node has no data and may take part in a bootstrap.
     pub nominee: Option<String>,
-    /// The node has data, and has no identity only because it is still loading it.
+    /// True if the node has data but is still loading it, so it cannot report its identity yet.
     pub is_loading: bool,
-    /// The node lists the instances of its last run, whose clients may not have reconnected yet.
+    /// True if the node lists instances from before its restart, whose clients may yet reconnect.
     pub awaits_clients: bool,
-    /// The node's memory limit in bytes, less any unusual overhead; 0 if it is not known yet.
+    /// The node's memory limit in bytes, reduced if its overhead is unusually high; 0 if unknown.
     pub memory_limit: u64,
     pub function_mode: FunctionMode,
-    /// The node's assessment of its instance lists. `None` from releases before 0.2.0, and until
-    /// the node has joined.
+    /// The node's report on how complete its instance lists are. `None` until the node has joined,
+    /// and from releases before 0.2.0.
     pub report: Option<AssessmentReport>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
-    /// The highest cluster version that the node supports.
     pub version: u16,
     pub address: String,
     pub incarnation: u64,
@@ -162,7 +159,6 @@ impl Hello {
         if self.version == 1 { self.is_serving } else { self.view.leader.is_some() }
     }
 
-    /// Whether the node's cluster has a leader and more than one voter.
     pub fn has_formed_quorum(&self) -> bool {
         self.has_quorum() && (self.version == 1 || self.view.voters > 1)
     }
@@ -171,8 +167,8 @@ impl Hello {
         if self.version == 1 { self.is_serving } else { self.view.is_ready }
     }
 
-    /// Whether rebalancing may send clients to the node. One that has just started is still
-    /// gaining clients, and one without a quorum or complete lists is shedding them.
+    /// Whether rebalancing may send clients to the node. A node that has just started is still
+    /// gaining clients, and one without a quorum or complete instance lists is shedding them.
     pub fn is_balancing_target(&self) -> bool {
         let report = self.view.report.as_ref();
         self.is_settled && report.is_none_or(|report| report.lists == ListState::Complete)
@@ -223,7 +219,7 @@ impl Hello {
             take_text(&mut bytes)?;
             bytes.try_get_u64_le().map_err(truncated)?;
         }
-        // Hellos from the oldest releases end here.
+        // Hello messages from the oldest releases end here and lack the following fields.
         let (is_settled, clients) = match bytes.is_empty() {
             true => (false, 0),
             false => (
@@ -231,7 +227,7 @@ impl Hello {
                 bytes.try_get_u64_le().map_err(truncated)?,
             ),
         };
-        // Hellos from releases without `is_serving` end here.
+        // Hello messages from releases that predate `is_serving` end here.
         let serves = bytes.try_get_u8().is_ok_and(|serves| serves != 0);
         let view = if bytes.is_empty() {
             ClusterView::default()
@@ -292,7 +288,7 @@ impl ClusterView {
             is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
             awaits_clients: bytes.try_get_u8().map_err(truncated)? != 0,
             memory_limit: bytes.try_get_u64_le().map_err(truncated)?,
-            // A node that sends no mode serves both modules.
+            // A node that sends no function mode serves both the config and the naming module.
             function_mode: bytes.try_get_u8().map(FunctionMode::from_bits).unwrap_or_default(),
             report: (!bytes.is_empty())
                 .then(|| decode_report(bytes))
@@ -382,7 +378,7 @@ pub(super) mod tests {
         assert_eq!(error, HelloError::Magic);
     }
 
-    /// Fixtures of the wire format; see the README of this directory.
+    /// Decodes fixed bytes, to detect a change of the wire format; see this directory's README.
     #[test]
     fn version_1_and_version_2_hellos_are_decoded() {
         let head = |version: u8| {

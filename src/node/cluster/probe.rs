@@ -11,18 +11,16 @@ use std::io::ErrorKind;
 use std::rc::{Rc, Weak};
 use std::time::Instant;
 
-/// The result of the last probe of one address.
 #[derive(Debug, Clone)]
 pub struct ProbeObservation {
     pub outcome: PeerProbeOutcome,
     pub probed_at: Instant,
-    /// When the peer's current incarnation first responded, or the current kind of failure began.
+    /// When the peer first responded after its latest start, or when the current failure began.
     pub since: Instant,
 }
 
 #[derive(Debug, Clone)]
 pub enum PeerProbeOutcome {
-    /// The first probe has not finished.
     Pending,
     /// The node responded. It may belong to another cluster.
     Responded(Box<Hello>),
@@ -56,7 +54,7 @@ impl Prober {
         Rc::new(Self { local, links, targets: RefCell::default() })
     }
 
-    /// Sets the addresses to probe. This node's own is skipped.
+    /// Sets the addresses to probe. This node's own address is skipped.
     pub fn set_targets(&self, addresses: impl IntoIterator<Item = String>) {
         let addresses: BTreeSet<String> =
             addresses.into_iter().filter(|address| *address != self.local.address).collect();

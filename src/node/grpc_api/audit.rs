@@ -11,7 +11,7 @@ use nacre_shards::message::Message;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// Builds the audit request for a payload that was translated to `message`. Returns `None` for
+/// Builds the audit context for a gRPC payload that was parsed as `message`. Returns `None` for
 /// reads, and for permitted writes of state that ends with the connection.
 #[inline]
 pub fn request(
@@ -55,8 +55,7 @@ fn describe_request(
             (request.kind(), Some(request), author.as_deref().unwrap_or_default().to_owned(), None)
         }
         Message::Denied { kind, denial, .. } => {
-            // A large body is parsed only for an authenticated user, and only if memory can be
-            // reserved.
+            // Parse a large denied body only for an authenticated user, and if memory is available.
             let is_small = view.body.len() <= heap::UNCHECKED_BYTES;
             let bytes = if is_small { 0 } else { kind.max_parse_allocation(view.body) };
             let may_parse = is_small || *denial == Denial::Forbidden;

@@ -36,7 +36,6 @@ pub async fn hash_content(request: &mut Request) {
 }
 
 impl PluginSettings {
-    /// Checks the content's format, encrypts it if the dataId selects encryption, and hashes it.
     pub async fn prepare(&self, tables: &Tables, request: &mut Request) -> Result<(), CallError> {
         let has_key =
             request.addition.get(DATA_KEY_FIELD).is_some_and(|key| !key.trim().is_empty());
@@ -51,8 +50,8 @@ impl PluginSettings {
         Ok(())
     }
 
-    /// Runs [`Self::prepare`] on each publish of a batch. As for a single write, the
-    /// expected MD5 of an encrypted config may be that of its plaintext.
+    /// Runs [`Self::prepare`] on each publish of a batch. As in a single write, a client may give
+    /// the plaintext's MD5 as the expected MD5 of an encrypted config.
     pub async fn prepare_batch(
         &self,
         tables: &Tables,
@@ -95,8 +94,7 @@ impl PluginSettings {
     }
 }
 
-/// Encrypts the content if the dataId selects encryption. Uses a background job if the new or the
-/// stored content is large.
+/// Encrypts the content if its dataId asks for it, in a job if the new or stored content is large.
 async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError> {
     /// Memory needed, in multiples of the content size: 1 for the ciphertext, 2 for its hex form.
     const CIPHERTEXT_COPIES: usize = 3;
@@ -113,7 +111,7 @@ async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError
     if bytes <= heap::UNCHECKED_BYTES {
         return encrypt_content(entry.as_deref(), request);
     }
-    // Move only the content into the job: a batch's error message needs the request's name.
+    // Move the content and clone the rest, because a batch's error message needs the config's name.
     let content = request.content.take();
     let mut owned = Request { content, ..request.clone() };
     let job = move || {

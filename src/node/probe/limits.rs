@@ -13,7 +13,7 @@ pub const GRPC_MS: u64 = 5_000;
 /// Timeout of a database check after connecting: 500 ms each for login and command, as in Nacos.
 pub const QUERY_MS: u64 = 1_000;
 
-/// Maximum bytes read from a database. A longer result set passes the check.
+/// Maximum bytes that a database health check reads. A longer result set counts as healthy.
 pub const QUERY_RESPONSE_BYTES_MAX: usize = 64 * 1024;
 
 /// Maximum bytes read of a gRPC response. A typical one has a few hundred.

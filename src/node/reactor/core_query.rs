@@ -32,7 +32,6 @@ impl CoreQuery {
         self.map
     }
 
-    /// Queries one core; `None` on timeout.
     pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
         let call = Call::Inspection { core, query: Box::new(inspection) };
         let response = async { Some(self.shard_client.call(call).await) };
@@ -46,7 +45,7 @@ impl CoreQuery {
         }
     }
 
-    /// Sums the counters of all cores, in the order of the query. Cores that time out are skipped.
+    /// Sums, element by element, the counters that each core returns. Skips cores that time out.
     pub async fn sum(&self, len: usize, inspection: impl Fn() -> Inspection) -> Vec<u64> {
         let mut sums = vec![0; len];
         for core in self.cores() {

@@ -5,8 +5,7 @@ use nacre_transport::tls;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Node-wide state shared by all cores. The connection count uses relaxed ordering, because no
-/// other data depends on it.
+/// State shared by all cores. The connection count is `Relaxed`, since no other data depends on it.
 #[derive(Debug)]
 pub struct NodeState {
     pub cores: u16,

@@ -48,7 +48,7 @@ struct PendingCall {
     ticket: u32,
     reply: Option<CallResult>,
     waker: Option<Waker>,
-    /// Callback that receives the reply instead of a task.
+    /// A callback that receives the reply, if no task awaits it.
     then: Option<Box<dyn FnOnce(CallResult)>>,
 }
 
@@ -86,7 +86,7 @@ impl ShardClient {
         self.start_call(call, Some(Box::new(cancel)))
     }
 
-    /// Like [`ShardClient::call`], but passes the reply to `then`, which is cheaper than a task.
+    /// Like [`ShardClient::call`], but passes the reply to `then`. This avoids spawning a task.
     pub fn call_with_callback(&self, call: Call, then: impl FnOnce(CallResult) + 'static) {
         let Some(ticket) = self.allocate_ticket() else { return then(busy_result()) };
         self.0.inner.borrow_mut().pending[ticket_index(ticket)].then = Some(Box::new(then));
@@ -176,7 +176,7 @@ pub struct ReplyFuture<'a> {
     shard_client: &'a ShardClient,
     /// The call's ticket; `None` if the in-flight limit was reached.
     ticket: Option<u32>,
-    /// Sent to the shard if the future is dropped before the reply.
+    /// The cancellation that is sent to the shard if the future is dropped before the reply.
     cancel: Option<Box<Call>>,
 }
 
@@ -288,7 +288,7 @@ mod tests {
         let (ticket, _) = shard_client.take_call().expect("handed in");
         drop(future);
         assert_eq!(shard_client.take_call(), Some((ticket, call())), "the cancellation is queued");
-        // After a reply, read or not, dropping the future sends nothing.
+        // Once the reply has arrived, read or not, dropping the future sends no cancellation.
         for read in [false, true] {
             let mut future = Box::pin(shard_client.call_cancellable(call(), call()));
             assert!(block_on(poll_once(&mut future)).is_none());

@@ -1,4 +1,4 @@
-//! Limits of the socket engine, with their units and reasons.
+//! Limits and timeouts of the socket engine.
 
 /// Pending accepts per ring. They are one-shot, because multishot accepts do not report the peer's
 /// address; 64 of them took 100,000 connections in 3.8 s, as fast as multishot.
@@ -12,16 +12,16 @@ pub const OVERLOADED_ACCEPT_INTERVAL_MS: u64 = 25;
 /// use, so that no client hangs in the listen backlog.
 pub const REJECT_SLOTS: u32 = 64;
 
-/// Maximum slots of one ring. The kernel's table of cancellable requests has one bucket for each 32
-/// completion entries, 64 here: a cancel among 65,536 pending receives walks 1,024 entries; with a
-/// million it would walk 16,384.
+/// Maximum sockets per ring. To cancel a request, the kernel walks one of 64 hash buckets (one per
+/// 32 completion entries). That is 1,024 entries at this limit, but would be 16,384 with a million
+/// pending receives.
 pub const RING_SLOTS_MAX: u32 = 65_536;
 
-/// Maximum rings of one engine: 64 rings of the smallest usual `nofile` (20,000) exceed a million.
+/// Maximum rings per engine. With 20,000 files each (a low `nofile`), 64 hold a million sockets.
 pub const RINGS_MAX: usize = 64;
 
-/// Free slots tolerated below the highest used one before the kernel's slot search is restarted at
-/// the lowest. Large enough that a burst of disconnects does not trigger it.
+/// Free file slots tolerated below the highest used one before the kernel's search for a free slot
+/// is reset to the lowest. Large enough that a burst of disconnects does not cause a reset.
 pub const SLOT_GAP_MAX: u32 = 512;
 
 /// Submission queue entries of a ring. A full queue is submitted early; nothing is dropped.
@@ -33,7 +33,7 @@ pub const COMPLETIONS_MAX: u32 = 2_048;
 /// Completions copied out of a ring at a time (16 bytes each, on the stack).
 pub const COMPLETION_BATCH: usize = 64;
 
-/// Completions handled in one turn: a flood on the sockets must not starve other cores' messages.
+/// Completions handled per event-loop iteration, so that sockets cannot starve cross-core messages.
 pub const EVENTS_PER_TURN_MAX: usize = 1_024;
 
 /// Receive buffers per ring, a power of two. Buffers are returned within the batch that used them.
@@ -61,8 +61,8 @@ pub const KERNEL_UNSENT_BYTES_MAX: i32 = 64 * 1_024;
 /// Total capacity of the empty send buffers that a core pools for reuse. The rest are freed.
 pub const POOL_BYTES_MAX: usize = 512 * 1_024;
 
-/// Send buffers larger than this are freed, not pooled. The limit fits one turn's responses to a
-/// busy connection: a few lists of ten instances take 20 KiB.
+/// Send buffers larger than this are freed, not pooled. It fits a busy connection's responses in
+/// one event-loop iteration: a few lists of ten instances take 20 KiB.
 pub const POOLED_BUFFER_BYTES_MAX: usize = 64 * 1_024;
 
 /// Initial capacity of a send buffer, in bytes: most responses of a turn fit without growing.
@@ -77,8 +77,8 @@ pub const ACCEPT_RETRY_MS: u64 = 100;
 /// The listen backlog, in connections. The kernel caps it at `net.core.somaxconn`.
 pub const LISTEN_BACKLOG: i32 = 4_096;
 
-/// Milliseconds that a dropped engine waits for the kernel to release its buffers. After that the
-/// memory is leaked, because the kernel may still write to it.
+/// Milliseconds that dropping the engine waits for the kernel to release the I/O buffers. After
+/// that they are leaked, because the kernel may still write to them.
 pub const DROP_WAIT_MS: u64 = 2_000;
 
 const _: () = assert!(RECEIVE_BUFFERS.is_power_of_two());

@@ -9,10 +9,9 @@ use std::future::Future;
 use std::io;
 use std::time::{Duration, Instant};
 
-/// The simulated duration of one round of tasks, so that code that polls the clock terminates.
+/// The simulated duration of one round of tasks. Without it, code polling the clock would spin.
 const ROUND_DURATION: Duration = Duration::from_micros(1);
 
-/// Maximum duration of a simulated disk operation, ms.
 const DISK_MS_MAX: u64 = 4;
 
 struct Simulation {
@@ -40,7 +39,6 @@ pub fn run<T>(seed: u64, work: impl Future<Output = T>) -> io::Result<T> {
     super::run(work)
 }
 
-/// The simulated time; `None` on a thread without a simulation.
 pub fn now() -> Option<Instant> {
     // `try_with` fails during thread teardown.
     CURRENT.try_with(|it| it.borrow().as_ref().map(|it| it.now)).ok().flatten()
@@ -66,7 +64,6 @@ pub fn random() -> StdRng {
     })
 }
 
-/// Sleeps for the duration of a simulated disk operation.
 pub async fn simulate_disk_latency() {
     sleep(Duration::from_micros(random().random_range(0..=DISK_MS_MAX * 1_000))).await;
 }

@@ -14,13 +14,13 @@ pub fn use_built_in_name_services() {
     }
     let databases = [(c"hosts", c"files dns"), (c"passwd", c"files"), (c"services", c"files")];
     for (database, services) in databases {
-        // SAFETY: both are NUL-terminated strings, and glibc copies what it keeps. This runs before
-        // any name lookup.
+        // SAFETY: both arguments are NUL-terminated strings, and glibc copies what it keeps. This
+        // runs before any name lookup.
         unsafe { __nss_configure_lookup(database.as_ptr(), services.as_ptr()) };
     }
 }
 
-/// musl has only built-in lookups.
+/// Does nothing, because musl has only built-in name lookups.
 #[cfg(not(target_env = "gnu"))]
 pub fn use_built_in_name_services() {}
 

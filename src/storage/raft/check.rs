@@ -62,7 +62,7 @@ pub struct StateReport {
     pub bytes: u64,
     pub identity: Option<Identity>,
     pub head: state_file::CheckpointMeta,
-    /// Totals of the records that were read. The checkpoint's metadata has the expected totals.
+    /// Totals of the records actually read, to compare with those in the checkpoint's metadata.
     pub found: Totals,
 }
 
@@ -136,7 +136,7 @@ pub fn check_files(files: &dyn StoreFiles, depth: CheckDepth) -> std::io::Result
 fn open_uncached(files: &dyn StoreFiles, name: &str) -> std::io::Result<Box<dyn StorageBackend>> {
     let file = files.open(name)?;
     match sync_and_drop_cache(files, name, &*file) {
-        // A file system turns read-only after a disk error, when this check is needed most.
+        // Tolerate a read-only file system, since this check is needed most after a disk error.
         Err(error) if error.kind() == std::io::ErrorKind::ReadOnlyFilesystem => Ok(file),
         result => result.map(|()| file),
     }
@@ -167,7 +167,7 @@ fn check_file(
 
 fn open_state(overlay: Overlay, bytes: u64, depth: CheckDepth) -> Result<Database, FileError> {
     if bytes == 0 {
-        // redb would create a new database in an empty file.
+        // Reject an empty file, because redb would create a new database in it.
         return Err(FileError::Invalid(EMPTY_FILE_ERROR.to_owned()));
     }
     let mut builder = Builder::new();

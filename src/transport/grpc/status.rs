@@ -25,7 +25,6 @@ pub enum Status {
 }
 
 impl Status {
-    /// The numeric code as a decimal string.
     pub const fn code_str(self) -> &'static str {
         const TEXTS: [&str; 17] = [
             "0", "1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12", "13", "14", "15",

@@ -6,18 +6,17 @@
 
 use super::error::Reason;
 
-/// A category of frames that are cheap to send, and are therefore rate-limited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameClass {
     /// PING and SETTINGS: each requires an acknowledgement.
     Control,
     /// WINDOW_UPDATE, PRIORITY, GOAWAY, unknown frames and frames for closed streams.
     Idle,
-    /// RST_STREAM of the peer.
+    /// RST_STREAM frames sent by the peer.
     Reset,
     /// Streams that the server had to reset or refuse.
     Provoked,
-    /// Empty DATA without END_STREAM.
+    /// DATA frames that are empty and lack END_STREAM.
     EmptyData,
 }
 
@@ -39,7 +38,7 @@ const BUDGETS: [Budget; 5] = [
     Budget { burst: 1_000, per_second: 10, per_message: 1, reason: Reason::EmptyDataFlood },
 ];
 
-/// Minimum interval between refills, so that a busy connection rarely pays for the division.
+/// Minimum interval between token refills, so that a busy connection rarely has to compute one.
 const REFILL_STEP_MS: u32 = 100;
 
 #[derive(Debug, Clone, Copy)]

@@ -2,10 +2,9 @@
 
 use super::error::ErrorCode;
 
-/// The client connection preface, sent before the first frame.
 pub const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 pub const HEAD_BYTES: usize = 9;
-/// The maximum payload in both directions; the protocol's initial value, never raised.
+/// The maximum frame payload in both directions: HTTP/2's initial value, never raised.
 pub const FRAME_BYTES_MAX: usize = 16_384;
 
 pub const END_STREAM: u8 = 0x1;
@@ -31,7 +30,7 @@ pub enum FrameKind {
     GoAway = 0x7,
     WindowUpdate = 0x8,
     Continuation = 0x9,
-    /// Any other type; ignored.
+    /// Any other frame type. Such frames are ignored.
     Unknown = 0xff,
 }
 
@@ -55,16 +54,13 @@ impl FrameKind {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame {
-    /// The payload length.
     pub bytes: usize,
     pub kind: FrameKind,
     pub flags: u8,
-    /// The stream ID; 0 for the connection itself.
     pub stream: u32,
 }
 
 impl Frame {
-    /// Parses a frame header; `None` if fewer than [`HEAD_BYTES`] are available.
     pub fn parse(input: &[u8]) -> Option<Self> {
         let head = input.first_chunk::<HEAD_BYTES>()?;
         Some(Self {

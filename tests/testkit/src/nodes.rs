@@ -10,21 +10,19 @@ pub use crate::wait::WAIT;
 
 pub struct Nodes {
     pub nodes: Vec<Server>,
-    /// Directory with the cluster secret file.
     home: Directory,
     settings: Vec<String>,
     binary: PathBuf,
 }
 
 impl Nodes {
-    /// Starts a new cluster, and waits until each node serves.
     pub fn start(count: usize) -> Self {
         let mut nodes = Self::spawn(count);
         nodes.nodes.iter_mut().for_each(Server::wait_ready);
         nodes
     }
 
-    /// Like [`Nodes::start`], with extra `key=value` settings.
+    /// Starts a cluster of `count` nodes with extra `key=value` settings.
     pub fn start_with(count: usize, settings: &[&str]) -> Self {
         let settings = settings.iter().map(|setting| (*setting).to_owned()).collect();
         let mut nodes = Self::spawn_with(count, settings);
@@ -78,7 +76,7 @@ impl Nodes {
         Self { nodes, home, settings: Vec::new(), binary: binary() }
     }
 
-    /// Starts one more node without waiting. Returns its number.
+    /// Starts one more node without waiting until it is ready. Returns the node's index.
     pub fn spawn_another(&mut self) -> usize {
         let port = free_port();
         let mut ports: Vec<u16> = self.nodes.iter().map(Server::http_port).collect();
@@ -108,7 +106,6 @@ impl Nodes {
         client
     }
 
-    /// Publishes a config; returns whether that was acknowledged.
     pub fn publish(&self, node: usize, data_id: &str, content: &str) -> bool {
         let target = format!("/nacos/v1/cs/configs?dataId={data_id}&group=g&content={content}");
         let response = request(&self.nodes[node], "POST", &target).try_send();

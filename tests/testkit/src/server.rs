@@ -16,13 +16,13 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// Offset of the gRPC port from the HTTP port, as on every Nacos server.
+/// The gRPC port is the HTTP port plus this offset, as on every Nacos server.
 const GRPC_PORT_OFFSET: u16 = 1000;
 /// Ports for servers lie below the kernel's usual range for outgoing connections: a client that
 /// reconnects to a port in that range while no server listens may connect to itself.
 const PORT_FIRST: u16 = 12_000;
 const PORT_LAST: u16 = 31_000;
-/// HTTP ports per process. Every second one is skipped, since the peer port is the gRPC port + 1.
+/// HTTP ports per test process. Every second port is skipped: the peer port is the gRPC port + 1.
 const PORTS: u16 = GRPC_PORT_OFFSET / 2;
 /// Timeout for starting or stopping the server. It is generous and only guards against hangs.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
@@ -54,7 +54,6 @@ impl Server {
         Self::start_in(Directory::new("server"), arguments, &[])
     }
 
-    /// Starts the server in an existing directory, with extra environment variables.
     pub fn start_in(home: Directory, arguments: &[&str], environment: &[(&str, &str)]) -> Self {
         let arguments: Vec<String> = arguments.iter().map(|text| (*text).to_owned()).collect();
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -78,7 +77,6 @@ impl Server {
         Self { child, http_port, home, arguments, environment, binary }
     }
 
-    /// Removes a setting for the next starts.
     pub fn remove_setting(&mut self, key: &str) {
         let at = self
             .arguments
@@ -104,7 +102,6 @@ impl Server {
         self.child.wait().expect("reap the server");
     }
 
-    /// Restarts the server on the same ports and data after [`Server::kill`].
     pub fn start_again(&mut self) {
         self.respawn();
         self.wait_ready();
@@ -118,21 +115,19 @@ impl Server {
         self.arguments.extend(more.iter().map(|text| (*text).to_owned()));
     }
 
-    /// Restarts the server without waiting until it is ready.
     pub fn respawn(&mut self) {
         let (home, arguments) = (&self.home, &self.arguments);
         self.child =
             spawn_process(&self.binary, self.http_port, home, arguments, &self.environment);
     }
 
-    /// Sends SIGTERM, which begins a graceful shutdown, without waiting for the exit.
     pub fn send_sigterm(&self) {
         let pid = self.child.id().to_string();
         let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("run kill");
         assert!(sent.success(), "failed to send SIGTERM");
     }
 
-    /// The exit status; `None` if the server still runs after `timeout`.
+    /// Waits for the server to exit; `None` if it still runs after `timeout`.
     pub fn wait_exit(&mut self, timeout: Duration) -> Option<ExitStatus> {
         let deadline = Instant::now() + timeout;
         loop {
@@ -149,7 +144,6 @@ impl Server {
         self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")
     }
 
-    /// Runs a `nacre` command on the server's data directory.
     pub fn run_command(&self, arguments: &[&str]) -> Output {
         let data = self.home().join("data");
         Command::new(binary()).args(arguments).arg("--data").arg(data).output().expect("run nacre")
@@ -216,7 +210,6 @@ impl Server {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }
 
-    /// The last 40 lines of the server's output, for the report of a failed test.
     pub fn log_tail(&self) -> String {
         let log = self.log();
         let skip = log.lines().count().saturating_sub(40);
@@ -319,9 +312,8 @@ pub fn free_port() -> u16 {
     panic!("no free ports from {first}");
 }
 
-/// Checks whether a port is free by binding without listening. A process that another thread is
-/// spawning holds a copy of the socket until exec, and a listening copy would keep the server from
-/// binding.
+/// Checks whether a port is free by binding without listening. A child process that is being
+/// spawned holds a copy of the socket until exec, and a listening copy would block the server.
 fn is_free(port: u16) -> bool {
     let flags = SocketFlags::CLOEXEC;
     let probe =

@@ -8,29 +8,28 @@ use super::{Change, ChangeState, Reason};
 use crate::codec::fields::encoded;
 use std::collections::BTreeMap;
 
-/// The share of the selected listeners that must have the new content.
+/// The percentage of a rollout stage's selected listeners that must have the new content.
 const DELIVERED_PERCENT_MIN: u64 = 95;
 
-/// How much the instance loss ratio of the selected addresses may exceed that of the control group.
+/// How far the instance loss ratio of a rollout's selected clients may exceed that of the others.
 const LOSS_MARGIN: f64 = 0.2;
 
-/// How long instances must stay lost to cause a rollback. Longer than a client's reconnect.
+/// Instances must stay lost this long, longer than a client's reconnect, to cause a rollback.
 const LOSS_CONFIRMATION_MS: u64 = 5_000;
 
-/// Accumulated loss time decays this many times slower than it grows, to detect crash loops.
+/// The instance-loss timer runs down this many times slower than up, so crash loops add up.
 const LOSS_DECAY: u64 = 10;
 
-/// How long a gate must fail before the rollout is paused.
+/// How long a health gate must keep failing before the rollout is paused.
 const PAUSE_AFTER_MS: u64 = 10_000;
 
-/// The time that clients have to listen again after a node failure or an election.
+/// The time that clients get to resume listening after a node failure or a leader election.
 const RECONNECT_GRACE_MS: u64 = 15_000;
 
-/// Maximum time that one observation adds, so that a leader's stall does not count as bake time.
+/// Cap on the time credited between two observations, so a leader stall does not advance a rollout.
 const INTERVAL_MS_MAX: u64 = 3_000;
 
 encoded! {
-    /// A rollout transition that the leader proposes.
     pub enum Step {
         StartStage { threshold: u64, baseline: Baseline } = 1,
         Complete = 2,
@@ -49,11 +48,11 @@ pub struct ListenerCounts {
 
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
-    /// The listeners by (position, address), which is the rollout order.
+    /// Listener counts by (rollout position, client address), and therefore in rollout order.
     pub listeners: BTreeMap<(u64, String), ListenerCounts>,
     /// The number of healthy instances by address; `None` if the leader's lists are incomplete.
     pub healthy: Option<BTreeMap<String, u32>>,
-    /// The nodes that did not report their listeners.
+    /// The nodes that did not report their config listeners.
     pub unreachable: Vec<String>,
 }
 
@@ -85,12 +84,12 @@ impl Observation {
     }
 }
 
-/// Instance losses among the selected or control addresses. An address without any counts as one.
+/// Instance losses of a group of client addresses. An address without instances counts as one.
 #[derive(Debug, Default)]
 struct InstanceLoss {
     total: u64,
     confirmed: u64,
-    /// Confirmed losses, plus those of addresses whose listeners may be reconnecting.
+    /// Instances confirmed lost, plus those lost by addresses whose clients may be reconnecting.
     possible: u64,
 }
 
@@ -100,7 +99,7 @@ impl InstanceLoss {
     }
 }
 
-/// The leader's timers for one rollout. Not replicated: a new leader restarts the bake time.
+/// The leader's timers for a rollout. Not replicated: a new leader restarts the stage's wait time.
 #[derive(Debug, Default)]
 pub struct RolloutGate {
     stage: u32,
@@ -163,7 +162,7 @@ impl RolloutGate {
         (self.baked_ms >= bake_ms && self.loss_ms == 0).then(|| next_stage_step(change, observed))
     }
 
-    /// Updates the duration of a confirmed instance loss. Describes the loss if one is suspected.
+    /// Updates how long a confirmed instance loss has lasted. Describes any suspected loss.
     fn track_instance_loss(
         &mut self,
         change: &Change,
@@ -188,8 +187,8 @@ impl RolloutGate {
         })
     }
 
-    /// Counts the lost instances of `samples`. An address that stopped listening counts as fully
-    /// lost: its remaining instances are merely retained or await their heartbeat timeout.
+    /// Counts the instances lost at the sampled addresses. An address that stopped listening counts
+    /// as fully lost, because its listed instances are only waiting to expire.
     fn instance_loss(
         &self,
         change: &Change,
@@ -212,7 +211,6 @@ impl RolloutGate {
     }
 }
 
-/// Returns why the current stage fails its health gates, or `None` if it passes them.
 fn blocking_reason(
     change: &Change,
     observed: &Observation,
@@ -253,7 +251,7 @@ fn next_stage_step(change: &Change, observed: &Observation) -> (Step, String) {
     };
     let selected = positions.partition_point(|position| *position < threshold);
     let baseline = Baseline {
-        // Reverse the order, so that the sample contains the addresses that this stage adds.
+        // Sample the selected addresses from the end, to get those that this rollout stage adds.
         selected: addresses[..selected].iter().rev().take(SAMPLE_MAX).map(sample).collect(),
         control: addresses[selected..].iter().take(SAMPLE_MAX).map(sample).collect(),
     };

@@ -21,11 +21,11 @@ pub struct Rules {
     pub(crate) sharing_links: ByNamespace<Link>,
     /// Increases with each change on this node.
     epoch: u64,
-    /// The last epoch in which a namespace's config sources may have changed, by namespace slot.
+    /// Per namespace hash slot, the last epoch in which its configs' sources may have changed.
     config_epochs: BTreeMap<u32, u64>,
     /// The namespaces that external authorization controls on this node.
     pub(super) controlled: Arc<[String]>,
-    /// The last epoch in which each namespace may have gained an externally authorized source.
+    /// Per namespace, the last epoch in which it may have gained an externally authorized source.
     authorization_epochs: BTreeMap<String, u64>,
 }
 
@@ -55,17 +55,15 @@ impl Rules {
         self.sharing_links.get(namespace).map_or(&[], Vec::as_slice)
     }
 
-    /// Iterates over all exports, in no particular order.
     pub fn exports(&self) -> impl Iterator<Item = &Arc<Export>> {
         self.exports.values().flatten()
     }
 
-    /// The namespaces that have links, in no particular order.
     pub fn linking_namespaces(&self) -> impl Iterator<Item = &str> {
         self.sharing_links.keys().map(String::as_str)
     }
 
-    /// The most specific link that matches a name.
+    /// The most specific sharing link that matches a config or service name.
     pub fn find_link(&self, kind: Kind, [namespace, group, name]: Parts<'_>) -> Option<&Link> {
         let links = self.links_of(namespace).iter().map(|link| &**link);
         links
@@ -90,7 +88,7 @@ impl Rules {
         self.matching_exports(kind, name).next().is_some()
     }
 
-    /// The sources of a linked name, by priority. Only sources with a matching export are included.
+    /// The exported source names to which a sharing link resolves `name`, highest priority first.
     pub fn sources<'a>(&'a self, kind: Kind, name: Parts<'a>) -> impl Iterator<Item = Parts<'a>> {
         let [consumer, group, item] = name;
         let sources = self.find_link(kind, name).into_iter().flat_map(|link| &link.sources);
@@ -99,7 +97,7 @@ impl Rules {
         )
     }
 
-    /// The linked names in the namespace `consumer` that have `source` among their sources.
+    /// The names in the namespace `consumer` that a sharing link resolves to the name `source`.
     pub fn dependents_in<'a>(
         &'a self,
         kind: Kind,
@@ -121,7 +119,7 @@ impl Rules {
         found
     }
 
-    /// The linked names in all namespaces that have `source` among their sources.
+    /// The names, in any namespace, that a sharing link resolves to the name `source`.
     pub fn dependents<'a>(&'a self, kind: Kind, source: Parts<'a>) -> Vec<Parts<'a>> {
         let exports = self.matching_exports(kind, source);
         let consumers: BTreeSet<_> = exports.flat_map(|export| &export.consumers).collect();
@@ -139,12 +137,11 @@ impl Rules {
             .collect()
     }
 
-    /// Whether a source exports any of the names that a link matches.
+    /// Whether the namespace of `source` exports any name that the sharing link matches.
     pub fn is_exported_for_link(&self, link: &Link, source: &LinkSource) -> bool {
         self.exports_of(&source.namespace).iter().any(|export| serves_link(export, link, source))
     }
 
-    /// The links that use an export.
     pub fn dependent_links<'a>(
         &'a self,
         export: &'a Export,
@@ -153,18 +150,17 @@ impl Rules {
         links.filter(|link| link.sources.iter().any(|source| serves_link(export, link, source)))
     }
 
-    /// Whether the sources of a namespace's configs may have changed after `epoch`.
+    /// Whether the sharing sources of a namespace's linked configs may have changed after `epoch`.
     pub(crate) fn config_sources_changed_since(&self, namespace: &str, epoch: u64) -> bool {
         self.config_epochs.get(&slot_of(namespace)).is_some_and(|changed| *changed > epoch)
     }
 
-    /// Whether a namespace may have gained an externally authorized source after `epoch`. Older
-    /// subscriptions were not authorized for that source.
+    /// Whether `namespace` may have been linked, after `epoch`, to a source namespace that needs
+    /// external authorization. Older subscriptions were not authorized for that source.
     pub(crate) fn needs_reauthorization(&self, namespace: &str, epoch: u64) -> bool {
         self.authorization_epochs.get(namespace).is_some_and(|changed| *changed > epoch)
     }
 
-    /// The exports that a namespace links to and that need external authorization.
     fn controlled_exports<'a>(&'a self, consumer: &'a str) -> Vec<&'a Header> {
         let exports = self.controlled.iter().flat_map(|source| self.exports_of(source));
         let uses =
@@ -175,8 +171,8 @@ impl Rules {
             .collect()
     }
 
-    /// Computes a namespace's entry in `authorization_epochs`. Any change of its links advances the
-    /// entry, because removing a link can activate a less specific one.
+    /// Computes the `authorization_epochs` entry of the namespace `consumer`. Any change of its
+    /// sharing links advances that epoch, because removing a link can activate a less specific one.
     fn authorization_epoch(&self, previous: &Self, consumer: &str) -> Option<u64> {
         let (old, new) = (previous.controlled_exports(consumer), self.controlled_exports(consumer));
         let is_old = |new: &&Header| {
@@ -189,7 +185,7 @@ impl Rules {
         Some(self.epoch)
     }
 
-    /// Makes these rules the successor of `previous`, with the next epoch.
+    /// Returns a copy of these rules whose epoch follows that of `previous`.
     pub(crate) fn with_next_epoch(&self, previous: &Self) -> Self {
         let (epoch, mut config_epochs) = (previous.epoch + 1, previous.config_epochs.clone());
         for (one, other) in [(self, previous), (previous, self)] {

@@ -15,21 +15,21 @@ pub struct Job {
 
 #[derive(Debug)]
 pub enum JobKind {
-    /// Collect the changes of a core, in a loop.
+    /// Repeatedly fetch a core's changes, to replicate them to other nodes.
     CollectChanges,
-    /// Notify cores; no result is needed.
+    /// Send notifications to cores, ignoring their replies.
     Notify,
     /// Apply another node's message, then send the response.
     Apply { number: u64, peer: PeerId, digests: Option<Digests>, mismatched: Vec<u16> },
-    /// Read a page of slots for a polling node, and send it as the response.
+    /// Read a page of replication slots for a polling node, and send it as the response.
     Poll { number: u64, slots: SlotRange },
-    /// Apply a page that this node has polled.
+    /// Apply a page of replication slots that this node has fetched from `peer`.
     ApplyPolled { peer: PeerId },
     /// Execute a call that another node has forwarded, then send the response.
     Execute { number: u64 },
-    /// Send a starting node the retained publications of `source`, then continue the transfer.
+    /// Send a starting node the retained publications of the node `source`, then resume the sync.
     SendRetained { retained_transfer: RetainedTransfer, source: (PeerId, RunId), left_ms: u32 },
-    /// Resend the slots that differ.
+    /// Resend the slots whose digests differ between this node and the peer.
     Repair { feed: u32, slots: Vec<u16> },
     /// Remove a departed node's publications. `over_limit`: services over the sudden-loss limit.
     Purge { peer: PeerId, scope: PurgeScope, over_limit: u32, kept: u32 },

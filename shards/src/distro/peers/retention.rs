@@ -1,5 +1,5 @@
-//! Reports each member's replication state to the assessment, and purges the publications of
-//! departed nodes and of failed core links when their retention ends.
+//! Reports each member's replication state to the cluster health assessment. Purges the instances
+//! received from departed nodes or over failed core links once their retention time ends.
 
 use super::job::JobKind;
 use super::{PeerAction, Peers};
@@ -52,7 +52,7 @@ impl Peers {
         }
     }
 
-    /// Notifies the cores if the assessment changes what they may expire or delete.
+    /// Notifies the cores if the cluster assessment changes which instances they may delete.
     pub fn set_assessment(&mut self, assessment: &Assessment) {
         let visibility = match self.has_bug(PlantedBug::UnreachableIsDown) {
             true => Visibility::Complete,
@@ -91,7 +91,6 @@ impl Peers {
         self.mark_departed(|sender| sender.is_stopping);
     }
 
-    /// Detects unresponsive nodes, and links that are down.
     pub(super) fn detect_peer_failures(&mut self, now_ms: u64) {
         // Use a timeout, because the kernel keeps a frozen process's connections open.
         self.mark_departed(|sender| !sender.is_responsive(now_ms));
@@ -107,7 +106,7 @@ impl Peers {
         }
     }
 
-    /// Starts the purges that are due, for departed nodes and for slots whose core link stays down.
+    /// Starts the due purges of instances from departed nodes and from core links that stay down.
     pub(super) fn sweep_departed(&mut self, now_ms: u64) {
         let conditions = match () {
             () if self.senders.len() > SENDERS_RETAINED_MAX => Conditions::default(),
@@ -137,7 +136,7 @@ impl Peers {
     pub(super) fn start_purge(&mut self, peer: PeerId, scope: PurgeScope) {
         let Some(sender) = self.senders.get_mut(&peer) else { return };
         sender.running_purges += 1;
-        // Revoke the links first, so that they cannot add publications during the purge.
+        // Revoke the peer's links first, so that they cannot add publications during the purge.
         let revokes = sender.is_dropped && sender.links_since_ms.is_some();
         let mut steps = Vec::new();
         for core in (0..self.map.cores).map(Core) {
@@ -147,8 +146,8 @@ impl Peers {
         self.start_job(JobKind::Purge { peer, scope, over_limit: 0, kept: 0 }, steps);
     }
 
-    /// Handles the end of a purge on all cores. `services` is the number over the sudden-loss
-    /// limit, and `kept` the number of remaining publications.
+    /// Called when all cores have purged a departed peer's publications. `services` counts the
+    /// services over the sudden-loss limit, and `kept` the publications that remain.
     pub(super) fn on_purged(
         &mut self,
         now_ms: u64,
@@ -168,7 +167,7 @@ impl Peers {
                 sender.is_dropped = false;
                 self.actions.push_back(PeerAction::Deferred { node, services });
             }
-            // No publications remain, so release the peer id.
+            // The peer has no publications left, so run a final purge to release its peer ID.
             PurgeScope::WithinLossLimit | PurgeScope::ExceptSlowRedo
                 if kept == 0 && services == 0 =>
             {

@@ -5,7 +5,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LockChange<'a> {
-    /// The proposer's Unix time: for display and as a minimum fencing token, not for leases.
+    /// The proposing node's Unix time. It is displayed and is a lower bound for the fencing token.
     pub at_ms: u64,
     pub operation: LockOperation<'a>,
 }
@@ -49,16 +49,16 @@ pub struct LockTarget<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Acquire<'a> {
     pub target: LockTarget<'a>,
-    /// The address of a Nacos client that sent no owner; otherwise empty.
+    /// The IP address of a Nacos client that named no lock owner; otherwise empty.
     pub address: &'a str,
     pub api: LockApi,
     pub session: Session,
     pub lease_ms: u32,
-    /// How long the owner stays queued without another command. 0: it is not queued.
+    /// How long the lock's would-be owner stays queued without another command; 0 means no queuing.
     pub queue_ms: u32,
-    /// An earlier command queued the owner. With [`LockApi::Typed`], it is not queued again.
+    /// True if an earlier command already queued the owner. [`LockApi::Typed`] never requeues it.
     pub is_retry: bool,
-    /// Part of the proposer's cluster id, which changes with a restore.
+    /// Part of the proposing node's cluster ID. A restore from backup changes that ID.
     pub cluster: u64,
     /// Maximum holders and waiters across all locks.
     pub claims_max: u32,
@@ -77,7 +77,7 @@ pub enum LockOutcome {
     Queued {
         position: u32,
     },
-    /// The lock is not available, and the owner was not queued.
+    /// The lock is not available, and the requester was not added to its wait queue.
     Busy,
     /// The owner released one acquisition. The lock is free if `hold_count` is 0.
     Released {
@@ -171,8 +171,8 @@ impl<'a> LockTarget<'a> {
 }
 
 impl<'a> Acquire<'a> {
-    /// Builds a command that only records that `cluster` has taken over restored locks. It
-    /// refreshes a nonexistent claim (no lock has an empty name), so older server versions can
+    /// Builds a no-op command that records that `cluster` has taken over restored locks. It
+    /// refreshes a claim that cannot exist (empty lock name), so that older server versions can
     /// apply it too.
     pub const fn adopt_restored(cluster: u64) -> Self {
         Self {

@@ -16,7 +16,7 @@ pub enum LockType {
 impl LockType {
     pub const ALL: [Self; 3] = [Self::Mutex, Self::Reentrant, Self::NonReentrant];
 
-    /// The name in Nacos' protocol.
+    /// The name of this lock type in Nacos' protocol.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Mutex => "NACOS_LOCK",
@@ -59,7 +59,7 @@ impl LockApi {
     }
 }
 
-/// A Nacos connection, or a waiting call of the typed API.
+/// What a lock claim is tied to: a Nacos connection, or a waiting call of the typed API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Session {
     /// Random id of the server process.
@@ -86,7 +86,7 @@ impl Session {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claim {
     pub owner: Box<str>,
-    /// The address of a Nacos client that sent no owner; otherwise empty.
+    /// The IP address of a Nacos client that named no lock owner; otherwise empty.
     pub address: Box<str>,
     pub api: LockApi,
     pub session: Session,
@@ -96,15 +96,15 @@ pub struct Claim {
     pub hold_count: u32,
     /// The holder's lease, or the lease that a waiter will be granted.
     pub lease_ms: u32,
-    /// Time after which this version of the claim expires. For a holder it is the lease.
+    /// Milliseconds until this claim expires unless it is renewed. For a holder, this is its lease.
     pub timeout_ms: u32,
-    /// Unique among all holders and waiters, and replaced whenever the timeout restarts.
+    /// This claim's version: unique among all claims, and replaced whenever its timeout restarts.
     pub version: u64,
-    /// The lock is free and reserved for this waiter.
+    /// True if the lock is free and reserved for this waiter.
     pub is_offered: bool,
     /// Unix time of the grant, or of joining the queue. For display only.
     pub since_ms: u64,
-    /// Unix time at which the timeout was last restarted. For display only.
+    /// Unix time at which the lease or queue timeout was last restarted. For display only.
     pub renewed_ms: u64,
 }
 

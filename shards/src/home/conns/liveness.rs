@@ -24,7 +24,7 @@ use crate::wheel::{NO_TICK, Tick, Timer};
 const DEADLINE_STEP_MS: u64 = 256;
 
 impl Connection {
-    /// Returns true if the client would lose its instances or locks if the connection closed.
+    /// Whether the client would lose its instances or locks if the connection closed.
     fn loses_state_on_close(&self) -> bool {
         self.is_naming
             || self.resources.as_ref().is_some_and(|resources| resources.first_lock_token.is_some())
@@ -34,7 +34,7 @@ impl Connection {
         let expected_by = expand_deadline(self.expected_by, now_ms);
         let liveness_deadline = match (self.stage, self.expected) {
             (Stage::Closing, _) => return None,
-            // HTTP/2 keep-alive detects dead connections.
+            // No deadline is needed here, because HTTP/2 keep-alive detects dead connections.
             (Stage::WithoutSetup, _) => None,
             (Stage::Accepted, _) => Some(self.last_active_ms + u64::from(settings.setup_ms)),
             (Stage::Registered, ExpectedResponse::Nothing) => {
@@ -50,7 +50,7 @@ impl Connection {
 }
 
 impl Phase {
-    /// The close reason for a connection that was redirected in this phase.
+    /// The close reason for a connection that is redirected during this phase of the server.
     fn reset_reason(self) -> CloseReason {
         match self {
             Phase::Stopping => CloseReason::Stopping,
@@ -60,7 +60,7 @@ impl Phase {
 }
 
 impl ConnectionTable {
-    /// Returns up to `count` eligible registered connections from `cursor` on, and advances it.
+    /// Returns up to `count` eligible registered connections, starting at and advancing `cursor`.
     fn next_clients(
         &self,
         cursor: &mut u32,
@@ -152,8 +152,8 @@ impl Connections {
         Err(Close(conn, reason))
     }
 
-    /// Sends a detection request to an idle client. A congested client is sent nothing, but gets
-    /// the same deadline to show activity.
+    /// Sends a liveness probe to an idle client. A client with a congested connection is sent
+    /// nothing, but must show activity by the same deadline.
     fn send_detection(&mut self, env: &mut Env, conn: ConnKey, turn: &mut Turn<'_>) {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return };
@@ -169,7 +169,7 @@ impl Connections {
         self.arm_connection_timer(env, conn.slot, now_ms);
     }
 
-    /// Handles the ack of a detection or reset request. Returns false for any other ack.
+    /// Handles a client's ack of a liveness probe or a redirect. Returns false for other acks.
     pub(crate) fn on_ack(
         &mut self,
         env: &mut Env,
@@ -185,8 +185,8 @@ impl Connections {
         match connection.expected {
             ExpectedResponse::Nothing => return Ok(false),
             ExpectedResponse::OptionalReset => {}
-            // The Java SDK acks before it reconnects, and treats a close in between as a failure.
-            // It then reconnects twice, and loses what it registered after the first reconnect.
+            // Keep the connection open: the Java SDK acks before it reconnects. A close in between
+            // makes it reconnect twice and lose what it registered after the first reconnect.
             ExpectedResponse::Reset
                 if env.settings.has_peers
                     && connection.loses_state_on_close()
@@ -223,7 +223,6 @@ impl Connections {
         !congested && env.phase != Phase::Stopping
     }
 
-    /// Sends reset requests to the next connections, at most `left`.
     pub(crate) fn send_next_resets(
         &mut self,
         env: &mut Env,
@@ -247,8 +246,8 @@ impl Connections {
             it.subscriptions.count > 0
                 || it.resources.as_ref().is_some_and(|resources| resources.service_fuzzy.is_some())
         };
-        // Lock clients are not rebalanced. They are only redirected away from a node that cannot
-        // write (a reset without a target), because they cannot renew their locks there.
+        // Lock clients are not rebalanced. They are redirected only when this node cannot write
+        // (`reset.to` is `None`), because they cannot renew their locks here.
         let is_eligible = |it: &Connection| {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
                 && (reset.clients != RedirectScope::Subscribers || is_subscriber(it))
@@ -323,7 +322,7 @@ impl Connections {
         let needs_handover = env.settings.has_peers && connection.loses_state_on_close();
         let timeout_ms = if needs_handover { REDIRECT_TIMEOUT_MS } else { env.settings.stop_ms };
         connection.expected_by = (now_ms as u32).wrapping_add(timeout_ms);
-        // A stopping node notifies its peers of its shutdown instead, which covers all clients.
+        // A stopping node skips this: its shutdown notice makes peers retain all its instances.
         let resources = connection.resources.as_deref().filter(|_| env.phase != Phase::Stopping);
         for service in resources.into_iter().flat_map(|resources| resources.published.iter()) {
             let reason = RetainReason::Redirected;

@@ -23,7 +23,7 @@ use crate::settings::PlantedBug;
 use std::sync::Arc;
 
 impl Subscriptions<Services> {
-    /// Adds a subscription before the request is sent to the owner.
+    /// Adds a subscription. Called before the request is sent to the service's owner core.
     pub(crate) fn subscribe(
         &mut self,
         cx: &mut Context,
@@ -47,7 +47,7 @@ impl Subscriptions<Services> {
         let filter = self.filters.intern(filter.clone());
         let list = &mut connection.subscriptions;
         let index = self.add(conn.slot, list, service, filter);
-        // There is no timeout yet, so `deadline` holds the request's stream.
+        // The subscription has no deadline yet, so that field stores the request's stream ID.
         self.records[index].deadline = stream;
         Ok(())
     }
@@ -128,7 +128,7 @@ impl Subscriptions<Services> {
         let Some(index) = self.find(waiter.conn.slot, key) else { return };
         let subscription = &mut self.records[index];
         if subscription.stage == Stage::Requested && subscription.deadline != waiter.stream {
-            // The client has since unsubscribed and resubscribed; that request gets its own reply.
+            // This reply is outdated: the client has resubscribed, and will get another reply.
             return;
         }
         let filter = self.filters.intern(filter);
@@ -145,14 +145,14 @@ impl Subscriptions<Services> {
             return;
         }
         match subscription.stage {
-            // Java's redo task can subscribe again while the first response is still unprocessed.
+            // The Java SDK may resubscribe on a timer before it has handled the first response.
             Stage::Delayed if quirks.caches_stale_responses => {}
-            // The response contains the latest state, so the retry is unnecessary.
+            // The subscribe response has the latest state, so a delayed push retry is unnecessary.
             Stage::Delayed | Stage::Idle => {
                 subscription.stage = Stage::Idle;
                 subscription.must_push = false;
             }
-            // The request was authorized, so the user has the permission again.
+            // Pushes were withheld for lack of permission, but this request shows that it is back.
             Stage::Withheld => {
                 subscription.stage = Stage::Idle;
                 subscription.must_push = false;
@@ -162,8 +162,8 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Schedules a subscription's first push, which is delayed because it only repeats the
-    /// response. A change is pushed without waiting for it.
+    /// Schedules a subscription's first push. It is delayed because it only repeats the subscribe
+    /// response; a change of the service is still pushed without that delay.
     fn schedule_first_push(&mut self, cx: &mut Context, index: u32, service: u32, turn: &Turn<'_>) {
         let delay_ms =
             self.push_delay_ms(cx, service, turn.run_time_ms).unwrap_or(FIRST_PUSH_DELAY_MS);
@@ -188,9 +188,9 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Records that a subscriber received `revision` in a query response, so older revisions are no
-    /// longer pushed to it. `revision` itself is still pushed when the owner's change notice
-    /// arrives, because the query's filter may be narrower than the subscription's.
+    /// Records that a subscriber got `revision` of a service by a query, so older revisions are no
+    /// longer pushed to it. `revision` itself is still pushed once the owner core announces it,
+    /// because the query may have used a narrower filter than the subscription.
     pub(crate) fn record_query(
         &mut self,
         cx: &mut Context,

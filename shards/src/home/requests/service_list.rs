@@ -18,7 +18,7 @@ use nacre_proto::naming::ServiceListRequest;
 use nacre_proto::request::Kind;
 
 impl UnaryRequest for ServiceListRequest<'_> {
-    /// Requires permission on the whole group, which is listed even if the request names a service.
+    /// Requires permission on the whole group: the response lists it even if a service is named.
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
         service_permission(Action::Read, &self.namespace, &self.group_name, &None)
     }
@@ -36,7 +36,7 @@ impl UnaryRequest for ServiceListRequest<'_> {
     }
 }
 
-/// Validates the request, and builds the call for the directory core.
+/// Validates the request, and builds the call for the core that lists the service names.
 pub fn check_request(
     request: &ServiceListRequest<'_>,
     rules: &NamingSettings,

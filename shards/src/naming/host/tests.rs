@@ -184,7 +184,7 @@ fn equal_instances_are_equal_hosts() {
     assert_ne!(host(&base_instance()), host(&Instance { enabled: false, ..base_instance() }));
 }
 
-/// Client-chosen hash collisions would make building a view take quadratic time.
+/// If clients could force hash collisions, building an instance list would take quadratic time.
 #[test]
 fn hash_covers_all_client_controlled_fields() {
     let hasher = ahash::RandomState::with_seeds(1, 2, 3, 4);

@@ -203,7 +203,7 @@ fn only_latest_change_is_queued_without_credit() {
     assert_eq!(drain_all(&mut directory), expected);
 }
 
-/// The limit counts distinct patterns, and the error code is 50310 (`naming.md` 8.2).
+/// The limit counts distinct fuzzy watch patterns; the error code is 50310 (`naming.md` 8.2).
 #[test]
 fn patterns_beyond_the_namespace_limit_are_rejected() {
     let mut directory = directory(2, 500);
@@ -236,7 +236,7 @@ fn unwatched_patterns_expire() {
     assert_eq!(directory.pattern_count(), 1, "one is watched");
 }
 
-/// `naming.md` 8.2 to 8.4. A full set also returns error 50311 and reports no deletions.
+/// A pattern at its match limit returns error 50311 and reports no deletions (`naming.md` 8.2-8.4).
 #[test]
 fn full_match_set_ignores_new_names_and_is_refilled() {
     let mut directory = directory(20, 3);
@@ -263,9 +263,9 @@ struct Model {
 }
 
 proptest! {
-    /// With random updates and send credit, the service list contains exactly the listed names. A
-    /// watcher that applies all notifications ends with the published names, plus those that were
-    /// listed without instances when it started.
+    /// Under random updates and flow control, the service list contains exactly the names marked as
+    /// listed. A watcher that applies all notifications ends up with the names that have instances,
+    /// plus those that were listed without instances when it started.
     #[test]
     fn watchers_and_service_lists_match_the_model(
         steps in proptest::collection::vec((0u8..12, 0u8..3, 0usize..3), 1..200),

@@ -1,4 +1,4 @@
-//! Calls from node to node.
+//! Simulated RPC calls between nodes.
 
 use crate::distro::control::Control;
 use crate::distro::item::{self, ReplicatedChange};
@@ -15,7 +15,7 @@ use bytes::Bytes;
 const TIMEOUT_MS: u64 = 5_000;
 const FORWARD_TIMEOUT_MS: u64 = 2_000;
 
-/// Time after its start by which a node knows the instances of all its clients.
+/// How long after starting a node is assumed to know the instances of all its clients.
 const SETTLED_MS: u64 = 15_000;
 
 impl World {
@@ -125,7 +125,7 @@ impl World {
         self.clock.push(at_ms, Event::Response { at: from, call, response });
     }
 
-    /// Handles the response to a node's call; `None` if the call failed.
+    /// Handles the response to a node's call; `response` is `None` if the call failed.
     pub(super) fn on_response(&mut self, at: NodeRun, call: u64, response: Option<Reply>) {
         let now_ms = self.clock.now_ms;
         let Some(pending) = self.calls.remove(&call) else { return };
@@ -151,7 +151,6 @@ impl World {
     }
 }
 
-/// Formats a message's changes for the replay trace.
 pub(super) fn describe_message(message: &Bytes) -> String {
     let Some((items, digests)) = message::decode(message.clone()) else {
         return "what it cannot read".to_owned();

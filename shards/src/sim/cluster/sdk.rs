@@ -11,14 +11,14 @@ const PYTHON_HEALTH_MS: u64 = 5_000;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Sdk {
-    /// Closes its connection when it is redirected, and registers as soon as it has another one.
+    /// An SDK that disconnects when redirected, and re-registers as soon as it has reconnected.
     #[default]
     FastReconnect,
-    /// Acknowledges a redirect, opens a new connection, and closes the old one. If the server
-    /// closes the old one first, the client reconnects twice. Its redo task runs every 3 s.
+    /// The Java SDK: acknowledges a redirect, reconnects, then closes the old connection. It
+    /// reconnects twice if the server closes that one first. It re-registers on a 3 s timer.
     Java,
-    /// Ignores a redirect. Its redo task runs every 30 s, and the client may replace its connection
-    /// just afterwards.
+    /// The Python SDK: ignores redirects, re-registers on a 30 s timer, and may replace its
+    /// connection just after that.
     Python,
 }
 
@@ -31,7 +31,6 @@ impl Sdk {
         }
     }
 
-    /// Returns the time at which a client that reconnected at `now_ms` registers again.
     pub fn redo_at_ms(self, client: usize, now_ms: u64) -> u64 {
         let period_ms = match self {
             Self::FastReconnect => return now_ms,
@@ -52,7 +51,6 @@ impl World {
         }
     }
 
-    /// Runs a client's redo task, which registers its instances again.
     pub(super) fn run_redo_task(&mut self, client: usize) {
         self.send_requests(client);
         let state = &self.clients[client];
@@ -61,7 +59,6 @@ impl World {
         }
     }
 
-    /// The time until a client that has lost its connection opens another one, ms.
     pub(super) fn reconnect_delay_ms(&mut self, client: usize) -> u64 {
         let state = &self.clients[client];
         let longest_ms = if state.sdk == Sdk::Python { PYTHON_HEALTH_MS } else { 1_000 };

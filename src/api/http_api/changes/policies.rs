@@ -54,7 +54,7 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     policy.validate().map_err(CallError::invalid)?;
     let scopes = [Scope::Clients, Scope::Admin, Scope::Console];
     let is_authenticated = scopes.into_iter().all(|scope| api.authenticator.is_enabled_for(scope));
-    // With an external database, the store's own rejection is the more useful one.
+    // With an external database, let the store reject the policy: its error is more useful.
     if !is_authenticated && api.info.database.is_none() {
         return Err(CallError::invalid(
             "a policy requires authentication: enable nacos.core.auth.enabled, \

@@ -93,7 +93,7 @@ fn parse_cursor(text: &str) -> Result<SearchCursor, CallError> {
     parts.try_into().map_err(invalid)
 }
 
-/// Finds the first readable services matching `text`; more than `rows_max` signals truncation.
+/// Finds readable services matching `text`. More than `rows_max` results means truncation.
 async fn find_services(
     api: &Api,
     (reader, only_namespace): (&ReadAccess, Option<&str>),
@@ -152,7 +152,7 @@ impl Search {
         let start = from.map_or(all.start, |[namespace, group, data_id]| {
             names.data_id_range(&namespace, &group, &data_id).start.clamp(all.start, all.end)
         });
-        // Names and counts of configs that the user may not read stay hidden, also in the cursor.
+        // Neither results, counts nor the cursor may reveal configs that the user may not read.
         let readable = |range: Range<usize>| {
             let mut scan = names.scan(range.start);
             range
@@ -201,7 +201,7 @@ impl Search {
         self.reader.may_read_config(key)
     }
 
-    /// The first match in a config's content, and the number of matches.
+    /// Returns the first match in a config's content, and the number of matches.
     fn search_content(&self, key: &ConfigKey, content: &str) -> Option<Value> {
         // ASCII lowercasing preserves byte offsets.
         let lower = content.to_ascii_lowercase();
@@ -226,7 +226,6 @@ fn name_json(key: &ConfigKey) -> Value {
     json!({ "namespaceId": name.namespace, "groupName": name.group, "dataId": name.data_id })
 }
 
-/// Whether a name contains the lower-case `text`, ignoring case.
 fn contains_ignore_case(name: &[u8], text: &[u8]) -> bool {
     name.windows(text.len().max(1)).any(|part| part.eq_ignore_ascii_case(text))
 }

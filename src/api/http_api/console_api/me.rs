@@ -10,14 +10,14 @@ use nacre_shards::auth::{Action, Resource, ResourceKind, UserPermissions};
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
 
-/// Describes the caller or, for administrators, the user in `username`.
+/// Describes the caller's permissions. An administrator may name another user in `username`.
 pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let caller = input.claims.as_ref().map(|claims| &claims.user);
     let caller_name = caller.map(|caller| &*caller.name);
     let other = input.get("username").map(str::trim).filter(|other| Some(*other) != caller_name);
     let identities = api.authenticator.identities().load_full();
     if let Some(other) = other {
-        // Without authentication, only loopback clients may query other users.
+        // If authentication is off, only loopback clients may query other users.
         let is_allowed =
             caller.map_or(input.is_local(), |caller| api.authenticator.is_administrator(caller));
         if !is_allowed {
@@ -30,7 +30,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
         }
     }
     let user = other.or(caller_name);
-    // If authentication is disabled, everything is allowed.
+    // `granted` is `None` if authentication is disabled, which allows everything.
     let granted = match other {
         Some(other) => Some(identities.permissions_of(&other.into())),
         None => caller.map(|caller| identities.permissions_of(caller)),

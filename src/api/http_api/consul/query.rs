@@ -1,4 +1,4 @@
-//! The queries for the instances of named services.
+//! Consul API queries that return the instances of a given service.
 
 use super::blocking::{self, WaitParams};
 use super::cache::{self, CacheKey, Freshness};
@@ -27,7 +27,7 @@ const TAGS_MAX: usize = 32;
 /// Interval at which a blocking query checks the node's state and the user's permissions.
 const CHECK_INTERVAL_MS: u64 = 1_000;
 
-/// Bytes of an instance list rendered per step, and the work per byte; see [`wait_for_budget`].
+/// Bytes rendered per step, and each byte's cost in the CPU budget of [`wait_for_budget`].
 const SLICE_BYTES: usize = 16 << 10;
 const RENDER_WORK: usize = 32;
 
@@ -182,7 +182,7 @@ async fn cached_document(
     Ok(cache::get(&key, revision, Freshness::Current, build).await?.document)
 }
 
-/// Renders the selected instances of a view, ignoring the protection threshold.
+/// Renders the selected instances as Consul JSON, ignoring Nacos' protection threshold.
 async fn render(view: &View, selection: &Selection) -> Result<Document, CallError> {
     let (mut rows, mut row, mut sidecars) = (Rows::default(), Vec::new(), selection.sidecars);
     let mut slice_left = 0;

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 const X_CONSUL_TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 
-/// Parameters that would change a result in Consul, and so must not be ignored.
+/// Query parameters that are rejected, because ignoring them would give other results than Consul.
 const UNSUPPORTED_PARAMS: [&str; 5] = ["ns", "partition", "peer", "sameness-group", "node-meta"];
 
 /// How long a sidecar's first call waits for startup or a leader. Dapr never retries that call.
@@ -38,9 +38,9 @@ pub struct Request<'a> {
     pub conn: &'a ConnectionInfo,
     /// The client's address, as reported by trusted proxies.
     pub source: IpAddr,
-    /// `None` if authentication is off.
+    /// The user's token claims; `None` if authentication is off.
     pub claims: Option<Rc<Claims>>,
-    /// `None` for a read, or if the audit log is off.
+    /// The request's audit log context; `None` for a read, or if the audit log is off.
     pub audit: Option<Rc<audit::Request>>,
     head: &'a Parts,
     query: Form<'a>,
@@ -85,7 +85,6 @@ impl<'a> Request<'a> {
         self.query.get(name).filter(|value| !value.is_empty())
     }
 
-    /// Returns the non-empty values of a repeated query parameter.
     pub fn get_all(&self, name: &'static str) -> impl Iterator<Item = &str> {
         let is_match = move |(key, value): &(&str, &str)| *key == name && !value.is_empty();
         self.query.iter().filter(is_match).map(|(_, value)| value)
@@ -101,7 +100,6 @@ impl<'a> Request<'a> {
         self.query.get(name).is_some_and(|value| !matches!(value, "false" | "0"))
     }
 
-    /// The key of a service in the default group.
     pub fn service_key(&self, service: &str) -> Result<ServiceKey, CallError> {
         self.key_in_group(DEFAULT_GROUP, service)
     }
@@ -118,7 +116,7 @@ impl<'a> Request<'a> {
         validated_key(&RawName { namespace, group: group.into(), service: service.into() }, true)
     }
 
-    /// Waits before another attempt. Returns false if the retry window has ended.
+    /// Sleeps for the retry interval. Returns false, without sleeping, if retrying must stop.
     pub async fn backoff(&self) -> bool {
         let is_open = self.api.metrics.1.elapsed_ms() < self.received_ms + RETRY_WINDOW_MS
             && self.api.info.readiness.state() != ReadinessState::Stopping;
@@ -144,18 +142,16 @@ impl<'a> Request<'a> {
         Ok(())
     }
 
-    /// The user's name; empty if authentication is off.
     pub fn user(&self) -> &str {
         self.claims.as_ref().map_or("", |claims| &claims.user.name)
     }
 
-    /// Checks the user's own permissions, without the policy service.
+    /// Checks the user's permissions locally, without querying the external policy service.
     pub fn check_permission(&self, action: Action, service: &ServiceKey) -> Result<(), Denial> {
         let Some(claims) = &self.claims else { return Ok(()) };
         self.api.authenticator.check_permission(&claims.user, action, &for_service(service))
     }
 
-    /// Checks the user's permissions, and then queries the policy service.
     pub async fn authorize(&self, action: Action, service: &ServiceKey) -> Result<(), CallError> {
         let resource = for_service(service);
         let mut decision = self.check_permission(action, service);

@@ -3,12 +3,12 @@ use super::*;
 const OFFLINE: Override = Override { weight: Some(3.0), enabled: Some(false) };
 const ONLINE: Override = Override { weight: Some(1.0), enabled: Some(true) };
 
-/// The state of a bridge that stopped while a mirror had the override [`OFFLINE`].
+/// The saved state of a bridge that stopped while a mirrored instance had the override [`OFFLINE`].
 fn saved_state() -> SavedOverrides {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/overrides.json")).unwrap()
 }
 
-/// A model of one address on Nacos.
+/// A model of how Nacos treats one instance address and its operator override.
 #[derive(Default)]
 struct FakeNacos {
     is_drained: bool,
@@ -32,7 +32,7 @@ impl FakeNacos {
         self.probe.clone().into_iter().chain([client]).map(apply).collect()
     }
 
-    /// Runs rounds until one has no steps. Returns the override on Nacos.
+    /// Applies the tracker's plans until it has no more steps. Returns the override left on Nacos.
     fn run_until_stable(&mut self, tracker: &mut OverrideTracker, unix_ms: u64) -> Override {
         let name = saved_state().remove(0).0;
         for elapsed_ms in 0..10 {

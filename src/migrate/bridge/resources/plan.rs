@@ -16,9 +16,9 @@ pub type ClusterIds = [Option<ClusterId>; 2];
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Baseline {
-    /// The cluster IDs of the servers for which this baseline is valid.
+    /// The cluster IDs of the old and new server. The baseline is valid only for this pair.
     pub clusters: ClusterIds,
-    /// The resource's configs. Empty after a deletion, so that restoring a backup cannot revive it.
+    /// The resource's config digests. Kept empty after a deletion, so a restore cannot revive it.
     pub configs: ConfigDigests,
     pub nacos_revision: u64,
 }
@@ -31,8 +31,8 @@ pub enum ResourcePlan {
     Conflict(String),
 }
 
-/// Plans one resource by the same rules as a config. `was_deleted` is true for a server that lacks
-/// the resource but is known to have had it; it is used only without a valid baseline.
+/// Plans the sync of one AI resource by the same rules as for a config. `was_deleted` is true for a
+/// server that once had the resource but now lacks it; it is used only without a valid baseline.
 pub fn plan_sync(
     baseline: Option<&Baseline>,
     clusters: ClusterIds,
@@ -64,8 +64,8 @@ pub fn plan_sync(
     }
 }
 
-/// Returns the server that changed the differing configs, if only one did. Configs that are already
-/// equal are ignored, so an interrupted copy resumes.
+/// Returns the index of the server that changed the differing configs, if only one did. Configs
+/// that are equal on both servers are ignored, so that an interrupted copy resumes.
 fn changed_side(baseline: &ConfigDigests, sides: &[ConfigDigests; 2]) -> Option<usize> {
     let [old, new] = sides;
     let differing = || old.keys().chain(new.keys()).filter(|key| old.get(*key) != new.get(*key));
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
     use nacre_shards::config::md5::Md5;
 
-    /// Builds configs from words: a word's first letter is the name, and the word is the content.
+    /// Builds one config per word: the first letter is its name, and the whole word is its content.
     fn digests(words: &str) -> ConfigDigests {
         words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::digest(it).into())).collect()
     }

@@ -7,7 +7,6 @@ use rustix::net::{Shutdown, shutdown, sockopt};
 use std::time::Duration;
 
 impl Engine {
-    /// Advances each closing socket as far as possible.
     pub(super) fn advance_closing(&mut self) {
         while let Some(socket) = self.sends.closing.pop() {
             let Some(entry) = self.sends.table.get(socket) else { continue };
@@ -36,7 +35,7 @@ impl Engine {
         if let Some(fd) = self.descriptors[socket.slot as usize].take()
             && is_reset
         {
-            // A reset lets the kernel free what the peer has not read.
+            // Close with a TCP reset, so that the kernel frees the data that the peer has not read.
             let _ = sockopt::set_socket_linger(&fd, Some(Duration::ZERO));
         }
         self.sends.table.free(socket);

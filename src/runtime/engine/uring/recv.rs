@@ -81,15 +81,15 @@ impl Engine {
             }
             State::Open => self.sends.end_connection(socket, cause, CloseMode::Now),
             State::Draining if peer_finished => self.sends.set_state(socket, State::DrainingLast),
-            // A descriptor for sending FIN is being created; its completion continues the close.
+            // A descriptor for sending FIN is being created; the close continues after that.
             State::Finishing => {}
             _ => self.sends.set_state(socket, State::Cancelling),
         }
     }
 
-    /// Re-arms receives that failed with ENOBUFS: at most half as many as the ring has buffers, and
-    /// only while it has no completions, so that most now get a buffer. Re-arming all together
-    /// would cost n² receives for a burst on n sockets.
+    /// Re-arms receives that failed with ENOBUFS. Re-arming all n of them together would cost n²
+    /// receives in a burst, so a ring re-arms only while it has no completions, and at most half as
+    /// many receives as it has buffers.
     pub(super) fn resume_receives(&mut self) {
         for ring in 0..self.rings.len() {
             if self.rings[ring].unbuffered.is_empty() || self.rings[ring].has_completions() {
@@ -109,7 +109,6 @@ impl Engine {
         }
     }
 
-    /// Returns true if any socket has input for which no buffer was free.
     pub(super) fn has_sockets_awaiting_buffers(&self) -> bool {
         self.rings.iter().any(|ring| !ring.unbuffered.is_empty())
     }
@@ -126,7 +125,7 @@ impl Engine {
             let (level, name) = (libc::IPPROTO_TCP as u32, libc::TCP_QUICKACK as u32);
             let entry = SetSockOpt::new(Fixed(index), level, name, value, size_of::<i32>() as u32);
             let tag = Tag::new(Op::Option, index, socket.generation);
-            // SAFETY: the value is static.
+            // SAFETY: `value` points to a static, which outlives the operation.
             unsafe { self.rings[ring].push_skipping_success(entry.build(), tag) };
         }
         self.sends.quick_acks = sockets;

@@ -18,7 +18,7 @@ impl<M: Machine> Inner<M> {
             Request::SnapshotBegin { vote, meta, .. } => (vote, meta.last_log_id, &[][..]),
             _ => return false,
         };
-        // A deposed leader may have uncommitted entries that differ.
+        // Ignore a deposed leader, whose uncommitted entries may legitimately differ.
         let is_current = self
             .log
             .bounds_and_vote()
@@ -33,7 +33,7 @@ impl<M: Machine> Inner<M> {
     }
 }
 
-/// Whether two entries cannot belong to the same log, in which terms never decrease.
+/// Whether two log IDs cannot be from the same Raft log, given that its terms never decrease.
 fn conflicts(one: &LogId, other: &LogId) -> bool {
     (one.index() <= other.index() && term_of(one) > term_of(other))
         || (one.index() >= other.index() && term_of(one) < term_of(other))

@@ -14,7 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-/// The most recent digests of this node by log index, oldest first.
+/// This node's latest state machine digests, each with its Raft log index, oldest first.
 #[derive(Debug, Default)]
 pub struct StateDigests {
     recent: RefCell<VecDeque<(u64, Totals)>>,
@@ -40,8 +40,8 @@ impl StateDigests {
     }
 }
 
-/// Removes the parts of the totals that depend on the release that wrote a record. History rows
-/// exist in two formats, one with the content inline, so only their number is comparable.
+/// Removes the parts of the totals that depend on which release wrote a record. History rows exist
+/// in two formats, one with the content inline, so only the row count is comparable.
 fn canonical_totals(mut totals: Totals) -> Totals {
     totals.0.remove(&(Table::HistoryRow as u8));
     if let Some(history) = totals.0.get_mut(&(Table::History as u8)) {
@@ -51,9 +51,9 @@ fn canonical_totals(mut totals: Totals) -> Totals {
 }
 
 impl<M: Machine> AppliedState<M> {
-    /// Starts computing the state digest at the entry that was just applied. Waits for a running
-    /// checkpoint, but not for the new one. Does nothing while the previous digest is in progress,
-    /// so that replaying many checks does not write a checkpoint for each.
+    /// Starts computing the state digest at the Raft entry that was just applied, by writing a
+    /// checkpoint in the background once any running one has ended. Does nothing while the previous
+    /// digest is in progress, so that replaying the log does not write a checkpoint per check.
     pub(super) async fn start_digest(this: &Rc<Self>, index: u64) {
         if this.digests.in_progress.get() {
             return;
@@ -62,7 +62,7 @@ impl<M: Machine> AppliedState<M> {
         this.digests.in_progress.set(true);
         let (applied, changes) = (this.clone(), this.take_changes());
         executor::spawn(async move {
-            // On failure the store records the error, and the group handles it.
+            // A write error is ignored here: the store records it, and the Raft group handles it.
             if let Ok(totals) = applied.write_changes(changes).await {
                 applied.digests.push(index, canonical_totals(totals));
             }

@@ -105,7 +105,7 @@ fn messages_round_trip() {
     }
 }
 
-/// Fixtures of the messages that version 2 added or extended.
+/// Checks the exact bytes of the messages that cluster version 2 added or extended.
 #[test]
 fn membership_wire_format_is_stable() {
     assert_eq!(Request::CanLead.encode(), b"\x0b"[..]);

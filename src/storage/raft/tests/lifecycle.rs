@@ -129,7 +129,7 @@ fn log_is_purged_up_to_the_checkpoint() {
     block_on(async {
         let group = open(&files).await.unwrap();
         let value = "x".repeat(1 << 20);
-        // 48 MiB of log, of which at most 32 MiB are kept.
+        // Write 48 MiB of Raft log, of which at most 32 MiB are kept.
         for round in 0..48 {
             put(&group, &[(&format!("key{}", round % 4), &value)]).await.unwrap();
         }

@@ -19,14 +19,14 @@ pub struct TestMachine {
     pub finish_load_calls: usize,
 }
 
-/// Encodes a command: `key=value` lines; an empty value removes the key.
+/// Encodes a command as `key=value` lines. An empty value removes the key.
 pub fn set_command(pairs: &[(&str, &str)]) -> Bytes {
     let lines: Vec<_> = pairs.iter().map(|(key, value)| format!("{key}={value}")).collect();
     Bytes::from(lines.join("\n"))
 }
 
 impl Machine for TestMachine {
-    /// The number of keys after the command.
+    /// The number of keys in the store after a command was applied.
     type Output = u64;
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> u64 {

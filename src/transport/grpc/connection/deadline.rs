@@ -68,9 +68,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Resets the streams that the peer does not read, to save a connection that still has a
-    /// working bidirectional stream: registered instances may depend on it. Other connections are
-    /// closed.
+    /// Resets the streams that the peer does not read if the connection has a working bidirectional
+    /// stream, on which registered instances may depend. Otherwise closes the connection.
     fn reset_stalled(&mut self, codec: &mut Codec, out: &mut Vec<u8>, service: &mut impl Service) {
         let (stalled, others): (Vec<_>, Vec<_>) =
             self.http2.streams().iter().partition(|stream| stream.pending.is_some());
@@ -109,7 +108,7 @@ impl Connection {
                 service.on_reset(stream, method);
             }
         }
-        // A no-op if the request had ended, because the trailers have then closed the stream.
+        // Does nothing if the client had ended its request: sending the trailers closed the stream.
         self.reset_stream(stream, ErrorCode::Cancel, codec, out);
     }
 }

@@ -133,7 +133,7 @@ impl WatchScans {
             && watches.patterns().len() + new.len() <= FUZZY_PATTERNS_PER_CORE_MAX.max(max)
     }
 
-    /// Adds a newly created config to the running scans, which may have passed its slot.
+    /// Adds a new config to the running scans that match it, since they may already be past it.
     pub(crate) fn on_config_created(&mut self, key: &ConfigKey) {
         for scan in self.queue.iter_mut().filter(|scan| scan.pattern.matches(key)) {
             scan.matches.insert(key.clone());
@@ -141,8 +141,8 @@ impl WatchScans {
     }
 
     /// Ends unfinished scans for a pattern that is cancelled or watched again. Their responses are
-    /// sent first, or the client would mistake a late response for that of the new watch. Returns
-    /// true if any ended scan belonged to an initial watch.
+    /// sent now, so that the client cannot mistake one for the response to a new watch. Returns
+    /// true if any ended scan was for a watch's initial synchronization.
     fn end_scans(
         &mut self,
         cx: &mut Context,
@@ -215,8 +215,8 @@ impl WatchScans {
             }
         }
         cx.conns.respond(waiter, body, turn);
-        // A client that restarts its synchronisation discards what it received before the response,
-        // so pending changes are sent again.
+        // A client that restarts a fuzzy watch discards what it received before the response, so
+        // send the pending changes again.
         let tables = cx.env.tables.clone();
         let hidden = cx.conns.hidden_items(&cx.env, slot, pattern.namespace());
         let current = |key: &ConfigKey| {
@@ -231,7 +231,7 @@ impl WatchScans {
         watches.on_watch_reply(cx, waiter.conn, &watch, differences, turn)
     }
 
-    /// Records the linked names that a scan found, and drops those of unwatched namespaces.
+    /// Records scanned configs that exist only via sharing links; forgets unwatched namespaces.
     fn record_linked_names(
         &mut self,
         cx: &Context,
@@ -244,7 +244,7 @@ impl WatchScans {
             .extend(found.iter().filter(|key| !cx.env.tables.has_formal(key.name())).cloned());
     }
 
-    /// Defers deletions, because the client may have configs that this node has yet to receive.
+    /// Defers deletion notices, because the client may know configs that this node still lacks.
     fn withhold_deletions(
         &mut self,
         cx: &mut Context,
@@ -274,7 +274,7 @@ impl Connections {
 }
 
 impl FuzzyWatches<Configs> {
-    /// Sends the deferred deletions, once verification has confirmed that the configs are gone.
+    /// Notifies a watcher of deferred config deletions, now that this node is known to be current.
     pub(crate) fn release_deletions(
         &mut self,
         cx: &mut Context,

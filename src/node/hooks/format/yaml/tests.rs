@@ -1,4 +1,4 @@
-//! The expected results are those of SnakeYAML 2.4.
+//! Tests of YAML validation. The expected results are those of SnakeYAML 2.4.
 
 use super::*;
 use proptest::prelude::*;
