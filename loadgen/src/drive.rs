@@ -24,10 +24,9 @@ pub(crate) const CONNECTING_MAX: usize = 256;
 /// the server's handshake timeout.
 const HANDSHAKES_MAX: usize = 32;
 
-/// The run is aborted if no client completes its setup for this long.
+/// The run is aborted if no client completes its connection setup for this long.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum distinct disconnect reasons in the report.
 const REASONS_MAX: usize = 16;
 
 /// The connection that an event belongs to. Handlers may send calls and acknowledgements on it.
@@ -61,7 +60,6 @@ pub trait Scenario {
     }
 }
 
-/// Socket state that is not part of the session.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct SocketState {
     connected: bool,
@@ -79,7 +77,6 @@ pub struct Traffic {
     pub received_bytes: u64,
 }
 
-/// The event loop with all clients of one target.
 pub struct EventLoop {
     engine: Engine,
     script: Shared,
@@ -104,7 +101,6 @@ pub struct EventLoop {
 }
 
 impl EventLoop {
-    /// Allocates capacity for `clients` clients of one module, without connecting them.
     pub fn new(target: &Target, module: &str, clients: usize) -> io::Result<Self> {
         // All threads share the source addresses, so size the pool for the clients of all threads.
         let all_clients = clients * target.team.size();
@@ -133,14 +129,14 @@ impl EventLoop {
         })
     }
 
-    /// Limits the sends between two socket reads. Each send delays the reading of responses by
-    /// about 10 µs (on loopback the kernel delivers within the send), which matters when many
-    /// clients respond at once. The limit also gives the server less work at a time.
+    /// Limits the number of sends between two socket reads. Each send delays the reading of
+    /// responses by about 10 µs (on loopback, delivery happens inside the send call), which adds up
+    /// with many clients. The limit also gives the server less work at a time.
     pub fn limit_sends(&mut self, sends: usize) {
         self.sends_per_iteration = sends.max(1);
     }
 
-    /// Nanoseconds since the start of the run, as of the last iteration.
+    /// The nanoseconds from the start of the run to the last event-loop iteration.
     pub fn now_ns(&self) -> u64 {
         self.now_ns
     }
@@ -171,29 +167,27 @@ impl EventLoop {
         self.traffic
     }
 
-    /// Whether the kernel has accepted all output of all clients.
+    /// Whether the kernel has accepted all pending output of all clients.
     pub fn is_flushed(&self) -> bool {
         self.dirty.is_empty() && self.sending == 0
     }
 
-    /// Whether a connected client has output that the kernel has not accepted yet.
     pub fn is_sending(&self, client: u32) -> bool {
         let link = self.sockets[client as usize];
         !link.closed && (link.dirty || link.sending)
     }
 
-    /// The longest time between two socket reads since the last call. The generator itself may have
-    /// delayed responses and acknowledgements by that much.
+    /// Returns the longest gap between two socket reads since the last call. The load generator
+    /// itself may have delayed responses and acknowledgements by that much.
     pub fn take_max_poll_gap_ns(&mut self) -> u64 {
         std::mem::take(&mut self.max_poll_gap_ns)
     }
 
-    /// Returns true after Ctrl-C, which ends the run with a partial report.
     pub fn is_interrupted(&self) -> bool {
         interrupt::is_interrupted()
     }
 
-    /// Starts a call; false if the client's windows or buffers are full, or it is not connected.
+    /// Starts a call. Returns false if the client is not connected or has no window or buffer left.
     #[must_use]
     pub fn call(&mut self, client: u32, message: &[u8], tag: u32, intended_ns: u64) -> bool {
         if !self.is_ready(client) {
@@ -277,12 +271,12 @@ impl EventLoop {
         self.engine.connect(at as u32, address.into(), source);
     }
 
-    /// Waits until all threads reach the barrier, and keeps running the event loop meanwhile.
+    /// Waits until all threads reach the barrier, running the event loop meanwhile.
     pub fn barrier(&mut self, scenario: &mut impl Scenario) -> io::Result<()> {
         self.target.team.clone().barrier(|| self.run_once(team::POLL_INTERVAL, scenario))
     }
 
-    /// Runs one iteration: sends, waits at most `wait`, reads the clock, handles the events.
+    /// Runs one iteration: sends output, waits at most `wait`, reads the clock, handles events.
     pub fn run_once(&mut self, wait: Duration, scenario: &mut impl Scenario) -> io::Result<()> {
         let sends = self.submit_sends();
         let wait = if self.dirty.is_empty() { wait } else { Duration::ZERO };
@@ -291,7 +285,7 @@ impl EventLoop {
         let polled_ns = self.now_ns;
         self.engine.wait(wait)?;
         self.now_ns = self.epoch.elapsed().as_nanos() as u64;
-        // A send completes immediately and ends the wait, so such an iteration never sleeps.
+        // A send's completion ends the wait at once, so an iteration with sends never sleeps.
         let slept = sends == 0 && !wait.is_zero();
         self.poll_gap_ns = if slept { busy_ns } else { self.now_ns - polled_ns };
         let mut closing = Vec::new();
@@ -303,7 +297,7 @@ impl EventLoop {
         Ok(())
     }
 
-    /// Submits one send per client with output, up to `sends_per_iteration`. Returns how many.
+    /// Submits one send per client with output, up to `sends_per_iteration`. Returns the count.
     fn submit_sends(&mut self) -> usize {
         let mut sends = 0;
         for _ in 0..self.sends_per_iteration {
@@ -384,7 +378,7 @@ impl EventLoop {
                 if !std::mem::replace(&mut link.closed, true) {
                     let counter = if session.is_ready() { &mut *ready } else { &mut *connecting };
                     *counter -= 1;
-                    // No completion follows for a send that was in progress.
+                    // A closed socket gets no completion for its in-flight send, so uncount it.
                     *sending -= usize::from(std::mem::take(&mut link.sending));
                     *lost_count += 1;
                     count_loss_reason(lost, reason);
@@ -396,7 +390,7 @@ impl EventLoop {
         });
     }
 
-    /// Closes every connection gracefully; they do not count as lost.
+    /// Closes every connection gracefully, without counting them as lost.
     pub fn close_all(&mut self) {
         for client in 0..self.sockets.len() {
             if !std::mem::replace(&mut self.sockets[client].closed, true) {
@@ -443,7 +437,7 @@ fn mark_dirty(sockets: &mut [SocketState], dirty: &mut Vec<u32>, client: u32) {
     }
 }
 
-/// Counts a lost connection under its reason, or under "other" beyond `REASONS_MAX` reasons.
+/// Counts a lost connection under its reason. Beyond `REASONS_MAX` reasons, uses "other".
 pub(crate) fn count_loss_reason(lost: &mut BTreeMap<String, u64>, reason: String) {
     if lost.len() < REASONS_MAX || lost.contains_key(&reason) {
         *lost.entry(reason).or_default() += 1;

@@ -20,7 +20,6 @@ impl Default for Md5 {
 }
 
 impl Md5 {
-    /// The digest in lower-case hexadecimal, as Nacos writes it.
     pub fn hex_digest(&self, text: &[u8]) -> String {
         let mut state = INITIAL_STATE;
         let whole = text.len() / BLOCK_BYTES * BLOCK_BYTES;
@@ -76,7 +75,7 @@ mod tests {
             ("abc", "900150983cd24fb0d6963f7d28e17f72"),
             ("message digest", "f96b697d7cb7938d525a2f31aaf161d0"),
             (digits.as_str(), "57edf4a22be3c955ac49da2e2107b67a"),
-            // wire-samples/java-nacos-client-3.1.1.jsonl
+            // This sample was captured in wire-samples/java-nacos-client-3.1.1.jsonl.
             ("a: v1 é\n", "c32ab5951a0460cb3dd1724bdc4f00f2"),
         ] {
             assert_eq!(md5.hex_digest(text.as_bytes()), sum, "{text}");

@@ -36,14 +36,14 @@ pub struct Client {
     settings: Rc<Settings>,
     report: Rc<Report>,
     current: watch::Sender<Option<Rc<Connection>>>,
-    /// True once every server has failed since the last connection.
+    /// True once every server has failed since the last successful connection.
     pub is_offline: watch::Sender<bool>,
-    /// The first connection's local address, so that a failover keeps the registered address.
+    /// The local IP of the first connection. It is kept so that a failover does not change it.
     local_ip: OnceCell<IpAddr>,
     authorization: RefCell<Option<HeaderValue>>,
     /// True if the last login failed because of the credentials, not because of the server.
     pub has_bad_credentials: Cell<bool>,
-    /// The earliest time of the next login, and its backoff. The lock serializes logins.
+    /// The earliest time for the next login, and the retry backoff. The lock serializes logins.
     next_login: Mutex<(Instant, Backoff)>,
 }
 
@@ -58,12 +58,12 @@ pub struct Connection {
     channel: Channel,
     local_ip: IpAddr,
     server_index: usize,
-    /// True if a call timed out or got UNAVAILABLE, so that the next keepalive fails over.
+    /// Set when a call times out or gets UNAVAILABLE; the next keepalive then switches servers.
     has_failed_call: Cell<bool>,
 }
 
 impl Connection {
-    /// Starts a call and waits for the response headers.
+    /// Starts a gRPC call and waits for the response headers.
     async fn open(
         &self,
         path: &'static str,
@@ -113,7 +113,6 @@ impl Client {
         }
     }
 
-    /// Waits until this connection is no longer the current one.
     pub async fn wait_replaced(&self, connection: &Rc<Connection>) {
         let mut current = self.current.subscribe();
         let _ =
@@ -126,7 +125,7 @@ impl Client {
         let (mut failures, mut backoff) = (0, Backoff::short());
         for index in (0..count).cycle().skip(rand::random_range(0..count)) {
             let started = Instant::now();
-            // The last candidate is accepted even if unready, since it may still renew leases.
+            // The last untried server is accepted even if unready, as it may still renew leases.
             let run = async |connection| self.keep_alive(connection, failures + 1 >= count).await;
             let Err(error) = self.with_connection(index, run).await;
             let was_connected = self.current.send_replace(None).is_some();
@@ -159,7 +158,7 @@ impl Client {
         }
     }
 
-    /// Makes a connection current. Sends keepalives until it fails or a failover is needed.
+    /// Makes this the active connection. Sends keepalives until it fails or a failover is needed.
     async fn keep_alive(
         &self,
         connection: Rc<Connection>,
@@ -200,7 +199,6 @@ impl Client {
         }
     }
 
-    /// Returns an error, which triggers a failover, if another server has a quorum.
     async fn fail_if_other_has_quorum(&self, current: &Connection) -> Result<(), CallError> {
         for server in (0..self.servers().len()).filter(|it| *it != current.server_index) {
             let probe = self.with_connection(server, async |other| self.check_health(&other).await);
@@ -255,7 +253,7 @@ impl Client {
         self.unary(connection, path, request, Duration::ZERO).await
     }
 
-    /// Makes a unary call that the server may hold for `wait` before the timeout begins.
+    /// Makes a unary call. Its timeout is extended by `wait`, the time the server may hold it.
     pub async fn unary<R: Message + Default>(
         &self,
         connection: &Connection,
@@ -273,7 +271,6 @@ impl Client {
             .map_err(|error| error.explain_disabled_module(path))
     }
 
-    /// Passes the responses of a streaming call to `read` until the call fails.
     pub async fn call_streaming(
         &self,
         connection: &Connection,
@@ -299,7 +296,7 @@ impl Client {
             let used = self.authorization.borrow().clone();
             let before = connection.channel.received_bytes();
             let result = attempt(used.clone()).await;
-            // Keepalive responses alone are too small to count as congestion.
+            // The threshold keeps keepalive responses alone from counting as a congested link.
             let is_congested = connection.channel.received_bytes() - before >= CONGESTED_BYTES;
             match &result {
                 Err(CallError::Timeout) if is_congested => {}
@@ -318,7 +315,7 @@ impl Client {
         }
     }
 
-    /// Logs in again. Returns true if a token other than the rejected one is now available.
+    /// Logs in again. Returns true if a token other than `rejected` is now available.
     async fn log_in(&self, connection: &Connection, rejected: Option<HeaderValue>) -> bool {
         let mut guard = self.next_login.lock().await;
         let (not_before, backoff) = &mut *guard;
@@ -342,7 +339,7 @@ impl Client {
                     self.report.record_event(Event::LoggedIn, &server.endpoint.authority());
                 }
                 Err(error) => {
-                    // Only wrong credentials justify a delay that can outlast a lease.
+                    // Reset the backoff unless the credentials are wrong: it could outlast a lease.
                     if !matches!(error, LoginError::Rejected(status) if status.is_client_error()) {
                         *backoff = Backoff::long();
                     }

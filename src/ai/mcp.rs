@@ -60,7 +60,7 @@ impl ResourceType for Mcp {
         endpoints::referenced_services(&record.namespace, content)
     }
 
-    /// Always true, because the index is named after the server's unique ID.
+    /// Always true: an index config is named after the server's unique ID, so it is never shared.
     fn owns_index(_: &Record) -> bool {
         true
     }
@@ -162,7 +162,7 @@ fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
     info
 }
 
-/// The content of a version without its tools and resources.
+/// Returns a version's server description, without its tools and resources.
 pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) -> Result<Content> {
     let derive = |content: Content| Ok(Entry::from_tree(content.server));
     let entry =

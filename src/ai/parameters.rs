@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub struct Parameters {
-    /// The form of an HTTP request, or the members of a gRPC request that are strings.
+    /// The form fields of an HTTP request, or the string-valued fields of a gRPC request.
     pub values: Vec<(String, Arc<str>)>,
     /// The non-string members of a gRPC request, as JSON.
     pub structured: Vec<(String, Arc<str>)>,
@@ -81,7 +81,7 @@ impl<'de> Visitor<'de> for MembersVisitor {
                 json => parameters.structured.push((name, json.into())),
             }
         }
-        // If a member is repeated, the last value wins, as in Jackson.
+        // Reverse the lists so that the last value of a repeated field wins, as in Jackson.
         parameters.values.reverse();
         parameters.structured.reverse();
         Ok(parameters)

@@ -75,7 +75,7 @@ pub fn parse_action(text: &str) -> Result<ChangeAction, CallError> {
     })
 }
 
-/// Whether a config has changed since an open change's item was drafted against it.
+/// Whether `change` is open and the config of `item` was modified after the item was drafted.
 pub fn is_stale(tables: &Tables, change: &Change, item: &ChangeItem) -> bool {
     let current = || Some(tables.get(change.config_name(item))?.formal.as_ref()?.md5);
     change.state.is_open() && current() != item.base
@@ -99,7 +99,7 @@ pub fn published_content<'b>(
     Ok(Some((content.into_owned(), details)))
 }
 
-/// Proposes a command on changes, policies or tokens, and returns the revision in its reply.
+/// Proposes a command on config changes, policies or tokens. Returns the resulting revision.
 pub async fn propose(
     shard_client: &ShardClient,
     metrics: &metrics::CoreMetricsHandle,
@@ -166,7 +166,6 @@ impl ChangeSession<'_> {
         }
     }
 
-    /// Passes the result of an authorization to the audit log.
     fn audit(&self, resource: &Resource<'_>, result: Result<(), Denial>) -> Result<(), CallError> {
         audit::current().inspect(|it| it.set_authorization(self.user(), resource, result.err()));
         result.map_err(denial_to_error)
@@ -264,7 +263,7 @@ impl ChangeSession<'_> {
         lookup()
     }
 
-    /// Checks the item count and the plan's (stages, services) counts, before the body is parsed.
+    /// Checks the number of items, and the plan's (stage count, service count), before parsing.
     pub fn check_size(&self, items: usize, plan: Option<(usize, usize)>) -> Result<(), CallError> {
         if let Some((stages, services)) = plan {
             Plan::check_size(stages, services).map_err(CallError::invalid)?;
@@ -300,7 +299,7 @@ impl ChangeSession<'_> {
         let hash = move || contents::digest(&inputs.0, &inputs.1);
         let is_small = encoded.len() <= heap::UNCHECKED_BYTES;
         let digest = if is_small { hash() } else { jobs::run("review", hash).await? };
-        // A repeated request, such as a rerun pipeline, reuses its draft and keeps the approvals.
+        // An identical request, e.g. from a rerun CI job, reuses the open change and its approvals.
         let is_same = |StoredChange { change, .. }: &StoredChange| {
             change.digest == digest && change.state.is_open() && change.author == self.user()
         };
@@ -317,8 +316,7 @@ impl ChangeSession<'_> {
         }
     }
 
-    /// Applies an action and returns the resulting change: a new one for a revert, none for a
-    /// deletion.
+    /// Returns the change after `action`: a new change for a revert, `None` for a deletion.
     pub async fn apply(
         &self,
         id: u64,

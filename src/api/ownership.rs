@@ -1,9 +1,8 @@
 //! Clears the ownership of AI resources when a user name is deleted or reused.
-//!
 //! Records store their owner by name, because neither Nacos' schema nor LDAP has a user ID. A name
 //! is therefore removed from all records after its user is deleted, and again before a user of that
-//! name is created. The second pass covers interrupted deletions, and those by older releases or by
-//! Nacos.
+//! name is created. The second pass covers deletions that were interrupted, or were made by an
+//! older release or by Nacos.
 
 use bytes::Bytes;
 use nacre_proto::code::Code;
@@ -13,7 +12,6 @@ use nacre_shards::durable::command::Command;
 use nacre_shards::durable::identity::change::IdentityChange;
 use nacre_shards::durable::ownership;
 
-/// Maximum attempts to update a record that is being changed concurrently.
 const ATTEMPTS_MAX: usize = 8;
 
 /// Commits a user or role change, together with its effect on ownership and API tokens.
@@ -29,7 +27,7 @@ pub async fn commit_identity_change<E>(
         return Ok(rejection);
     }
     if let IdentityChange::RemoveRole { role, user: "" } = change {
-        // Revoke a deleted role's tokens, because its permissions are not deleted with it.
+        // A deleted role's permissions remain, so its API tokens must be revoked explicitly.
         let identities = tables.identities().load_full();
         for (name, _) in identities.api_tokens().iter().filter(|(_, token)| token.role == role) {
             propose(Command::RevokeToken { name }.encode()).await?;

@@ -23,7 +23,7 @@ impl VerifiedToken {
         Self { claims, granted: RefCell::new(None), valid_epoch: Cell::new(None) }
     }
 
-    /// Whether the token is revoked. Costs one comparison unless the table has changed.
+    /// Whether the token is revoked. Costs one comparison unless the identity table has changed.
     pub fn is_revoked(&self, identities: &Identities) -> bool {
         let epoch = Some(identities.epoch());
         if self.valid_epoch.get() != epoch && !identities.is_revoked(&self.claims.user) {
@@ -49,8 +49,8 @@ impl VerifiedToken {
     }
 }
 
-/// A keyed hash of only a token's last bytes, which are part of a verified signature and therefore
-/// random. Only the equality check reads the other 180 or so bytes.
+/// A keyed hasher that reads only a token's last bytes. These belong to a verified signature and
+/// are therefore random. Only the key comparison reads the other 180 or so bytes.
 #[derive(Debug, Clone)]
 struct SuffixHashState([u64; 2]);
 
@@ -102,7 +102,6 @@ impl Hasher for SuffixHasher {
     }
 }
 
-/// Multiplies to 128 bits and XORs the two halves of the product.
 fn folded_multiply(one: u64, other: u64) -> u64 {
     let product = u128::from(one) * u128::from(other);
     (product >> 64) as u64 ^ product as u64
@@ -138,7 +137,7 @@ impl TokenCache {
         verified
     }
 
-    /// Called when the signing key changes.
+    /// Empties the cache. Called when the signing key changes.
     pub fn clear(&mut self) {
         self.young.clear();
         self.old.clear();

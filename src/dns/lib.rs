@@ -42,7 +42,6 @@ pub use zone::{ServiceLabels, Zone};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DnsSettings {
-    /// The listen addresses, for UDP and TCP.
     pub listen: Vec<SocketAddr>,
     pub zone: Zone,
     /// The client networks that are served, besides localhost.
@@ -54,7 +53,7 @@ pub struct DnsSettings {
     pub upstream_timeout: Duration,
     /// The TTL of service records. If `None`, it is derived from the time since the last change.
     pub ttl_s: Option<u32>,
-    /// This node's address, for the zone's NS record.
+    /// This node's IP address, served in the zone's NS record.
     pub own_ip: IpAddr,
 }
 
@@ -77,12 +76,12 @@ pub enum Transport {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QueryAction {
-    /// The response is written and has this length.
+    /// The response has been written to the buffer, and has this length in bytes.
     Respond(usize),
     Ignore,
-    /// The name is not cached yet: wait for it, then retry.
+    /// The name is not cached yet: wait until it is, then retry the query.
     Wait(ServiceLabels),
-    /// Forward the query upstream. The value is the offset of its EDNS payload size.
+    /// Forward the query upstream. Holds the offset of the query's EDNS payload size field, if any.
     Forward(Option<usize>),
 }
 
@@ -93,11 +92,11 @@ pub struct Dns {
     reregistration: ReregistrationPeriod,
     readiness: Readiness,
     metrics: Metrics,
-    /// The random number generator: a secret key and a counter.
+    /// The state of the random number generator: a secret hash key and a counter.
     random_key: RandomState,
     random_count: Cell<u64>,
     deferred: Cell<usize>,
-    /// The current second, and the number of REFUSED responses to disallowed clients in it.
+    /// The current second, and how many REFUSED responses disallowed clients got during it.
     refused: Cell<(u64, u32)>,
 }
 
@@ -142,12 +141,11 @@ impl Dns {
         self.random_key.hash_one(self.random_count.get())
     }
 
-    /// Whether the node has just started, so that providers may not have re-registered yet.
+    /// Whether the node started so recently that providers may not have re-registered yet.
     fn is_warming_up(&self) -> bool {
         !self.reregistration.is_over()
     }
 
-    /// Whether this client is served: it is local, or in a listed network.
     fn is_client_allowed(&self, ip: IpAddr) -> bool {
         let ip = ip.to_canonical();
         ip.is_loopback()
@@ -202,7 +200,7 @@ impl Dns {
         let has_upstreams = !self.settings.upstreams.is_empty();
         response.set_recursion_available(has_upstreams);
         if !is_served {
-            // Over UDP the response is never longer than the query, whose source may be spoofed.
+            // To prevent amplification, a UDP response here is never longer than the query.
             return match transport {
                 Transport::Udp => self.complete_response(&mut response, Rcode::Refused),
                 Transport::Tcp => self.reject(response, Rcode::Refused, PROHIBITED),
@@ -226,7 +224,7 @@ impl Dns {
         self.respond_in_zone(&query, target, response, (transport, has_waited))
     }
 
-    /// Takes a permit for a query that must wait. `None` if too many are waiting.
+    /// Takes a permit for a query that must wait. Returns `None` if too many are waiting.
     fn try_defer(self: &Rc<Self>) -> Option<DeferPermit> {
         if self.deferred.get() >= DEFERRED_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);

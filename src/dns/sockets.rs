@@ -66,8 +66,8 @@ fn log_error(result: io::Result<()>) {
     }
 }
 
-/// Fails if another program has bound the UDP port; the cores' sockets might otherwise share it.
-/// The TCP port reservation already excludes other nacre nodes.
+/// Fails if another program has bound the UDP port, which our sockets might otherwise share with
+/// it. Other nacre nodes are already excluded by the reservation of the TCP port.
 pub fn check_udp_free(address: SocketAddr) -> io::Result<()> {
     bind_socket(address, SocketType::DGRAM, false).map(drop)
 }

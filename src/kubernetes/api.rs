@@ -32,7 +32,7 @@ impl Api {
         self.send(collection_request(kind, namespace).list(&ListParams::default().fields(fields)))
     }
 
-    /// Creates an object. Fails with 409 if it already exists.
+    /// Fails with 409 if the object already exists.
     pub fn create(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
         self.send(collection_request(kind, namespace).create(&PostParams::default(), body(object)))
     }

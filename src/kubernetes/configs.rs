@@ -25,12 +25,12 @@ const BACKUP_PREFIX: &str = "replaced.";
 pub struct ConfigTracker {
     tables: Arc<Tables>,
     namespaces: BTreeSet<String>,
-    /// The table slots at the last scan.
+    /// The config table's slots as they were at the last scan.
     scanned_slots: Vec<Arc<Slot>>,
-    /// The MD5 of each config, by slot, namespace and ID.
+    /// The MD5 of each config, keyed by table slot, namespace and config ID.
     digests: BTreeMap<(u32, String, ConfigId), String>,
-    /// The namespaces that [`ConfigTracker::get`] has read since the last scan, by slot. A read may
-    /// see a transient state that no scan sees, such as a config deleted right after its sync.
+    /// For each table slot, the namespaces that [`ConfigTracker::get`] read since the last scan. A
+    /// read may see a state that no scan sees, such as a config that exists only briefly.
     read_since: RefCell<BTreeMap<u32, BTreeSet<String>>>,
 }
 
@@ -46,7 +46,7 @@ impl ConfigTracker {
         Self { tables, namespaces, scanned_slots: Vec::new(), digests: BTreeMap::new(), read_since }
     }
 
-    /// Scans for changes, and returns the namespaces that changed.
+    /// Scans the config table, and returns the namespaces that changed since the last scan.
     pub fn scan(&mut self) -> BTreeSet<String> {
         let (mut changed, mut read_since) = (BTreeSet::new(), self.read_since.take());
         for number in 0..SLOTS {
@@ -98,8 +98,8 @@ impl ConfigTracker {
     }
 }
 
-/// Builds a call that publishes `content`, or deletes the config if it is `None`, provided that the
-/// config still equals `current`.
+/// Builds a compare-and-swap call that takes effect only if the config still equals `current`. The
+/// call publishes `content`, or deletes the config if `content` is `None`.
 pub fn conditional_write_call(
     namespace: &str,
     id: &ConfigId,
@@ -127,7 +127,7 @@ pub fn cas_publish_call(
     current: Option<&Config>,
 ) -> Call {
     let mut request = update_request(namespace, id, content, current);
-    // To require absence, use the MD5 of empty content, which matches no existing config.
+    // To require that the config is absent, expect the MD5 of "", which no stored config has.
     request.cas_md5 = Some(current.map_or_else(|| md5(""), stored_md5).into());
     Call::Config(message::config::Call::Publish { request, source: write_source() })
 }

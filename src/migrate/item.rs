@@ -10,17 +10,16 @@ pub enum Item {
     Namespace(String),
     Config(Name),
     Beta(Name),
-    /// A persistent instance.
     Instance(ServiceName, InstanceKey),
     /// Role, resource and action.
     Permission(String, String, String),
-    /// Role and user.
+    /// A role assignment: the role name and the user name.
     Role(String, String),
     User(String),
 }
 
 impl Item {
-    /// Returns the item's namespace, or `None` for users, roles and permissions.
+    /// Returns `None` for users, roles and permissions, which belong to no namespace.
     pub fn namespace(&self) -> Option<&str> {
         match self {
             Self::Namespace(id) => Some(id),
@@ -46,8 +45,7 @@ impl fmt::Display for Item {
             Self::Role(role, user) => format!("role {role} of {user}"),
             Self::User(name) => format!("user {name}"),
         };
-        // Escape control characters: the names come from another server and are printed on
-        // terminals.
+        // Escape control characters: the names come from another server and go to a terminal.
         f.write_str(&nacre_runtime::escape::line(&text))
     }
 }

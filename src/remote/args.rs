@@ -11,7 +11,6 @@ use std::path::PathBuf;
 
 const TYPES: [&str; 7] = ["text", "yaml", "properties", "json", "xml", "html", "toml"];
 
-/// The longest timeout: one day.
 const SECONDS_MAX: u64 = 86_400;
 
 /// The commands that use a server's HTTP API.

@@ -30,7 +30,7 @@ pub struct CertificateSettings {
     pub local_identity: IdentitySource,
     pub clients: ClientAuthMode,
     pub trusted: Option<TrustSource>,
-    /// Comma-separated TLS versions by their Java names; empty allows all secure ones.
+    /// Comma-separated TLS versions by their Java names; empty allows all secure versions.
     pub versions: String,
     pub ciphers: String,
     pub allows_plaintext: bool,
@@ -43,7 +43,6 @@ pub enum IdentitySource {
     Store { path: PathBuf, password: RedactedString, name: String },
 }
 
-/// The CAs that verify client certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum TrustSource {
     File(PathBuf),
@@ -183,7 +182,7 @@ fn read(path: &Path) -> Result<Vec<u8>, String> {
     let bytes = read_bounded(path).map_err(|error| add_path_context(path)(error.to_string()))?;
     match bytes.first() {
         Some(&DER_FIRST_BYTE) => Ok(bytes),
-        // Java key stores are rejected later, with a specific error.
+        // Keep undecodable bytes: a Java key store is rejected later, with a specific error.
         _ => Ok(text::decode(&bytes).map_or(bytes, |read| read.text.into_bytes())),
     }
 }

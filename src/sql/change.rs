@@ -22,7 +22,7 @@ pub struct TransactionResult {
     pub reply: CommandReply,
     /// The changed rows of namespaces, quotas, users and roles.
     pub rows: Vec<StoredRow>,
-    /// The current rows of the command's configs, even if the command was rejected.
+    /// The current rows of the configs that the command names, even if it was rejected.
     pub entries: Vec<ConfigRows>,
     pub history: Vec<u64>,
 }
@@ -46,7 +46,7 @@ impl From<SqlError> for WriteError {
     }
 }
 
-/// Executes a command in one transaction, and retries on a conflict with another one.
+/// Executes a command in one transaction, retrying if it conflicts with another transaction.
 pub fn run(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
@@ -196,7 +196,7 @@ fn set_capacity(
     command: &Command<'_>,
     draft: &CapacityDraft<'_>,
 ) -> Result<TransactionResult, SqlError> {
-    // Nacos stores the default namespace's quota under whichever name the request used.
+    // Keep tenant names apart: Nacos stores the default namespace's quota under the one requested.
     let existing = read_capacities(session, TenantMapping { both: false })?;
     let is_target = |row: &StoredRow| {
         matches!(row, StoredRow::Capacity { scope, id, .. }

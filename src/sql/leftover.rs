@@ -1,13 +1,12 @@
-//! Recognizes the row that a server leaves behind when it deletes a config of the default namespace
-//! under only one of its two names, as Nacos 2 does.
-//!
+//! Detects leftover rows. The default namespace has two tenant names, "" and "public"; a server
+//! that deletes a config under only one of them, as Nacos 2 does, leaves the other row behind.
 //! Such a row is hidden and reported, and the next write of the config deletes it. The decision
 //! depends on the tables alone, so all nodes agree, before and after a restart.
 
 use super::rows::Origin;
 
-/// The age beyond which a row's history may have expired. History is kept for at least a day, and
-/// time zones differ from UTC by at most 14 hours.
+/// A row older than this may have lost its history. History is kept for at least a day, and time
+/// zones differ from UTC by at most 14 hours.
 const HISTORY_EXPIRED_MS: u64 = 15 * 3_600_000;
 
 pub struct HistoryChange {
@@ -18,14 +17,14 @@ pub struct HistoryChange {
     pub is_copy: bool,
 }
 
-/// Returns true if a row that exists under only one `tenant_id` must be checked with
-/// [`is_leftover`]. Rows written by Nacos 2, which serves them, and rows edited in SQL are exempt.
+/// Whether a row that exists under only one `tenant_id` must be checked with [`is_leftover`]. Two
+/// kinds of row are exempt: those that Nacos 2 wrote and still serves, and those edited with SQL.
 pub fn is_candidate(row: &Origin) -> bool {
     (row.is_copy || !row.tenant.is_empty()) && row.stored_md5 == Some(row.md5)
 }
 
-/// Returns true if the last user change deleted the config under its other `tenant_id`, and this
-/// row already existed then. `changes` are those of the same variant, newest first.
+/// Whether the latest user change deleted the config under its other `tenant_id` while `row`
+/// already existed. `changes` is the history of the same config variant, newest first.
 pub fn is_leftover<'a>(
     row: &Origin,
     mut changes: impl Iterator<Item = &'a HistoryChange> + Clone,
@@ -38,7 +37,7 @@ pub fn is_leftover<'a>(
         // If the row exists after its own deletion, it was restored and is not a leftover.
         Some(own) => !own.is_deletion,
         // A row without history is a leftover if it is a copy or its history has expired. Otherwise
-        // it was inserted in SQL.
+        // someone inserted it directly with SQL.
         None => row.is_copy || row.modified_ms + HISTORY_EXPIRED_MS < deletion.time_ms,
     }
 }

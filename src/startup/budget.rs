@@ -13,10 +13,10 @@ use std::time::Duration;
 
 const UPDATE_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Memory overhead is the minimum of this many samples, since the allocator frees lazily.
+/// The memory overhead is taken as the smallest of this many samples, as the allocator frees late.
 const OVERHEAD_SAMPLES: usize = 4;
 
-/// The alert stays raised for this long after a rejection.
+/// The memory budget alert stays raised for this long after a rejected request.
 const ALERT_HOLD: Duration = Duration::from_secs(30);
 
 const ALERT: &str = "the memory budget is exhausted and requests that add state are rejected; \
@@ -76,7 +76,7 @@ pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: 
     }
 }
 
-/// The metrics of the budget, and of recovered panics.
+/// The metrics of the memory budget, and the count of recovered panics.
 #[derive(Debug)]
 pub struct BudgetMetrics {
     budget: Arc<Budget>,

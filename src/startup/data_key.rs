@@ -24,10 +24,10 @@ use std::time::Duration;
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often the key service's current key id is checked.
+/// How often to check whether the key service has rotated its key.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Small files with secrets, which are encrypted as a whole.
+/// Small files that contain secrets. Each is encrypted as a whole.
 const SECRET_FILES: [&str; 2] =
     [crate::startup::token_key::FILE, nacre_node::hooks::webhook::BACKLOG_FILE];
 
@@ -89,7 +89,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         }
         (None, None) => return Ok(DataKey::default()),
         (Some(envelope), kms) => {
-            // Prefer the configured socket, because it may have changed since the last start.
+            // Prefer the configured KMS socket to the stored one, which may be out of date.
             let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
             retry_while_unreachable(signals, || kms.unwrap_key(envelope.clone())).map_err(failed)?
         }
@@ -189,7 +189,7 @@ struct KeyWatcher {
     dir: PathBuf,
     key_store: DataKeyStore,
     checks: Arc<KeyCheckMetrics>,
-    /// The error of the last check, so that each one is logged once.
+    /// The error of the last key check, kept so that a repeated error is logged only once.
     last_error: Option<String>,
 }
 
@@ -218,7 +218,7 @@ impl KeyWatcher {
         }
     }
 
-    /// Re-encrypts the data key if the service's key has changed. Returns whether it has.
+    /// Re-encrypts the data key if the key service has rotated its key. Returns true if so.
     fn rewrap_if_rotated(&mut self) -> io::Result<bool> {
         let key_id = self.kms.key_id()?;
         if key_id == self.key_store.envelope.key_id {

@@ -48,7 +48,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-/// Interval of polling for signals while the cores start.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Runs the node until a stop was requested and all cores have ended.
@@ -321,7 +320,7 @@ fn spawn_core(
 ) -> io::Result<Thread> {
     let (placement, shared) = (&shared.settings.cores, shared.clone());
     placement.spawn(resources.core, move || async move {
-        // The guard is dropped last, or with the closure if the executor cannot be created.
+        // The `running` guard is dropped when the core ends, even if its executor fails to start.
         let _running = running;
         run_core(resources, shared, started).await
     })

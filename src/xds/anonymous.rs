@@ -16,9 +16,8 @@ impl AnonymousAccess {
         Self { networks: networks.to_vec(), readable_namespaces: namespaces.into() }
     }
 
-    /// Returns the namespaces that `peer` may read without credentials, or `None` if it is not in a
-    /// listed network. Loopback is not implied, because a sidecar proxy forwards every client from
-    /// a loopback address.
+    /// Returns the namespaces that `peer` may read anonymously; `None` if its network is not
+    /// listed. Loopback is not implied, because a sidecar proxy forwards every client from there.
     pub(crate) fn readable_namespaces(&self, peer: IpAddr) -> Option<Rc<[String]>> {
         let is_listed = self.networks.iter().any(|network| network.contains(peer.to_canonical()));
         is_listed.then(|| Rc::clone(&self.readable_namespaces))

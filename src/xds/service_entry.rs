@@ -1,4 +1,4 @@
-//! Converts a service to a `ServiceEntry` for istiod, both bare and wrapped with metadata.
+//! Converts a service to an Istio `ServiceEntry`, both plain and wrapped with resource metadata.
 
 use super::endpoints;
 use super::names::ResourceNames;
@@ -25,12 +25,11 @@ pub struct EncodedEntry {
     pub wrapped: Rc<Resource>,
 }
 
-/// The inputs of an entry besides its instances.
+/// The inputs of a `ServiceEntry`, other than its instances.
 pub struct EntryParams {
     pub host: String,
     pub port: u16,
     pub protocol: AppProtocol,
-    /// Time at which the service was first seen, in Unix milliseconds.
     pub first_seen_ms: u64,
 }
 
@@ -46,9 +45,9 @@ pub fn to_dns_host(name: &str) -> Option<String> {
     is_host.then(|| labels.join("."))
 }
 
-/// Returns the services that need a [`unique_host`]: their host collides with another's, ignoring
-/// case, and Istio would merge their endpoints. On every node, the service whose name is closest to
-/// the host keeps it.
+/// Returns the services that need a [`unique_host`] because their host names collide, ignoring
+/// case, so that Istio would merge their endpoints. In each collision, the service whose name is
+/// closest to the host name keeps that host name; all nodes choose the same one.
 pub fn displaced_services(
     names: &ResourceNames,
     services: &BTreeSet<ServiceKey>,
@@ -68,7 +67,7 @@ pub fn displaced_services(
     displaced
 }
 
-/// The host of a displaced service: its first label ends with a hash of the service's name.
+/// Returns a host name for a service whose own collides, by adding a hash to the first DNS label.
 pub fn unique_host(host: &str, key: &ServiceKey) -> String {
     const HASH_DIGITS: usize = 8;
     let (first, rest) = host.split_once('.').unwrap_or((host, ""));
@@ -112,7 +111,7 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
     };
     let body = Any::pack(SERVICE_ENTRY, &entry);
     let wrapped = istio::Resource { metadata: Some(metadata), body: Some(body) };
-    // Reuse the bare entry's version, so that a different creation time does not cause a resend.
+    // Reuse the unwrapped entry's version, so that a new creation time does not cause a resend.
     let wrapped = Resource { content: wrapped.encode_to_vec().into(), ..bare.clone() };
     EncodedEntry { bare: Rc::new(bare), wrapped: Rc::new(wrapped) }
 }
@@ -124,8 +123,7 @@ fn locality(instance: &Instance) -> String {
     present.collect::<Vec<_>>().join("/")
 }
 
-/// An instance's labels: its cluster, and each metadata entry (key lowercased) that is a valid
-/// label.
+/// Returns an instance's cluster and valid metadata entries (keys lowercased) as Kubernetes labels.
 fn labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));
@@ -136,7 +134,6 @@ fn labels(instance: &Instance) -> BTreeMap<String, String> {
     labels
 }
 
-/// Returns true for a valid Kubernetes label key: `prefix/name` or `name`.
 fn is_label_key(key: &str) -> bool {
     let (prefix, name) = match key.split_once('/') {
         Some((prefix, name)) => (Some(prefix), name),

@@ -29,7 +29,7 @@ fn a_partitioned_or_stopped_member_marks_its_backups_as_stale() {
     wait_metric("nacre_backup_last_success_timestamp_seconds", |time| time > 0.0);
 
     bed.network.set_links(&[isolated], &[leader, other], Link::CUT);
-    // The node has not noticed the partition yet.
+    // The backup is marked stale even before the node has noticed the partition.
     assert_eq!(back_up(&bed, isolated, "partitioned"), (Some(EXIT_STALE), true));
     wait_metric("nacre_backup_stale", |stale| stale == 1.0);
     assert_eq!(endpoint.metric("nacre_backup_retained"), Some(2.0), "the fresh backup is kept");

@@ -1,4 +1,4 @@
-//! A member list bootstraps one cluster, however its nodes start, restart or lose their disks.
+//! Nodes with one member list form exactly one cluster, despite restarts and lost disks.
 
 use nacre_testkit::testbed::{Testbed, assert_throughout, wait_until};
 use std::time::Duration;
@@ -122,7 +122,7 @@ fn member_of_old_cluster_does_not_join_rebootstrapped_cluster() {
         bed[node].wipe();
         bed[node].start();
     }
-    // The new log must be longer than the old one, so that it would win a merge.
+    // Make the new cluster's log the longer one, so that it would win if the clusters merged.
     (0..20).for_each(|round| bed.publish(first, "new", &round.to_string()));
     assert_ne!(bed[first].status().cluster_id(), old_id);
 

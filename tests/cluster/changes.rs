@@ -1,4 +1,4 @@
-//! A staged rollout whose leader fails.
+//! Tests a staged config rollout during which the Raft leader fails.
 
 use crate::cluster::upgrade::await_supported_version;
 use nacre_client::{Client, Profile, ServiceName, instance};

@@ -20,7 +20,6 @@ use std::time::Duration;
 
 const PEER_PORT_OFFSET: u16 = 1_001;
 
-/// How long the peer port may keep a connection from a non-member open.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn node_addresses(nodes: &Nodes) -> Vec<NodeAddresses> {
@@ -46,7 +45,6 @@ fn a_restart_pushes_no_empty_list() {
     clients.stop_and_verify();
 }
 
-/// Payloads that port scanners send to any open port.
 const SCAN_PAYLOADS: [&[u8]; 4] = [
     b"GET / HTTP/1.1\r\nhost: x\r\n\r\n",
     b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0",
@@ -80,7 +78,7 @@ fn port_scan_does_not_corrupt_the_log() {
             stream.set_read_timeout(Some(CLOSE_TIMEOUT)).expect("set a timeout");
             stream.write_all(payload).expect("write");
             stream.shutdown(std::net::Shutdown::Write).expect("half-close");
-            // A reset also counts as closed.
+            // A connection reset also counts as closed, so the read error is ignored.
             let _ = stream.read_to_end(&mut Vec::new());
         }
         until("the rejected connections are counted", || {

@@ -51,7 +51,7 @@ impl SkewedServer {
         client.subscribe(&service, "").expect("subscribe").last_ref_time
     }
 
-    /// Publishes a config, and returns its `lastModified`.
+    /// Publishes a config, and returns its `lastModified` in Unix milliseconds.
     fn publish_time_ms(&self, number: u64) -> i64 {
         let client = connect(self.server.grpc_address()).expect("connect");
         assert_eq!(publish_sized(&client, "timed", number, 100), Outcome::Done);
@@ -60,7 +60,6 @@ impl SkewedServer {
         response.json().expect("JSON")["lastModified"].as_i64().expect("a number")
     }
 
-    /// Waits until the server's time follows the machine's clock again.
     fn wait_for_correct_time(&self) {
         let mut number = 1_000;
         until("time follows the clock", || {

@@ -16,21 +16,20 @@ pub const DATA_ID: &str = "history";
 pub const INITIAL_CONTENT: &str = "first.";
 const WRITE_INTERVAL: Duration = Duration::from_millis(300);
 
-/// The checker's expectations for one node.
 #[derive(Default)]
 struct NodeExpectation {
-    /// Incremented at each start. An observation that spans a restart is ignored.
+    /// Incremented at each start of the node. An observation that spans a restart is ignored.
     incarnation: u64,
     is_outsider: bool,
-    /// Length of the content that the node must serve once it is ready.
+    /// The minimum length of the config content that the node must serve once it is ready.
     required_len: usize,
 }
 
 #[derive(Default)]
 pub struct History {
-    /// The longest content that was served or acknowledged.
+    /// The longest config content that any node has served or acknowledged.
     longest: String,
-    /// The longest content that each node has served or acknowledged.
+    /// For each node, the longest config content that it has served or acknowledged.
     served: HashMap<usize, String>,
     nodes: HashMap<usize, NodeExpectation>,
     tokens: u64,
@@ -47,7 +46,7 @@ impl History {
         self.served.get(&node).cloned().unwrap_or_default()
     }
 
-    /// Discards everything after `base`, as a recovery or a restore may.
+    /// Resets the history to the content `base`, since a recovery or restore may lose writes.
     pub fn truncate(&mut self, base: String) {
         self.longest = base;
         self.served.clear();
@@ -57,7 +56,7 @@ impl History {
         }
     }
 
-    /// Invalidates the node's requests in flight, and returns its expectations.
+    /// Starts a new incarnation of the node, so that its in-flight responses are ignored.
     fn new_incarnation(&mut self, node: usize) -> &mut NodeExpectation {
         let expectation = self.nodes.entry(node).or_default();
         expectation.incarnation += 1;

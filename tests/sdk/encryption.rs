@@ -11,8 +11,7 @@ use nacre_testkit::server::{Directory, Server};
 
 const SDK: &str = "java-3.1.1";
 const DATA_ID: &str = "cipher-aes-app.yaml";
-/// The plaintext. It has UTF-8 characters of one to four bytes, and needs padding to a cipher
-/// block.
+/// The plaintext, chosen to have UTF-8 characters of 1 to 4 bytes and to need cipher block padding.
 const SECRET: &str = "password: \"größer 你 \u{1F600}\"\n";
 
 /// Compiles the plugin and registers it as Java's service loader expects it.
@@ -62,7 +61,7 @@ fn encrypted_configs_round_trip_between_http_and_java() {
     assert_eq!(config_request(&server, "GET", ""), other);
     assert_ne!(without_plugin.get(DATA_ID).as_deref(), Some(&*other), "it is stored encrypted");
 
-    // A client without the plugin writes and reads plaintext, as with a Nacos server without one.
+    // Without the encryption plugin a client writes and reads plaintext, as it does with Nacos.
     without_plugin.publish(DATA_ID, SECRET);
     assert_eq!(without_plugin.get(DATA_ID).as_deref(), Some(SECRET));
     assert_eq!(config_request(&server, "GET", ""), SECRET);

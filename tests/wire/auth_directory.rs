@@ -1,4 +1,4 @@
-//! Tests of LDAP authentication (`auth.md` 9) against a real, local `slapd`.
+//! Tests of LDAP authentication (`auth.md` 9) against a real, local OpenLDAP server (`slapd`).
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, log_in, post};
 use crate::wire::auth_outages::{setting_args, start_hung_service, start_with_failpoint};
@@ -12,7 +12,6 @@ use std::process::{Command, Stdio};
 const BASE_DN: &str = "dc=example,dc=org";
 pub const LOGIN: &str = "/nacos/v1/auth/users/login";
 
-/// The LDAP result code for users who are locked out.
 const UNWILLING_TO_PERFORM: u8 = 53;
 
 /// The LDAP entries: users in two subtrees, including a name that exists twice.
@@ -261,7 +260,7 @@ fn ldap_token_is_renewed_only_with_the_password() {
         let response = post(&auth.server, LOGIN, form, token).json();
         response["accessToken"].as_str().expect("a token").to_owned()
     };
-    // A user's tokens differ only in their expiry, so wait until a login yields a later one.
+    // A user's tokens differ only in their expiry time, so log in until the token changes.
     let first = log_in(&auth.server, "bob", "bobs-own");
     until("a later expiry", || login("username=bob&password=bobs-own", &first) != first);
     assert_eq!(login("", &first), first);

@@ -26,11 +26,9 @@ pub enum BadInput {
     Blank,
     /// Arbitrary strings in place of numbers, booleans and JSON; names are valid.
     WrongTypes,
-    /// Like `WrongTypes`, followed by the valid values: the first value counts.
+    /// Each parameter is sent twice: with a wrong type, then with a valid value. The first counts.
     Repeated,
-    /// Numbers that overflow every integer type.
     Overflow,
-    /// Numbers below their range.
     Negative,
     IllegalChars,
     /// Names of 2,000 characters.
@@ -78,7 +76,7 @@ const STRUCTURED_PARAMS: [&str; 7] =
 
 const NAMING_PARAMS: &str =
     "serviceName=seeded&groupName=DEFAULT_GROUP&ip=192.0.2.1&clusterName=DEFAULT";
-/// The seeded config's name. Sent only with GET, because a write with a valid name would succeed.
+/// Query parameters naming the existing test config. Only GET uses them, as a write would succeed.
 const CONFIG_PARAMS: &str = "dataId=seeded&group=DEFAULT_GROUP";
 const VALID_PARAMS: &str = "port=8080&weight=2&pageNo=1&pageSize=9&protectThreshold=0.5&checkPort=80\
                      &healthy=true&valid=true&ephemeral=true&enabled=false&metadata=a%3Db\
@@ -169,7 +167,6 @@ fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
     all
 }
 
-/// Whether a route may return 200, because this input is valid for it.
 fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     if input == BadInput::MalformedForm {
         return false;
@@ -178,19 +175,19 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     if ignores_query(row.path, method) {
         return true;
     }
-    // AI lists have defaults for all parameters, and check the namespace and the page.
+    // AI list routes have a default for every parameter and validate only namespace and page.
     if row.path.contains("/ai/") {
         let is_unpaged = ends(&["/capabilities", "/sources", "/resources/search"]);
         return method == "GET"
             && !matches!(input, BadInput::IllegalChars | BadInput::LongNames)
             && (is_unpaged || matches!(input, BadInput::NoParams | BadInput::Blank));
     }
-    // These lists have defaults for all parameters, and check the namespace and the page.
+    // These list routes have a default for every parameter and validate only namespace and page.
     if ends(&["/core/sharing", "/linked"]) {
         return !matches!(input, BadInput::IllegalChars | BadInput::LongNames)
             && (ends(&["/sharing"]) || matches!(input, BadInput::NoParams | BadInput::Blank));
     }
-    // No client has connected from the blank address, so none is queried.
+    // No client has a blank IP address, so the route queries no client and succeeds.
     if row.path.starts_with("/v1/cs/metrics/") && input == BadInput::Blank {
         return true;
     }
@@ -201,8 +198,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     let is_search = ends(&["/list", "/services", "/search", "/listener", "/listener/ip"])
         || ends(&["/export", "/export2", "/searchDetail", "/history/configs", "/history/recent"])
         || ends(&["/nacre/configs"]);
-    // These routes accept any address or load factor, and a standalone node has no peer to move
-    // clients to.
+    // These routes accept any address or load factor, and a lone node has nowhere to move clients.
     if ends(&["/distro/client", "/client/distro", "/smartReloadCluster"]) {
         return !matches!(input, BadInput::WrongTypes | BadInput::Repeated);
     }
@@ -215,7 +211,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
         BadInput::Negative if method == "GET" && is_search => {
             row.version() != Version::V3 || !is_paged(row.path) || row.path.contains("/auth/")
         }
-        // A service update parses no parameter of `NUMBER_PARAMS`, and defaults the rest.
+        // A service update ignores the `NUMBER_PARAMS`, and has defaults for its other parameters.
         BadInput::Overflow | BadInput::Negative
             if method == "PUT" && row.path.ends_with("/service") =>
         {
@@ -236,7 +232,7 @@ fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
     }
 }
 
-/// Whether a route ignores its query: node-wide status and lists, and logins (auth is off here).
+/// Whether a route ignores its query string: node-wide status and lists, and logins (auth is off).
 fn ignores_query(path: &str, method: &str) -> bool {
     let ends = |ends: &[&str]| ends.iter().any(|end| path.ends_with(end));
     path.contains("/health/")
@@ -282,8 +278,8 @@ fn is_rejection_in_body(row: &Route, response: &Response) -> bool {
     response.status == 200 && code != 0 && code != 200
 }
 
-/// Whether the response gives a reason in a format of `http-api.md` 1.3: a line of text, an
-/// envelope, or the framework's own error.
+/// Whether the response gives an error reason in one of the formats of `http-api.md` 1.3: a line of
+/// text, a JSON envelope, or the web framework's own error.
 fn has_reason(response: &Response) -> bool {
     let kind = response.header("content-type").unwrap_or_default();
     if kind.starts_with("text/plain") {
@@ -296,7 +292,7 @@ fn has_reason(response: &Response) -> bool {
         && (body["code"].is_i64() || has_text("error"))
 }
 
-/// A server with one object of each kind, and the connection that keeps an instance registered.
+/// A server with one object of each kind, and the connection that keeps its instance registered.
 pub struct SeededServer {
     pub server: Server,
     _publisher: Client,
@@ -362,10 +358,9 @@ impl SeededServer {
         state
     }
 
-    /// Waits until the server has released all request connections and buffers.
     fn wait_for_release(&self) {
         for (series, left) in [
-            // One connection remains: the one that reads the metrics.
+            // The connection that reads the metrics stays open.
             ("nacre_http_connections", 1.0),
             ("nacre_http_calls", 0.0),
             ("nacre_http_buffered_bytes{of=\"head\"}", 0.0),

@@ -161,7 +161,7 @@ fn gray_releases_match_by_address_and_tag() {
     assert_eq!((beta.status, beta.text()), (200, "true"));
     let seen = send_ok(&server, "GET", &target("http_gray", ""));
     assert_eq!((seen.text(), seen.header("isbeta")), ("for you", Some("true")));
-    // The gRPC client reports an address outside the beta, so it gets the formal content.
+    // The gRPC client reports an IP outside the beta list, so it gets the regular (formal) content.
     let profile = Profile { client_ip: "192.0.2.7".to_owned(), ..Profile::module("config") };
     let elsewhere = client_as(&server, profile);
     let query = json!({"dataId": "http_gray", "group": "G", "tenant": ""});
@@ -191,7 +191,7 @@ fn long_poll_returns_immediately_or_on_change() {
     let stale = poll_once(&server, &poll_record("http_poll", "0", ""), LONG_POLL);
     assert_eq!((stale.status, stale.text()), (200, "http_poll%02G%01\n"));
     assert_eq!(stale.header("pragma"), Some("no-cache"));
-    // The tenant is returned as it was sent; names may be encoded twice.
+    // The response echoes the tenant as it was sent. Doubly URL-encoded names are accepted.
     let named = poll_once(&server, &poll_record("http_poll", "0", "%02public"), LONG_POLL);
     assert_eq!(named.text(), "http_poll%02G%02public%01\n");
     let twice =
@@ -219,7 +219,7 @@ fn long_poll_returns_immediately_or_on_change() {
     );
 }
 
-/// Needs its own server: the gauge counts the polls of all tests.
+/// This test starts its own server, because the long-poll gauge would count other tests' polls.
 #[test]
 fn long_poll_ends_on_timeout_disconnect_or_shutdown() {
     let mut server = Server::start();

@@ -68,7 +68,7 @@ fn gray_release_reaches_listeners_with_matching_labels() {
     assert_eq!(fields, [json!("north"), json!("yaml"), json!(false), Value::Null]);
     assert!(!listen(&north, id, &gray["md5"]));
 
-    // A new rule with the same content moves the release to other clients.
+    // Changing only the gray rule moves the gray content from one client to the other.
     assert_eq!(publish_gray(&server, id, "north", "zone=south", 0).status, 200);
     assert_eq!(up_to_date(), 0, "each client has the content of the other");
     wait_notified(&south);

@@ -61,8 +61,8 @@ fn instances_file(server: &Server) -> PathBuf {
     server.home().join("data/instances")
 }
 
-/// Subscribers that reconnect before their providers get the last known list, even if the server
-/// was killed twice within the providers' grace period.
+/// Subscribers that reconnect before their providers get the last known instance list, even if the
+/// server was killed twice within the providers' grace period.
 #[test]
 fn instances_survive_two_quick_restarts() {
     let mut server = Server::start();

@@ -19,12 +19,12 @@ use nacre_testkit::server::Server;
 use std::net::TcpStream;
 use std::time::Instant;
 
-/// The number of starts to observe. If the port opened too early, nearly every start would show it.
+/// How often the test starts the server. A port that opens too early shows in nearly every start.
 const STARTS: usize = 5;
 
 const NOW: Now = Now { tick_ms: 1, unix_ms: 1_700_000_000_000 };
 
-/// Denies everything; these tests' requests get their response before permissions are checked.
+/// An auth gate that denies everything. These tests' requests are answered before it is checked.
 const DENY_ALL: AuthGate<'static> = AuthGate::Denied(Denial::Forbidden);
 
 fn conn(slot: u32) -> ConnKey {
@@ -39,8 +39,7 @@ fn starting_shard() -> (Shard, Effects) {
     (shard, effects)
 }
 
-/// Returns the type and body of the response if the request is rejected before it reaches the
-/// shard.
+/// Returns the response's type and body if the request is rejected before reaching the shard.
 fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     let mut bytes = Vec::new();
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
@@ -64,7 +63,7 @@ fn every_unary_call_returns_300_during_startup() {
         assert_eq!(json["errorCode"], 300, "{kind}");
         assert_eq!(json["message"], "Server is starting,please try later.");
     }
-    // Cluster-only request types are rejected with 502 before the startup check.
+    // Request types for cluster peers get error 502, before the "still starting" check.
     let (_, json) = early_response(&shard, "DistroDataRequest").unwrap();
     assert!(json.contains("502"), "{json}");
 }
@@ -99,7 +98,7 @@ fn clients_are_served_as_soon_as_the_port_is_open() {
     let mut server = Server::start();
     for start in 0..STARTS {
         server.kill();
-        // The kernel may still accept connections for the killed process.
+        // Wait for the port to close: the kernel may still accept connections after the kill.
         until("its port is closed", || TcpStream::connect(server.grpc_address()).is_err());
         server.respawn();
         let deadline = Instant::now() + WAIT;

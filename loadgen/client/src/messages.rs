@@ -13,7 +13,6 @@ const WINDOW_BYTES: u32 = 1 << 30;
 /// Size of the gRPC message prefix: a compression flag and a length.
 const PREFIX_BYTES: usize = 5;
 
-/// An open stream whose responses are of type `R`.
 pub struct GrpcStream<R> {
     peer: RawPeer,
     bytes: Vec<u8>,
@@ -37,7 +36,6 @@ impl<R: Message + Default> GrpcStream<R> {
         Ok(Self { peer, bytes: Vec::new(), response_type: PhantomData })
     }
 
-    /// Sends a message in one write.
     pub fn send(&mut self, message: &impl Message) -> Result<(), RawError> {
         let body = message.encode_to_vec();
         let mut bytes = vec![0];

@@ -10,7 +10,7 @@ use std::io;
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub fleet: fleet::Plan,
-    /// Calls per second in addition to those of `fleet`.
+    /// Calls per second, in addition to the calls that the `fleet` scenario makes.
     pub rate: usize,
 }
 

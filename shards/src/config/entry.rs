@@ -18,7 +18,7 @@ pub struct Entry {
     pub key: ConfigKey,
     /// The regular (non-gray) variant; `None` while only gray variants exist.
     pub formal: Option<Variant>,
-    /// Sorted by priority, highest first, then by name. The variant of a rollout is last.
+    /// Gray variants, sorted by descending priority, then by name. A rollout's variant is last.
     pub grays: Box<[Gray]>,
 }
 
@@ -29,7 +29,7 @@ impl Entry {
     }
 }
 
-/// One version of a config's content: the formal one, or that of a gray variant.
+/// One version of a config's content: the regular (formal) one, or a gray (canary) one.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Variant {
     /// The content as a JSON string, without the quotes.
@@ -73,11 +73,11 @@ pub struct VariantParams<'a> {
 
 pub const RESPONSE_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"content":""#;
 
-/// Maximum size of the fixed fields after the content, so that one allocation is enough.
+/// Maximum size of a query response's fixed fields after the content, used to preallocate.
 const RESPONSE_SUFFIX_BYTES: usize = 160;
 
 impl Variant {
-    /// Escapes the content. `rule` is given for gray variants only.
+    /// Creates a variant and JSON-escapes its content. Only gray variants have a `rule`.
     pub fn new(draft: &VariantParams<'_>, rule: Option<Rule<'_>>) -> Self {
         let mut escaped = Vec::with_capacity(json::escaped_len(draft.content));
         json::write_escaped(&mut escaped, draft.content);
@@ -96,8 +96,8 @@ impl Variant {
         }
     }
 
-    /// The part of a `ConfigQueryResponse` after the content, about 140 bytes. Built per response:
-    /// storing it would add a quarter to the memory of a 1 KiB config, and building it costs far
+    /// Builds the part of a `ConfigQueryResponse` after the content, about 140 bytes. It is not
+    /// cached: that would add a quarter to the memory of a 1 KiB config, and building it costs far
     /// less than the system calls of a query.
     pub fn response_suffix(&self) -> Vec<u8> {
         let (config_type, data_key) = self.details.response_fields();
@@ -154,7 +154,7 @@ impl Gray {
 }
 
 impl Entry {
-    /// The gray variants that users have published, which excludes the variant of a rollout.
+    /// The gray variants that users have published, excluding the one created by a staged rollout.
     pub fn gray_releases(&self) -> &[Gray] {
         match &*self.grays {
             [releases @ .., last] if last.kind == RuleKind::Rollout => releases,
@@ -162,18 +162,17 @@ impl Entry {
         }
     }
 
-    /// The gray variants that can serve a query. A query for a tag never receives the formal config
-    /// or a rollout's variant.
+    /// The gray variants that may serve a query. A query with a tag excludes a rollout's variant,
+    /// and never receives the regular (formal) config either.
     pub fn grays_for_query(&self, tag: Option<&str>) -> &[Gray] {
         if tag.is_some() { self.gray_releases() } else { &self.grays }
     }
 
-    /// The gray variant that a client receives, if any.
     pub fn gray_for(&self, labels: Labels<'_>) -> Option<&Gray> {
         self.grays.iter().find(|gray| gray.rule().matches(labels))
     }
 
-    /// The variant that a client receives if it does not request a tag.
+    /// The variant served to a client with these labels, if it does not request a tag.
     pub fn variant_for(&self, labels: Labels<'_>) -> Option<&Variant> {
         self.gray_for(labels).map(|gray| &gray.variant).or(self.formal.as_ref())
     }

@@ -22,7 +22,7 @@ pub use pattern::Pattern;
 pub use ranges::NameRanges;
 pub use scan::{NameScan, ScanResult};
 
-/// Criteria of a search. Empty ones match any config.
+/// Search criteria. An empty criterion matches any config.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
     /// Never blank: `public` for the default namespace.
@@ -35,11 +35,10 @@ pub struct Filter {
     /// The config must have one of these types.
     pub types: Vec<String>,
     pub content: Pattern,
-    /// Row ids; empty for any.
+    /// The row IDs to match; an empty list matches any.
     pub ids: Vec<u64>,
     /// Whether to exclude the groups whose names encode an AI resource.
     pub hides_ai_groups: bool,
-    /// The private configs that the caller may not see.
     pub hidden: Option<HiddenItems>,
 }
 
@@ -147,12 +146,12 @@ impl FullScan {
         }
     }
 
-    /// The total number of matches, including those beyond the limit.
+    /// The total number of matches, including those beyond the result limit.
     pub fn total(&self) -> usize {
         self.total
     }
 
-    /// The matches within the limit, ordered by row id, which is their creation order.
+    /// Returns the matches within the limit, ordered by row ID, which is their creation order.
     pub fn into_matches(self) -> Vec<Arc<Entry>> {
         self.matches.into_sorted_vec().into_iter().map(|MatchByRowId(_, entry)| entry).collect()
     }

@@ -9,7 +9,7 @@ use std::borrow::Cow;
 /// The reply to one command. The proposer receives it once the command is on disk and applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CommandReply {
-    /// The command was applied. `revision` is the resulting revision of the whole replicated state.
+    /// The command was applied. `revision` is the replicated state's revision afterwards.
     Done {
         revision: u64,
     },
@@ -39,9 +39,8 @@ pub enum CommitError {
     Full,
     Rejected(BudgetRejection),
     TooLarge,
-    /// The disk is full or read-only.
     ReadOnly,
-    /// A write failed, and only a restart can clear the error.
+    /// A disk write failed. The error persists until the node restarts.
     Latched,
     NoLeader,
     Database,

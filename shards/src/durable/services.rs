@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Maximum persistent instances in the cluster (about 500 bytes each); more are rejected with 503.
-/// This limit and those below affect how commands apply, so they must be equal on all nodes.
+/// All limits in this file affect the result of Raft commands, so must be equal on all nodes.
 pub const INSTANCES_MAX: usize = 1_048_576;
 
 /// Maximum persistent instances per service. Each batch that changes the service copies its table,
@@ -44,25 +44,24 @@ pub const INSTANCES_PER_SERVICE_MAX: usize = 131_072;
 /// cleaner removes unused ones.
 pub const EXPLICIT_SERVICES_MAX: usize = 262_144;
 
-/// Maximum clusters with explicit settings per service.
 pub const CLUSTERS_PER_SERVICE_MAX: usize = 1_024;
 
 pub const OVERRIDES_MAX: usize = 262_144;
 
 pub const OVERRIDES_PER_SERVICE_MAX: usize = 65_536;
 
-/// Maximum metadata keys per override. One change is limited to a few thousand characters, but
-/// successive changes accumulate.
+/// Maximum metadata keys per instance override. A single change is limited to a few thousand
+/// characters, but the keys of successive changes accumulate.
 pub const OVERRIDE_KEYS_MAX: usize = 1_024;
 
-/// The Raft core's working copy of services and persistent instances.
+/// The mutable state of services and persistent instances, owned by the core that runs Raft.
 #[derive(Debug)]
 pub(super) struct Services {
     slots: Box<[Vec<Arc<Entry>>]>,
     /// Services changed since the last [`Services::publish_tables`].
     drafts: BTreeMap<ServiceKey, ServiceDraft>,
     unpublished_slots: BTreeSet<u32>,
-    /// Slots whose changes were published, and whose owner cores must be notified.
+    /// Table slots whose changes were published, and whose owner cores must still be notified.
     changed_slots: BTreeSet<u32>,
     instances: usize,
     explicit_count: usize,
@@ -352,7 +351,7 @@ impl Services {
         cx.records.push(record::delete_instance(&key, ip, port));
     }
 
-    /// Applies health check results, ignoring those for registrations replaced since the check.
+    /// Applies health check results, except for instances that re-registered since the check.
     fn set_health(&mut self, changes: HealthChanges<'_>, cx: &mut ApplyContext) {
         let mut has_changed = false;
         for change in changes.iter() {
@@ -557,7 +556,6 @@ impl Services {
         cx.revision += u64::from(has_changed);
     }
 
-    /// Numbers of persistent instances, services with settings, and instances with overrides.
     #[cfg(any(test, feature = "sim"))]
     pub fn counts(&self) -> (usize, usize, usize) {
         (self.instances, self.explicit_count, self.overrides)

@@ -17,10 +17,10 @@ pub enum Phase {
 /// The current time and the output buffers of one call into the shard.
 pub struct Turn<'a> {
     pub now: Now,
-    /// `tick_ms` minus the time for which this process was stalled.
+    /// Monotonic time (`tick_ms`), minus the time for which this process was stalled.
     pub run_time_ms: u64,
     pub effects: &'a mut Effects,
-    /// Requests to this core's own `OwnerState`, which are executed before the call returns.
+    /// Requests to this core's own `OwnerState`. The shard executes them before it returns.
     pub local: &'a mut VecDeque<CoreRequest>,
 }
 

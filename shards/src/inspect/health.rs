@@ -11,8 +11,8 @@ use crate::owner::OwnerState;
 use std::collections::HashMap;
 
 impl OwnerState {
-    /// Looks up the health source of each address: first in publications, from position `from` on,
-    /// then in persistent instances.
+    /// Finds what determines the health of each address. Searches the service's publications from
+    /// position `from` on, then its persistent instances.
     pub(crate) fn inspect_health(
         &self,
         clock: UnixTimeConverter,

@@ -11,12 +11,11 @@ use crate::message::{CoreReply, CoreRequest};
 use bytes::Bytes;
 use std::net::SocketAddr;
 
-/// The reason a shard closes a connection. The metrics count each reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum CloseReason {
-    /// The client was idle for too long and did not respond to the detection request.
+    /// The client was idle for too long and did not respond to a `ClientDetectionRequest`.
     Ejected,
-    /// No ConnectionSetup in time.
+    /// The client did not send its `ConnectionSetupRequest` in time.
     NeverSetUp,
     /// An SDK sent its setup while the server was starting.
     Starting,
@@ -35,17 +34,17 @@ pub enum Effect {
     /// Sends a core request. `to` is never the local core. There is always capacity: at most
     /// `limits::QueueLimits::requests_max` requests are in flight for each pair of cores.
     CoreRequest { to: Owner, core_request: CoreRequest },
-    /// Sends a response or a change to a home core. `to` is never the local core. There is always
-    /// capacity (see `Shard::drain`).
+    /// Sends a response or a change to another core, the one that holds the client's connection.
+    /// The queue always has capacity (see `Shard::drain`).
     CoreReply { to: Home, core_reply: CoreReply },
-    /// On the Raft core: proposes a command. Results in one [`crate::message::Message::Proposed`],
-    /// addressed to the core `from`.
+    /// Proposes a command on the core that runs Raft. The core `from` then receives one
+    /// [`crate::message::Message::Proposed`].
     Propose { from: Core, waiter: Waiter, purpose: Purpose, command: Bytes },
-    /// On the Raft core: queries the replicated state. Results in one
-    /// [`crate::message::Message::StateRead`], addressed to the core `from`.
+    /// Queries the replicated state on the core that runs Raft. The core `from` then receives one
+    /// [`crate::message::Message::StateRead`].
     ReadState { from: Core, waiter: Waiter, query: Box<StateQuery> },
-    /// On the Raft core: calls the lock service. Results in one
-    /// [`crate::message::Message::StateRead`] for the core that holds the waiter's connection.
+    /// Calls the lock service on the core that runs Raft. The core that holds the waiter's
+    /// connection then receives one [`crate::message::Message::StateRead`].
     Lock { waiter: Waiter, call: Box<LockCall> },
     /// The response to a unary call, on its stream.
     Reply { conn: ConnKey, stream: u32, body: Body, delay_ms: u32 },
@@ -53,12 +52,12 @@ pub enum Effect {
     Push { conn: ConnKey, body: Body },
     /// The response to the HTTP API call with this ticket. Its client may have disconnected.
     ApiReply { ticket: u32, result: CallResult },
-    /// Sends the list of a service to a poller by datagram. The acknowledgement will carry
+    /// Sends a service's instance list to a polling client over UDP. The client's ack will carry
     /// `number`. Datagrams with the same number contain the same list.
     Datagram { to: SocketAddr, number: u64, list: Bytes },
     /// Runs a health check. Results in one [`crate::message::Message::HealthChecked`].
     HealthCheck(ProbeRequest),
-    /// Closes the connection after everything written before was sent.
+    /// Closes the connection once all output queued so far has been sent.
     Close { conn: ConnKey, reason: CloseReason },
 }
 

@@ -1,4 +1,4 @@
-//! HTTP API calls on the owner core of their service.
+//! Executes HTTP API calls for a service on the core that owns the service.
 
 use crate::auth::private::HiddenItems;
 use crate::config::sharing::Sharing;
@@ -164,7 +164,7 @@ fn api_list_instances(
     Ok(CallResult::Instances { view, filter: Box::new(filter) })
 }
 
-/// Finds services by their DNS labels. Own services take precedence over linked ones.
+/// Finds services by DNS labels. The namespace's own services take precedence over linked ones.
 fn api_find_by_labels(
     directory: &Directory,
     sharing: &Sharing,

@@ -1,5 +1,4 @@
-//! Requests of gRPC connections: publishing, withdrawing, subscribing and querying. The handlers
-//! have no state.
+//! Stateless handlers for gRPC requests to register, deregister, subscribe and query.
 
 use crate::key::{Core, ServiceKey};
 use crate::message::event::Cause;
@@ -61,8 +60,8 @@ pub fn deregister_instances(
     success_reply(waiter, response::naming::deregister_response)
 }
 
-/// Subscribes a home core to a service. Returns the view, and whether the client may already have a
-/// newer list from another node. `age_ms` is the age of the client's connection.
+/// Subscribes the core `from` to a service. Returns the service's view, and whether the client may
+/// already have a newer list from another node. `age_ms` is the age of the client's connection.
 pub fn subscribe(
     cx: &mut Context<'_>,
     from: Core,
@@ -122,8 +121,8 @@ pub fn query(
     }
 }
 
-/// The view of a service that is not in the table. It is not stored, so queries for random names
-/// use no memory permanently.
+/// Returns the empty view of an unknown service. The view is not stored, so that queries for random
+/// names cannot accumulate memory.
 pub fn empty_view(key: &ServiceKey, revision: u64, context: ViewContext<'_>) -> Arc<View> {
     let frame = ViewParams {
         service: key,

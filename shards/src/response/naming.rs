@@ -24,7 +24,7 @@ use std::borrow::Cow;
 
 const INVALID: i32 = Code::InvalidParam.number();
 
-// The types of the messages that embed a shared `ServiceInfo`.
+// The type names of the messages that embed a shared `ServiceInfo`.
 const QUERY_RESPONSE: &str = "QueryServiceResponse";
 const SUBSCRIBE_RESPONSE: &str = "SubscribeServiceResponse";
 const NOTIFY_REQUEST: &str = "NotifySubscriberRequest";
@@ -51,7 +51,7 @@ pub fn register_response() -> Body {
     )
 }
 
-/// `InstanceResponse` of a deregistration, also if nothing was registered.
+/// The `InstanceResponse` for a deregistration, sent even if nothing was registered.
 pub fn deregister_response() -> Body {
     static_body(
         "InstanceResponse",
@@ -68,21 +68,20 @@ pub fn batch_register_response() -> Body {
 
 const SERVICE_INFO_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 
-/// Wraps a `ServiceInfo` (`View::body`) in a `QueryServiceResponse`.
 pub fn query_response(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
     Body::new(QUERY_RESPONSE, json)
 }
 
-/// Wraps a `ServiceInfo` (`View::body`) in a `SubscribeServiceResponse`, also for unsubscribe.
+/// Wraps a `ServiceInfo` (`View::body`) in a `SubscribeServiceResponse`. Unsubscribe uses it too.
 pub fn subscribe_response(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let after = br#","message":"success","success":true}"#.into();
     Body::new(SUBSCRIBE_RESPONSE, Json::Shared { before, shared: info, after })
 }
 
-/// `ServiceListResponse`: the total count, and the plain names of one page.
+/// Builds a `ServiceListResponse` with the total count and one page of service names.
 pub fn service_list_response<'a>(count: usize, names: impl Iterator<Item = &'a str>) -> Body {
     let mut out = br#"{"resultCode":200,"errorCode":0,"count":"#.to_vec();
     json::write_i64(&mut out, count as i64);
@@ -109,7 +108,6 @@ pub fn fuzzy_watch_ok() -> Body {
     static_body("NamingFuzzyWatchResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
 
-/// `NamingFuzzyWatchResponse`: the watch is rejected because there are too many patterns.
 pub fn fuzzy_pattern_limit() -> Body {
     fuzzy_limit_error(Code::FuzzyWatchPatternOverLimit)
 }
@@ -136,8 +134,8 @@ pub fn subscriber_push(request_id: u64, info: Bytes) -> Body {
     Body::new(NOTIFY_REQUEST, json)
 }
 
-/// Adapts a message for a client with these quirks. The instances of a `ServiceInfo` stay shared
-/// with other clients; only the members after them are copied.
+/// Adapts a message for a client with the given compatibility quirks. The instances of a
+/// `ServiceInfo` stay shared with other clients; only the JSON fields after them are copied.
 pub fn apply_quirks(mut body: Body, quirks: Quirks) -> Body {
     if quirks.requires_legacy_all_ips
         && matches!(body.kind, QUERY_RESPONSE | SUBSCRIBE_RESPONSE | NOTIFY_REQUEST)
@@ -207,16 +205,14 @@ pub fn connect_reset_push(
     Body::new("ConnectResetRequest", Json::Owned(out))
 }
 
-/// One `NamingFuzzyWatchSyncRequest` or `ConfigFuzzyWatchSyncRequest`.
 #[derive(Debug, Clone, Copy)]
 pub struct FuzzySync<'a, N> {
     pub kind: SyncKind,
     pub pattern: &'a str,
     /// The changed names; empty for [`SyncKind::Finish`].
     pub contexts: &'a [(N, NameChange)],
-    /// The number of batches. For [`SyncKind::Finish`], 1 in naming and 0 in config.
+    /// The number of batches. A [`SyncKind::Finish`] message has 1 for services and 0 for configs.
     pub total_batch: usize,
-    /// The number of this batch, counted from 1.
     pub current_batch: usize,
 }
 
@@ -304,7 +300,7 @@ pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, Commit
     }
 }
 
-/// `ErrorResponse` built from a code and a text: `resultCode` 500 (`grpc-protocol.md` 3.4).
+/// Builds an `ErrorResponse` with `resultCode` 500 (`grpc-protocol.md` 3.4).
 pub fn error(code: i32, message: &str) -> Body {
     failure_body(ERROR_RESPONSE, "", RESULT_FAIL, code, message)
 }
@@ -324,13 +320,12 @@ pub fn read_error_response(kind: Kind, result: &message::result::CallResult) -> 
     typed_error(kind, code.number(), &rejection.text)
 }
 
-/// Builds an error in the request's own response type with `resultCode` 500, like Nacos' request
-/// filters. Also used for error code 503.
+/// Builds an error in the request's own response type, as Nacos' request filters do. Its
+/// `resultCode` is always 500, even for error code 503.
 pub fn typed_error(kind: Kind, code: i32, message: &str) -> Body {
     typed_failure(kind, RESULT_FAIL, code, message)
 }
 
-/// Builds a rejection in the request's own response type, or as an `ErrorResponse`.
 pub fn rejection_body(error: &GrpcRejection, kind: Kind) -> Body {
     let (result_code, error_code) = (error.result_code, error.error_code);
     if error.typed {
@@ -364,7 +359,7 @@ fn failure_body(
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct GrpcRejection {
-    /// True: sent as the request's own response type; false: as `ErrorResponse`.
+    /// If true, the rejection uses the request's own response type; otherwise `ErrorResponse`.
     pub typed: bool,
     pub result_code: i32,
     pub error_code: i32,
@@ -396,8 +391,8 @@ impl GrpcRejection {
     }
 }
 
-/// The rejection for exceeding one of [`crate::limits`]: error 503 in the request's own response
-/// type, sent with a delay.
+/// Builds the rejection for exceeding one of [`crate::limits`]. It has error code 503, uses the
+/// request's own response type, and is sent with a delay.
 pub(crate) fn over_limit_rejection(message: &'static str) -> GrpcRejection {
     let message = Cow::Borrowed(message);
     GrpcRejection { typed: true, result_code: 500, error_code: 503, message }

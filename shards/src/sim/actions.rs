@@ -1,4 +1,4 @@
-//! The clients' side of a run: their actions, and the delivery of messages to them.
+//! The clients' side of a simulation: their actions, and the delivery of messages to them.
 
 use crate::key::{ConnKey, Core};
 use crate::sim::client::{Op, Reaction, ServerMessage, Session};
@@ -88,8 +88,7 @@ impl World {
         self.clock.push(self.clock.now_ms + self.health_interval_ms(), Event::Health(client, conn));
     }
 
-    /// Interval of a client's health checks: short enough to prevent an idle timeout despite the
-    /// largest delays and stalls.
+    /// A client's health check interval; avoids the idle timeout even with the worst delays.
     pub(super) fn health_interval_ms(&self) -> u64 {
         u64::from(self.faults.settings.idle_ms) / 4
     }

@@ -29,7 +29,7 @@ use world::World;
 /// Every n-th seed runs the [`maintenance`] scenario.
 const MAINTENANCE_EVERY: u64 = 5;
 
-/// Coverage counters of a run, which show that the simulation reaches the interesting cases.
+/// Counts the events of a run, to show that the simulation reaches the interesting cases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Summary {
     pub nodes: u64,
@@ -39,15 +39,15 @@ pub struct Summary {
     pub partitions: u64,
     pub stalls: u64,
     pub clock_jumps: u64,
-    /// Messages between nodes: all, lost, and delivered late.
+    /// Counts of the messages between nodes: in total, lost, and delivered late.
     pub messages: u64,
     pub lost: u64,
     pub late: u64,
-    /// Messages on core links, links that broke, and nodes that switched to them while serving.
+    /// Counts of core link messages, broken links, and serving nodes that switched to core links.
     pub link_messages: u64,
     pub broken_links: u64,
     pub switches: u64,
-    /// Services whose instances were retained because a node's loss would have removed too many.
+    /// The number of services that kept a lost node's instances, because too many would have gone.
     pub deferred_services: u64,
     pub lists: u64,
     pub registrations: u64,
@@ -82,7 +82,7 @@ pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<Summary,
     let is_maintenance = seed % MAINTENANCE_EVERY == MAINTENANCE_EVERY - 1;
     let generate = if is_maintenance { Faults::generate_maintenance } else { Faults::generate };
     let mut faults = generate(&mut random);
-    // These bugs are in replication over the control connection, so disable core links.
+    // These planted bugs affect replication over the control connection, so disable core links.
     if let Some(
         PlantedBug::DeltaIsDropped | PlantedBug::RepairIsSkipped | PlantedBug::OldLinkCounts,
     ) = bug

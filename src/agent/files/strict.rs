@@ -1,5 +1,5 @@
-//! Makes MiniJinja's output suitable for config files. By default, it writes an undefined value in
-//! a list or in some filters as `null` or as nothing, and writes Python's `True` and `None`.
+//! Makes MiniJinja's output suitable for config files. By default, MiniJinja prints Python's `True`
+//! and `None`, and an undefined value in a list or in some filters as `null` or as nothing.
 
 use minijinja::value::{Kwargs, Object, ObjectRepr, Rest, ValueKind, ValueOrKwargs};
 use minijinja::{Environment, Error, ErrorKind, State, Value, escape_formatter, filters};
@@ -10,11 +10,11 @@ use std::sync::Arc;
 const TEXT_FILTERS: &str = "capitalize e escape format indent join lower pprint replace safe \
                             string title trim upper urlencode";
 
-/// The other built-in filters that ignore an undefined value, or do not name it in their error.
+/// Built-in non-text filters that ignore an undefined value, or do not name it in their error.
 const DATA_FILTERS: &str =
     "abs chain dictsort lines max min round sort split sum tojson unique zip";
 
-/// Maximum nesting of a value, which can contain itself. JSON configs have at most 128 levels.
+/// Maximum nesting depth of a value, which may be cyclic. JSON configs have at most 128 levels.
 const DEPTH_MAX: usize = 160;
 
 pub fn install_strict_output(environment: &mut Environment<'static>) {
@@ -30,9 +30,9 @@ pub fn install_strict_output(environment: &mut Environment<'static>) {
                 let mut values = values.into_values();
                 check_attribute(state, name, &values)?;
                 for (index, value) in values.iter_mut().enumerate() {
-                    // `urlencode` omits null members.
+                    // Keep nulls for `urlencode`, which omits null fields.
                     let converted = to_printable(state, value, name != "urlencode", 0)?;
-                    // Only `format` and `replace` convert arguments; `indent(2, true)` must not.
+                    // Only `format` and `replace` need text arguments; `indent` needs a bool.
                     let is_input = index == 0 || matches!(name, "format" | "replace");
                     if is_text && is_input && !value.is_kwargs() {
                         *value = converted;
@@ -44,7 +44,7 @@ pub fn install_strict_output(environment: &mut Environment<'static>) {
     }
 }
 
-/// Fails if an item lacks the attribute that a filter selects, except for `sort`, which allows it.
+/// Fails if an item lacks the attribute that `filter` selects. The `sort` filter is exempt.
 fn check_attribute(state: &mut State, filter: &str, values: &[Value]) -> Result<(), Error> {
     let [items, .., options] = values else { return Ok(()) };
     let attribute = options.get_attr("attribute").unwrap_or_default();
@@ -56,8 +56,8 @@ fn check_attribute(state: &mut State, filter: &str, values: &[Value]) -> Result<
     Ok(())
 }
 
-/// Copies a value, and replaces its booleans, and optionally its nulls, with their JSON spelling.
-/// Fails if any part of it is undefined.
+/// Copies a value, replacing booleans (and nulls, if `nulls` is set) with their JSON spelling.
+/// Fails if any part of the value is undefined.
 fn to_printable(state: &State, value: &Value, nulls: bool, depth: usize) -> Result<Value, Error> {
     let nested = |value: &Value| to_printable(state, value, nulls, depth + 1);
     let literal = |text| Ok(Value::from_object(UnquotedText(text)));
@@ -77,7 +77,7 @@ fn to_printable(state: &State, value: &Value, nulls: bool, depth: usize) -> Resu
     }
 }
 
-/// Text that is written without quotes, also inside a list or a map.
+/// Text that is written without quotes, even inside a list or a map.
 #[derive(Debug)]
 struct UnquotedText(&'static str);
 

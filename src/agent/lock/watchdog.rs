@@ -1,4 +1,4 @@
-//! The watchdog: the command's parent. It uses neither network nor log, so nothing can delay it.
+//! The watchdog, the locked command's parent. It does no network or log I/O, so nothing delays it.
 
 use super::channel::{Message, Receiver};
 use super::clock;
@@ -17,7 +17,7 @@ use tokio::task::spawn_local;
 /// Runs the command until it exits, the deadline approaches or `nacre lock` exits. Returns the
 /// command's exit code when all its descendants have exited too.
 pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, Error> {
-    // A service manager signals all processes of a unit, and this one must outlive the command.
+    // Catch signals, since a service manager signals a whole unit and we must outlive the command.
     let _signals = Signals::install()?;
     let (descendants, sigchld) = (Descendants::become_subreaper()?, signal(SignalKind::child())?);
     let (mut receiver, deadline, stdin) = Receiver::from_stdin()?;
@@ -32,8 +32,8 @@ pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, E
     let child = processes
         .spawn_in_current_group(Command::new(program).args(&arguments[1..]).stdin(stdin))
         .map_err(|error| Error::Spawn(program.display().to_string(), error))?;
-    // The watchdog leaves that process group, so that Ctrl-Z or a signal to the group does not
-    // affect it. `setsid` fails only for a group leader, which is already outside the group.
+    // The watchdog leaves the command's process group, so that Ctrl-Z or a signal to that group
+    // does not affect it. `setsid` fails only for a group leader, which is already outside.
     let _ = rustix::process::setsid();
     spawn_local(async move { processes.reap(sigchld).await });
 
@@ -49,7 +49,7 @@ pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, E
         biased;
         () = receive => false,
         () = clock::sleep_until(stop_at) => true,
-        // After a suspend, the command may exit before the clock is polled.
+        // After a system suspend the command may exit before the timer fires, so check the clock.
         _ = child.wait() => clock::until(deadline.get()).is_zero(),
     };
     if is_expired {

@@ -53,7 +53,7 @@ impl Resource {
     }
 }
 
-/// Parses and validates a card. `name` is the name parameter of the request.
+/// Parses and validates a card, a bundle's JSON form. `name` is the request's name parameter.
 fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> Result<Package> {
     let card: Card = work::parse(json.as_bytes())?
         .map_err(|error| Error::invalid(format!("{} is invalid: {error}", T::CARD_FIELD)))?;

@@ -19,7 +19,6 @@ use std::time::{Duration, Instant};
 /// Maximum concurrent imports on this node. Each occupies a thread.
 const IMPORTS_MAX: usize = 4;
 
-/// Maximum total size of the response bodies of one import.
 const BYTES_MAX: usize = 10 << 20;
 
 /// Timeouts for a whole import, and for each connection attempt, read and write.
@@ -76,7 +75,7 @@ impl From<http::Error> for FetchError {
     fn from(error: http::Error) -> Self {
         match RequestError::new(error, IO_TIMEOUT, TIMEOUT) {
             RequestError::Io(error) => match error.kind() {
-                // Only the address filter denies without an OS error code; a firewall sets one.
+                // Our address filter's error has no OS error code, unlike a denial by a firewall.
                 ErrorKind::PermissionDenied if error.raw_os_error().is_none() => {
                     Self::PrivateAddress
                 }
@@ -95,8 +94,8 @@ impl From<io::Error> for FetchError {
 }
 
 /// Runs `import` against one server on a dedicated thread. If `private` is set, only public
-/// addresses and those ranges are reachable. `None` is unrestricted, for servers that the operator
-/// has configured.
+/// addresses and the private ranges in it are reachable. With `None`, used for servers that the
+/// operator has configured, all addresses are.
 pub async fn run<T: Send + 'static>(
     server: Endpoint,
     private: Option<Arc<[Network]>>,
@@ -147,13 +146,13 @@ impl Client {
         Ok(Self { server, trust, private, deadline: now() + TIMEOUT, bytes_left })
     }
 
-    /// The URL of `target`, a path with an optional query, on this client's server.
+    /// `target` is a path with an optional query, on this client's server.
     pub fn url(&self, target: &str) -> String {
         let target = target.strip_prefix('/').unwrap_or(target);
         format!("{}://{}/{target}", self.server.scheme, self.server.authority())
     }
 
-    /// Creates the HTTP agent for the next request, with the remaining time as its timeout.
+    /// Creates the HTTP agent for the next request; its timeout is the import's remaining time.
     pub fn agent(&self) -> Result<Agent, FetchError> {
         let left = self.deadline.saturating_duration_since(now());
         if left.is_zero() {
@@ -182,7 +181,7 @@ impl Client {
     }
 }
 
-/// Parses the JSON of a response, if there is memory for its tree.
+/// Parses the JSON of a response. Fails if the memory budget has no room for the parsed tree.
 pub fn parse_json(json: &[u8], what: &str) -> Result<Value, FetchError> {
     let parsed = work::parse(json).map_err(|_| FetchError::Memory)?;
     parsed.map_err(|_| FetchError::Protocol(format!("{what} is not JSON")))

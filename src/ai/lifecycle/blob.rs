@@ -16,8 +16,8 @@ const PART_BYTES_MAX: usize = 1 << 20;
 /// The prefix of every part except the first. It keeps a part from being a blank (invalid) config.
 const CONTINUATION: &str = "+";
 
-/// An unreferenced blob of this age belongs to a write that was interrupted before its commit. The
-/// age exceeds any request duration or clock skew.
+/// An unreferenced blob older than this was left by a write that was interrupted before its commit.
+/// The value exceeds any request duration or clock skew.
 const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
 
 /// Poll interval for a missing blob. A record can be visible before its blob: briefly on a follower
@@ -63,7 +63,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    /// The parts of blobs that interrupted writes have left behind.
+    /// Returns the config keys of the blob parts that interrupted writes have left behind.
     pub(super) fn orphaned_parts(&self, record: &Record, retired: &[RetiredVersion]) -> Vec<Key> {
         let prefix = key_prefix::<T>(&record.name);
         let mut keys = self.cx.store().list_prefix(&record.namespace, AI_CONTENT_GROUP, &prefix);

@@ -10,7 +10,7 @@ pub fn remove_secrets(server: &mut Value) {
     remove_recursively(server, false);
 }
 
-/// Removes secrets recursively. A secret input's variables inherit `is_secret`.
+/// Removes secrets recursively. The variables of a secret input are secret too.
 fn remove_recursively(value: &mut Value, is_secret: bool) {
     let is_secret = is_secret || value["isSecret"] == true || value["isSecret"] == "true";
     let is_secret = is_secret || value["is_secret"] == true;
@@ -36,14 +36,14 @@ fn remove_recursively(value: &mut Value, is_secret: bool) {
     }
 }
 
-/// Whether a value consists only of placeholders, separators, and at its start an authentication
-/// scheme or `NAME=`. Any other text may be a secret.
+/// Whether a value consists only of placeholders and separators, optionally preceded by an
+/// authentication scheme or `NAME=`. Any other text may be a secret.
 fn is_template(value: &str, variables: &Value) -> bool {
     let is_word = |text: &str, is_letter: fn(&u8) -> bool| {
         !text.is_empty() && text.bytes().all(|byte| is_letter(&byte) || byte == b'_')
     };
     let is_upper = |text: &str| is_word(text, u8::is_ascii_uppercase);
-    // Public servers often leave a placeholder undeclared.
+    // Public MCP servers often use a placeholder without declaring it as a variable.
     let is_placeholder = |name: &str| {
         variables.get(name).is_some() || is_upper(name) || is_word(name, u8::is_ascii_lowercase)
     };

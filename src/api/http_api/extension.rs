@@ -1,4 +1,4 @@
-//! Lets the AI registry crate add routes at startup. They pass the same checks as built-in ones.
+//! Lets the AI registry crate add routes at startup. They get the same checks as built-in routes.
 
 pub use super::encoding::{decode_bom, decode_text};
 pub use super::input::Input;
@@ -44,7 +44,7 @@ pub struct Backend {
     pub tables: Arc<Tables>,
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
-    /// `None` on a standalone node.
+    /// Waits for this node to catch up with the leader before a read; `None` on a standalone node.
     pub read_barrier: Option<ReadBarrier>,
     info: Arc<NodeInfo>,
 }
@@ -54,7 +54,7 @@ impl Backend {
         &self.info.config
     }
 
-    /// Returns an error while this node's instance lists are too incomplete to serve to clients.
+    /// Fails while this node's instance lists are too incomplete to serve to clients.
     pub fn check_lists_ready(&self) -> Result<(), CallError> {
         self.info.readiness.check_lists()
     }
@@ -64,8 +64,8 @@ impl Backend {
     }
 }
 
-/// Adds routes to the main and console ports, and sets those of the registry port. Call it before
-/// the first [`Api`] is created. Only the first call has an effect.
+/// Adds `rows` to the routes of the main and console ports; `registry_rows` are those of the AI
+/// registry port. Call it before the first [`Api`] is created. Only the first call has an effect.
 pub fn install_routes(rows: Vec<Route>, registry_rows: Vec<Route>) {
     INSTALLED_ROUTES.get_or_init(|| InstalledRoutes {
         rows: [&table::ROWS[..], &rows].concat(),
@@ -102,7 +102,6 @@ impl Api {
         }
     }
 
-    /// Returns a copy of the API that serves only the routes of the AI registry port.
     pub fn for_registry(&self) -> Self {
         let rows = INSTALLED_ROUTES.get().map_or(&[][..], |installed| &installed.registry_rows);
         Self { routes: Rc::new(Router::new(rows, "")), is_registry: true, ..self.clone() }

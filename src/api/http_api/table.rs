@@ -68,7 +68,7 @@ mod tests {
         assert_eq!(paths, Vec::from_iter(expected.split(' ')));
     }
 
-    /// `http-api.md` 1.7: v3 paths have no label, and older paths have one, with a few exceptions.
+    /// See `http-api.md` 1.7.
     #[test]
     fn only_v1_and_v2_routes_have_compatibility_labels() {
         for row in ROWS.iter() {

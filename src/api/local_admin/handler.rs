@@ -29,13 +29,11 @@ pub struct StatusSettings {
     pub http: Vec<SocketAddr>,
     pub grpc: Vec<SocketAddr>,
     pub engine: &'static str,
-    /// The reason that io_uring is not used, if the setting is "auto".
+    /// Why io_uring is not used, if the engine setting is "auto".
     pub engine_reason: Option<String>,
     pub auth_enabled: bool,
     pub known_passwords: Arc<KnownPasswords>,
-    /// The HTTP connection limit, summed over all cores.
     pub http_connections_max: u64,
-    /// Disk space that the store keeps free.
     pub reserve_bytes: u64,
 }
 
@@ -61,7 +59,7 @@ pub type ConfirmDeletions = Box<dyn Fn() -> usize>;
 pub struct AdminHandler {
     pub context: Rc<AdminContext>,
     core_query: CoreQuery,
-    /// The reference count is the number of event watchers plus one.
+    /// Counts event watchers: each holds a clone, so the reference count is their number plus one.
     watchers: Rc<()>,
 }
 
@@ -120,7 +118,7 @@ impl AdminHandler {
         self.context.replica.group().ok_or_else(starting)
     }
 
-    /// A permit for one event watcher; `None` if there are [`events::WATCHERS_MAX`] already.
+    /// Returns a permit for one event watcher; `None` if [`events::WATCHERS_MAX`] are in use.
     pub fn acquire_watcher_permit(&self) -> Option<Rc<()>> {
         let is_free = Rc::strong_count(&self.watchers) <= events::WATCHERS_MAX;
         is_free.then(|| self.watchers.clone())
@@ -130,12 +128,12 @@ impl AdminHandler {
         self.core_query.cores()
     }
 
-    /// Queries one core; `None` on a timeout.
+    /// Sends an inspection query to one core. Returns `None` on a timeout.
     pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
         self.core_query.inspect(core, inspection).await
     }
 
-    /// Sums the queried counters element by element over all cores that respond.
+    /// Runs `query` on all cores, and sums the counters of those that respond element-wise.
     pub async fn sum_counters(&self, len: usize, query: impl Fn() -> Inspection) -> Vec<u64> {
         self.core_query.sum(len, query).await
     }

@@ -1,6 +1,5 @@
-//! The protocol of the admin socket: one JSON line with the request, then the lines of the
-//! response, the last of which is `done` or `refused`. Only nacre uses it; a version that does not
-//! know a request rejects it.
+//! The admin socket's protocol: one JSON request line, then response lines that end with `done` or
+//! `refused`. Only nacre uses it, and rejects requests that its version does not know.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -26,7 +25,6 @@ pub const ROWS_MAX: usize = 10_000;
 /// Exit code if the node rejects the request, or if a check has failed.
 pub const EXIT_REJECTED: u8 = 1;
 
-/// Exit code if the command could not run or got no response.
 pub const EXIT_CANNOT_RUN: u8 = 2;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -88,7 +86,7 @@ pub enum UserChange {
     },
 }
 
-/// A password hash. Its `Debug` output hides it.
+/// A password hash, which its `Debug` output hides.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
 pub struct Hash(pub String);
 
@@ -110,7 +108,7 @@ pub enum TraceTarget {
 pub struct EventSelection {
     pub namespaces: Vec<String>,
     pub kinds: Vec<String>,
-    /// The cursor from an earlier response.
+    /// The cursor from an earlier response, at which to resume.
     pub resume: String,
 }
 
@@ -126,7 +124,7 @@ pub enum ResponseLine {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CommandError {
-    /// [`EXIT_REJECTED`] or [`EXIT_CANNOT_RUN`].
+    /// The exit code of the CLI: [`EXIT_REJECTED`] or [`EXIT_CANNOT_RUN`].
     pub exit: u8,
     pub text: String,
 }
@@ -147,16 +145,16 @@ impl From<io::Error> for CommandError {
     }
 }
 
-/// The last part of a response, or an error.
+/// The outcome of an admin command: the final part of its response, or an error.
 pub type CommandResult = Result<Value, CommandError>;
 
-/// Writes the parts of a response: to a socket, or for a stopped node to a [`Sink`].
+/// Writes the parts of an admin response: to the socket, or to a [`Sink`] if the node is stopped.
 pub trait ResponseWriter {
     fn write_part(&mut self, part: Value) -> impl Future<Output = io::Result<()>>;
     fn write_bytes(&mut self, bytes: Bytes) -> impl Future<Output = io::Result<()>>;
 }
 
-/// Receives the parts of a response on the CLI side.
+/// Receives the parts of an admin response in the CLI process.
 pub trait Sink {
     /// Receives one JSON part. An error abandons the rest of the response.
     fn on_part(&mut self, part: Value) -> io::Result<()>;

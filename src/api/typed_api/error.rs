@@ -35,7 +35,7 @@ impl RpcError {
         Self { status, text: text.into(), details: Vec::new() }
     }
 
-    /// An invalid field value. `field` is empty if the field is unknown.
+    /// Creates the error for an invalid field value. `field` is empty if the field is unknown.
     pub fn invalid(field: &str, text: impl Into<String>) -> Self {
         let (status, text) = (Status::InvalidArgument, text.into());
         let details = match field {

@@ -1,4 +1,4 @@
-//! The services that this core's streams watch. All streams of a service share one watch.
+//! The services that this core's gRPC streams watch. All streams of a service share one watch.
 
 use super::RpcResult;
 use super::deltas::DeltaLogs;
@@ -26,10 +26,9 @@ pub struct Feeds {
     watched: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
 }
 
-/// The latest state of one watched service.
 pub struct Feed {
     key: ServiceKey,
-    /// `None` until the owner core has replied. An error is final.
+    /// The service's latest state; `None` until the owner core has replied. An error is final.
     latest: RefCell<Option<Result<Arc<View>, CallError>>>,
     wakers: RefCell<Slab<Waker>>,
     /// The task that watches the service. Dropping it cancels the watch.
@@ -83,7 +82,7 @@ impl Feed {
         NextView { feed: self, after, waker_key: None }
     }
 
-    /// The latest state of the service; `None` until the owner core has responded.
+    /// Returns `None` until the core that owns the service has responded.
     pub fn latest(&self) -> Result<Option<Arc<View>>, CallError> {
         self.latest.borrow().clone().transpose()
     }
@@ -102,7 +101,7 @@ impl Drop for Feed {
     fn drop(&mut self) {
         let Some(feeds) = self.feeds.upgrade() else { return };
         let mut watched = feeds.watched.borrow_mut();
-        // After an error, another feed may have replaced this one.
+        // Remove only a dead entry: after an error, a live feed may have replaced this one.
         if watched.get(&self.key).is_some_and(|feed| feed.strong_count() == 0) {
             watched.remove(&self.key);
         }

@@ -1,4 +1,4 @@
-//! Misbehaving servers and limits. `tests/wire/auth_directory*.rs` use a real `slapd`.
+//! Tests LDAP limits and misbehaving servers. `tests/wire/auth_directory*.rs` use a real `slapd`.
 
 use super::*;
 use crate::password::Password;

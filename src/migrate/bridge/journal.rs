@@ -1,5 +1,4 @@
-//! Stores the bridge's baselines in an append-only file, one JSON record per line. The last record
-//! of an item wins.
+//! An append-only JSON Lines file of the bridge's baselines. The last record of each item wins.
 
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};
@@ -19,9 +18,9 @@ const SUPERSEDED_MAX: usize = 1_024;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Digest {
-    /// The MD5 of a config's stored content or a persistent instance's values, as listed.
+    /// The MD5 of a config's stored content, or of a persistent instance's listed values.
     pub content: Md5,
-    /// The md5 of a config's attributes, or of an instance's manual health; `None` if none is set.
+    /// The MD5 of a config's attributes, or of an instance's manually set health; `None` if unset.
     pub attributes: Option<Md5>,
 }
 
@@ -52,10 +51,10 @@ impl TryFrom<String> for Digest {
     }
 }
 
-/// The baseline of one item.
+/// A journal entry: the state of one item when the two servers were last in sync.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The cluster id of the old server, if it is a nacre too.
+    /// The cluster ID of the server being migrated from, if that server is also nacre.
     pub old_cluster: Option<ClusterId>,
     pub baseline: Baseline<Digest>,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -66,8 +65,8 @@ fn is_default(registrations: &Registrations) -> bool {
     *registrations == Registrations::default()
 }
 
-/// Adds attributes to a baseline written by an earlier release, which recorded none. They are taken
-/// from a server that is still at the recorded revision.
+/// Adds the attribute digest to a baseline from an earlier release, which recorded none. The digest
+/// is taken from whichever server is still at the revision that the baseline recorded.
 pub fn with_attributes(
     baseline: &Baseline<Digest>,
     observed: &Observation<Digest>,
@@ -86,7 +85,6 @@ pub fn with_attributes(
 pub struct BaselineJournal<'a> {
     directory: &'a StateDirectory,
     entries: HashMap<Item, Entry>,
-    /// Encoded records that have not been committed yet.
     unwritten: Vec<u8>,
     /// The number of records in the file; `None` if it may end mid-record and must be rewritten.
     records: Option<usize>,

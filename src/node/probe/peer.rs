@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub(super) type ProbeSocket = Pollable<TcpStream>;
 
-/// The client side of a protocol, without I/O.
+/// The client side of a health check protocol, as a state machine without I/O.
 pub(super) trait ClientProtocol {
     /// Processes received bytes and appends any reply to `out`. `None`: more input is needed.
     fn receive(&mut self, bytes: &[u8], out: &mut Vec<u8>) -> Option<ProbeOutcome>;
@@ -52,7 +52,6 @@ pub(super) async fn run_probe(to: SocketAddr, probe: &Probe) -> ProbeOutcome {
     }
 }
 
-/// Passes bytes between the socket and `protocol` until the protocol returns an outcome.
 async fn drive_protocol(
     peer: ProbeSocket,
     protocol: &mut impl ClientProtocol,
@@ -73,7 +72,6 @@ async fn drive_protocol(
     }
 }
 
-/// Closes the connection and maps errors and timeouts to an outcome.
 async fn close_and_classify(
     result: Option<io::Result<(ProbeOutcome, ProbeSocket)>>,
 ) -> ProbeOutcome {

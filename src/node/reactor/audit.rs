@@ -1,7 +1,6 @@
-//! Connects commands with the requests that caused them, for the audit log.
-//!
-//! Every command of every API leaves its home core as an effect, for Raft or for an external
-//! database, and its outcome returns as a message. The reactor passes both to the [`AuditTrail`].
+//! Links each command to the request that caused it, for the audit log.
+//! Every command leaves its home core as an effect, bound for Raft or an external database, and its
+//! outcome returns as a message. The reactor passes both to the [`AuditTrail`].
 
 use crate::audit::{CommandSubmission, Request};
 use ahash::AHashMap;
@@ -13,7 +12,7 @@ use nacre_shards::message::{CoreReply, CoreRequest, Message};
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-/// An SDK call's entry expires after this time, because a closed connection gets no response.
+/// A pending SDK call is forgotten after this time: if its connection closes, it gets no response.
 const CALL_EXPIRY_MS: u64 = 60_000;
 
 /// The audited calls of one core. Empty while the audit log is disabled.
@@ -21,7 +20,7 @@ const CALL_EXPIRY_MS: u64 = 60_000;
 pub struct AuditTrail {
     /// Pending shard calls made by tasks, keyed by ticket.
     task_calls: RefCell<AHashMap<u32, Rc<Request>>>,
-    /// Pending gRPC calls from SDKs, with their arrival times.
+    /// Pending gRPC calls from SDKs, with their arrival times in milliseconds.
     sdk_calls: RefCell<AHashMap<Waiter, (Rc<Request>, u64)>>,
     next_expiry_ms: Cell<u64>,
     submissions: RefCell<AHashMap<Waiter, CommandSubmission>>,
@@ -32,7 +31,6 @@ impl AuditTrail {
         self.task_calls.borrow_mut().insert(ticket, request);
     }
 
-    /// Removes a call that completed or was cancelled.
     #[inline]
     pub fn end_task_call(&self, ticket: u32) {
         let mut tasks = self.task_calls.borrow_mut();
@@ -41,7 +39,7 @@ impl AuditTrail {
         }
     }
 
-    /// Associates an SDK call with its audit record `request`, which completes with the response.
+    /// Registers `request` as the audit record of an SDK call, until the call's response is sent.
     pub fn begin_sdk_call(&self, conn: ConnKey, stream: u32, request: Rc<Request>, now_ms: u64) {
         let mut calls = self.sdk_calls.borrow_mut();
         if now_ms >= self.next_expiry_ms.get() {
@@ -87,7 +85,7 @@ impl AuditTrail {
     }
 
     fn record_submission(&self, waiter: Waiter, purpose: Purpose, command: &[u8]) {
-        // Maintenance commands share one `Waiter` key, so the Raft core audits them instead.
+        // All maintenance commands have the same `Waiter`, so the Raft core audits them instead.
         if purpose == Purpose::Maintenance {
             return;
         }

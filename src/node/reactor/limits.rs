@@ -21,7 +21,7 @@ pub const RESPONSE_BYTES_MAX: usize = nacre_transport::http2::limits::PENDING_BY
 /// with RSA, so this bounds the delay of other clients during a connection storm.
 pub const HANDSHAKES_PER_TURN_MAX: usize = 8;
 
-/// Maximum calls per connection that tasks handle: one for each allowed stream.
+/// Maximum calls per connection that async tasks handle at a time: one per allowed HTTP/2 stream.
 pub const TASK_CALLS_PER_CONNECTION_MAX: usize =
     nacre_transport::http2::limits::STREAMS_MAX as usize;
 
@@ -29,7 +29,7 @@ pub const TASK_CALLS_PER_CONNECTION_MAX: usize =
 /// hundreds in a burst. Exceeding it ends the call with RESOURCE_EXHAUSTED.
 pub const TASK_MESSAGES_MAX: usize = 1_024;
 
-/// Maximum queued message bytes per stream. One message always fits into an empty inbox.
+/// Maximum queued message bytes per stream. An empty queue always accepts one message.
 pub const TASK_MESSAGE_BYTES_MAX: usize = 4 << 20;
 pub const TASK_MESSAGE_BYTES_PER_CORE_MAX: usize = 64 << 20;
 
@@ -43,17 +43,17 @@ pub const BACKLOGGED_PUSHES_PER_TURN: usize = 8;
 /// two completions (sent, acknowledged), so this rate lets the backlog shrink.
 pub const PUSHES_WITH_PENDING_INPUT: usize = EVENTS_PER_TURN_MAX / 16;
 
-/// Maximum pushes sent before input is read again (about 8 ms), so that the last of a thousand
-/// subscribers does not wait for the acknowledgements of the first. Larger fan-outs are sent in
-/// small batches with reads in between, so that they do not delay other clients' requests.
+/// Maximum pushes sent in one burst (about 8 ms) before input is read again, so that the last of
+/// 1,000 subscribers does not wait while acks are processed. Larger fan-outs are sent in small
+/// batches with reads in between, so that they do not delay other clients' requests.
 pub const PUSH_BURST_MAX: usize = PUSHES_PER_TURN_MAX;
 
 /// Pushes per event-loop iteration when more than [`PUSH_BURST_MAX`] are pending. With their
 /// acknowledgements they delay other clients' requests by about 0.1 ms.
 pub const PUSHES_IN_LARGE_FAN_OUT: usize = 8;
 
-/// Pushes written before they are submitted to the kernel. Without this limit, the first of 1,000
-/// pushes at 1.4 µs each would wait for the last.
+/// Pushes are submitted to the kernel in batches of this size. Otherwise the first of 1,000 pushes,
+/// at 1.4 µs each, would wait until the last one is written.
 pub const PUSHES_PER_SUBMIT: usize = 64;
 
 /// Maximum messages from other cores per event-loop iteration, so that sockets are not starved.
@@ -64,22 +64,22 @@ pub const METRICS_INTERVAL_MS: u64 = 100;
 /// Added to [`METRICS_INTERVAL_MS`] while the core is idle.
 pub const IDLE_METRICS_DELAY_MS: u64 = 900;
 
-/// Number of accepted plus closed connections after which freed memory is returned to the system.
-/// Trimming takes milliseconds, so it does not pay off for fewer.
+/// Freed memory is returned to the OS after this many connections were accepted or closed. Trimming
+/// takes milliseconds, so it does not pay off for fewer.
 pub const TRIM_CHURN_MIN: u64 = 4_096;
 
-/// Delay before memory is trimmed again, because the allocator retains freed memory for a second.
+/// Delay before a second memory trim, needed because the allocator holds freed memory for a second.
 pub const TRIM_AGAIN_MS: u64 = 3_000;
 
-/// Maximum services watched by xDS proxies on one core; each occupies a shard call.
+/// Maximum services watched by xDS proxies on one core. Each watch holds one pending shard call.
 pub const PROXIED_SERVICES_MAX: usize = 32_768;
 
-/// Services watched by typed API subscribers on one core; each occupies a shard call. Further ones
-/// are rejected with RESOURCE_EXHAUSTED.
+/// Maximum services that typed API subscribers watch on one core. Each watch holds one pending
+/// shard call. Further subscriptions are rejected with RESOURCE_EXHAUSTED.
 pub const SUBSCRIBED_SERVICES_MAX: usize = 16_384;
 
-/// In-flight shard calls of one core's tasks: HTTP requests, which each occupy a connection, and
-/// service watches. Further ones are rejected with 503.
+/// Maximum in-flight shard calls from one core's tasks: one per HTTP connection, plus the service
+/// watches. Further calls are rejected with 503.
 pub const CALLS_IN_FLIGHT_MAX: usize = 16_384 + PROXIED_SERVICES_MAX + SUBSCRIBED_SERVICES_MAX;
 
 /// Maximum shard calls from tasks per event-loop iteration, so that sockets are not starved.
@@ -88,28 +88,26 @@ pub const CALLS_PER_TURN_MAX: usize = 1_024;
 /// Maximum queued datagram acknowledgements. Further ones are dropped, which causes a resend.
 pub const DATAGRAMS_RECEIVED_MAX: usize = 1_024;
 
-/// Maximum size of a UDP payload over IPv4.
 pub const DATAGRAM_BYTES_MAX: usize = 65_507;
 
-/// Maximum history queries waiting for the storage thread, which also writes checkpoints. Further
-/// ones are rejected with 503.
+/// Maximum history queries queued for the storage (and checkpoint) thread; more get a 503.
 pub const HISTORY_READS_MAX: usize = 64;
 
 /// History rows read per job of the storage thread. Bounds one job's reads to 160 MiB.
 pub const HISTORY_ROWS_PER_JOB: usize = 16;
 
-/// Calls of one core that wait for a password check, and their total bytes. Calls with the same
-/// password share one check. Further ones are rejected with 503.
+/// Per-core limits on calls that wait for a password check: their number and total bytes. Calls
+/// with the same password share one check. Further calls are rejected with 503.
 pub const PASSWORD_CALLS_MAX: usize = 4_096;
 pub const PASSWORD_CALL_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Calls of one core that wait for the policy service, and their total bytes. Each has at least one
-/// authorization check, and those have their own limit. Further ones are rejected with 503.
+/// Per-core limits on calls that wait for the policy service: their number and total bytes. The
+/// number equals the limit on checks, as each call needs one. Further calls are rejected with 503.
 pub const POLICY_CALLS_MAX: usize = nacre_auth::limits::POLICY_CHECKS_MAX;
 pub const POLICY_CALL_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Linearizable reads of one core that wait for a read-index round, and the bytes of those that
-/// came over Nacos' gRPC. Further ones are rejected with 503.
+/// Per-core limits on linearizable reads that wait for a Raft read index: their number, and the
+/// total bytes of those from Nacos' gRPC API. Further reads are rejected with 503.
 pub const READS_WAITING_MAX: usize = 8_192;
 pub const READS_WAITING_BYTES_MAX: usize = 16 * 1024 * 1024;
 
@@ -119,5 +117,4 @@ const _: () = assert!(CONGESTED_BYTES <= PUSH_WINDOW.large_bytes, "relief confir
 /// How long a stopping core without clients waits for the last write of the `instances` file.
 pub const STOP_HOLD_MS_MAX: u64 = 5_000;
 
-/// Interval at which a stopping core checks whether it may exit.
 pub const STOP_POLL_MS: u64 = 5;

@@ -17,7 +17,7 @@ pub struct MetricsReporter {
     pub next_ms: u64,
     /// Time spent in the event loop, excluding sleep, since the last update.
     pub busy_ns: u64,
-    /// True if other cores or HTTP tasks sent anything since the last update.
+    /// True if other cores or HTTP tasks sent this core anything since the last metrics update.
     pub is_stale: bool,
     activity: u64,
     trimmer: MemoryTrimmer,
@@ -94,14 +94,14 @@ impl MetricsReporter {
     }
 }
 
-/// Returns memory to the system after many connections were opened or closed. The allocator does
-/// this on its own only while it is in use, and with a delay.
+/// Returns memory to the OS after many connections were opened or closed. The allocator would do so
+/// only with a delay, and not at all while the process is idle.
 #[derive(Debug, Default)]
 struct MemoryTrimmer {
     /// Connection churn (accepted plus closed) at the last check.
     last_churn: u64,
     trimmed_churn: u64,
-    /// When to return memory a second time; 0 is never.
+    /// When to trim memory a second time; 0 if no second trim is scheduled.
     retrim_at_ms: u64,
 }
 
@@ -121,7 +121,7 @@ impl MemoryTrimmer {
     }
 }
 
-/// A number that grows with all socket activity.
+/// Returns a counter that increases with any socket activity.
 fn socket_activity(sends: &SendQueues) -> u64 {
     let counters = sends.counters();
     counters.receives + counters.sends + counters.accepted + counters.closed

@@ -176,7 +176,7 @@ impl Scrape {
         Ok(())
     }
 
-    /// Writes the request latency histograms. Omitting unused types saves about a hundred series.
+    /// Writes latency histograms only for request types in use, which saves about 100 series.
     fn write_request_latency(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_request_duration_seconds";
         let help = "Latency from a request's last byte to its response, by type";
@@ -218,7 +218,7 @@ impl Scrape {
         written
     }
 
-    /// Writes the utilization of each limit. For per-core limits, reports the most loaded core.
+    /// Writes the utilization of each limit. For a per-core limit, reports the most loaded core.
     fn write_limits(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let name = "nacre_limit_used_ratio";
         let help = "Utilization of a limit; for per-core limits, of the most loaded core";
@@ -234,8 +234,7 @@ impl Scrape {
     fn limit_usage(&self) -> [(&'static str, u64, u64); 12] {
         let (metrics, bounds) = (&self.metrics, self.metrics.configured_limits());
         let (all, fullest) = (|gauge| metrics.gauge(gauge), |gauge| metrics.highest_gauge(gauge));
-        // Writes stop at the disk reserve, so report the reserve as the usage and the free space as
-        // the limit.
+        // Writes stop once free space falls to the reserve, so report the ratio reserve / free.
         let free = all(Gauge::StoreFreeBytes);
         [
             ("connections", CONNECTION_GAUGES.map(all).iter().sum(), bounds.connections),
@@ -306,7 +305,6 @@ impl Scrape {
     }
 }
 
-/// Metrics of optional features: TLS and clustering.
 impl Scrape {
     fn write_handshakes(&self, out: &mut DescriptorEncoder) -> fmt::Result {
         let ports = &self.metrics.config().handshakes;

@@ -2,7 +2,7 @@
 
 use nacre_proto::request::{Kind, Module};
 
-/// The labels of a request type in `grpc_server_requests`.
+/// The labels of a request type in the `grpc_server_requests` metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestKindLabels {
     pub index: usize,
@@ -48,7 +48,7 @@ const CODES: [(i32, &str); 11] = [
 /// Number of error code labels: those in `CODES`, and "other".
 pub const OUTCOMES: usize = CODES.len() + 1;
 
-/// Returns the counter index (column) for a response's `errorCode`. Code 0 is success.
+/// Returns the index of the counter for a response's `errorCode`. Code 0 is success.
 pub fn outcome_index(error_code: i32) -> usize {
     CODES.iter().position(|(code, _)| *code == error_code).unwrap_or(CODES.len())
 }
@@ -103,7 +103,6 @@ pub const BUCKET_BOUNDS_US: [u64; 22] = [
 /// Number of buckets: one per bound, and one for higher latencies.
 pub const BUCKETS: usize = BUCKET_BOUNDS_US.len() + 1;
 
-/// The index of the first bucket whose upper bound is at least `latency_us`.
 pub fn bucket_index(latency_us: u64) -> usize {
     BUCKET_BOUNDS_US.partition_point(|bound| *bound < latency_us)
 }

@@ -4,7 +4,7 @@ use super::state::Record;
 use nacre_reconcile::Replica::{Local, Remote};
 use nacre_reconcile::{Baseline, ClusterId, Conflict, Decision, Observation, Version};
 
-/// The reason for keeping a config that `--prune` would delete.
+/// The reason reported when a config that `--prune` would delete is kept.
 pub const REASON_NO_FILE: &str = "has no file; --prune deletes the config";
 /// The reason for keeping a config that this directory does not manage.
 pub const UNMANAGED: &str = "not applied or pulled by this source";
@@ -16,9 +16,9 @@ pub struct ConfigVersions {
     pub server: Option<String>,
     /// The versions recorded in this working copy's state file.
     pub record: Record,
-    /// Whether the server keeps baselines.
+    /// Whether the server supports baselines, its records of what each source last applied.
     pub has_baselines: bool,
-    /// This source's baseline on the server.
+    /// The MD5 that the server has recorded as last applied from this source directory.
     pub baseline: Option<String>,
     pub owner: Owner,
 }
@@ -45,7 +45,7 @@ impl ConfigVersions {
         versions
     }
 
-    /// The server's version that `apply` may replace.
+    /// The MD5 of the server-side content that `apply` is allowed to overwrite.
     fn replaceable_md5(&self) -> Option<&str> {
         let Self { file, server, record, baseline, .. } = self;
         if !self.has_baselines {
@@ -74,9 +74,9 @@ pub enum Action {
     Create,
     Update,
     Delete,
-    /// The two sides differ and are left as they are, for the given reason.
+    /// The file and the server differ but are left as they are, for the given reason.
     Keep(&'static str),
-    /// The write would overwrite another change, for the given reason.
+    /// The write would overwrite someone else's change, for the given reason.
     Conflict(&'static str),
 }
 
@@ -116,10 +116,10 @@ impl Action {
     }
 }
 
-/// Reconciles the server's config (`Local`) with its file (`Remote`). Neither side has revisions.
+/// Compares the server's config (as `Local`) with its file (as `Remote`), without revisions.
 fn decide(versions: &ConfigVersions, base: Option<&str>) -> Decision {
-    // A constant cluster ID suffices: baselines are restored along with the configs, and state
-    // files are kept per cluster.
+    // A constant cluster ID suffices to detect changes: a restore brings back the baselines
+    // together with the configs, and each cluster has its own state file.
     let cluster = ClusterId(0);
     let baseline = base.map(|md5| Baseline {
         cluster,

@@ -1,24 +1,23 @@
-//! Startup errors of the engine.
+//! Startup errors of the I/O engine.
 
 use rustix::process::Resource;
 use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
-/// Why an engine failed to start. Each message names what is missing and the remedy.
+/// Why the I/O engine failed to start. Each message names what is missing and the remedy.
 #[derive(Debug)]
 pub enum EngineError {
     /// `io_uring_setup` is forbidden: by a seccomp profile or by `kernel.io_uring_disabled`.
     Forbidden {
         sysctl: Option<u8>,
     },
-    /// The kernel has no io_uring.
     Absent,
     /// The kernel has io_uring, but lacks features that the engine needs.
     TooOld {
         what: &'static str,
     },
-    /// The locked-memory limit is too low for a ring.
+    /// The locked-memory limit (`RLIMIT_MEMLOCK`) is too low for an io_uring ring.
     LockedMemory {
         limit_bytes: u64,
     },
@@ -128,7 +127,6 @@ impl std::error::Error for EngineError {
 mod tests {
     use super::*;
 
-    /// A failed start must name the remedy, not only the errno.
     #[test]
     fn each_error_names_its_remedy() {
         let message =

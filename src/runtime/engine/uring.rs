@@ -33,7 +33,7 @@ pub(super) struct Engine {
     pub sends: ManuallyDrop<SendQueues>,
     pub listeners: Vec<listen::Listener>,
     config: Config,
-    /// The other descriptors that can wake the core; see the `wait` module.
+    /// The non-socket descriptors that can wake the core; see the `wait` module.
     watches: [Option<WakeSource>; 3],
     ring_slots: u32,
     rings_max: usize,
@@ -41,7 +41,7 @@ pub(super) struct Engine {
     first_ring: usize,
     /// True if accept requests may have to be submitted, or moved to another ring.
     accepts_due: bool,
-    /// No accept is started before this time.
+    /// No new accept request is submitted before this time, in milliseconds.
     accept_retry_ms: u64,
     /// SINGLE_ISSUER rings belong to the thread that created them.
     _not_send: PhantomData<*mut ()>,
@@ -94,8 +94,8 @@ impl Engine {
         let mut progress = Progress::default();
         for offset in 0..self.rings.len() {
             let ring = (self.first_ring + offset) % self.rings.len();
-            // Each `enter` runs only part of the kernel's deferred work. The flag for more work can
-            // stay set when there is none, so a call without completions ends the loop.
+            // Each `enter` runs only part of the kernel's deferred work. Its "more work" flag can
+            // be stale, so a call without completions also ends the loop.
             let has_more = loop {
                 let before = progress.events;
                 self.rings[ring].enter(&mut self.sends.counters);
@@ -139,7 +139,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Turns the operations queued since the last flush into io_uring requests.
     fn flush(&mut self) {
         self.sends.expire_lingering();
         self.send_dirty();

@@ -1,4 +1,4 @@
-//! The descriptors that tasks of one thread wait for, in one epoll instance.
+//! One thread's epoll instance, with the file descriptors that the thread's tasks wait for.
 
 use super::tasks::RemoteWakeups;
 use super::{LocalExecutor, current};
@@ -91,9 +91,9 @@ impl Drop for WatchGuard {
     }
 }
 
-/// Reports the events in `flags` of a descriptor to `listener` until the returned guard is dropped.
-/// Then the descriptor must be closed or watched again: the kernel stops watching it when its last
-/// copy is closed. Fails at the per-user limit of epoll watches.
+/// Reports a descriptor's `flags` events to `listener` until the returned guard is dropped. The
+/// caller must then close the descriptor or watch it again, because the kernel keeps watching it
+/// until its last copy is closed. Fails at the per-user limit of epoll watches.
 pub fn watch_descriptor(
     fd: impl AsFd,
     flags: EventFlags,
@@ -128,9 +128,9 @@ impl<T: AsFd> Drop for EpollRegistration<T> {
 #[derive(Default)]
 struct Readiness {
     waker: RefCell<Option<Waker>>,
-    /// The number of events so far, which a task compares with the count when it began to wait.
+    /// The number of events so far. A waiting task is ready once this count has changed.
     events: Cell<u64>,
-    /// True while the kernel will report the next event. Any event resets both directions.
+    /// True while epoll is armed for this direction. Any event disarms both read and write.
     armed: Cell<bool>,
 }
 
@@ -150,7 +150,7 @@ impl EventListener for ReadWriteReadiness {
             if is_closed || flags.intersects(interest) {
                 side.events.set(side.events.get() + 1);
             }
-            // Wake both directions, so that the one without an event re-arms the registration.
+            // Wake readers and writers alike, so that the side without an event re-arms epoll.
             if let Some(waker) = side.waker.take() {
                 waker.wake();
             }
@@ -162,7 +162,7 @@ impl<T: AsFd> Pollable<T> {
     /// Wraps a non-blocking descriptor. Call it on the thread that will wait for it.
     pub fn new(inner: T) -> io::Result<Self> {
         let sides = Rc::new(ReadWriteReadiness::default());
-        // No events are requested until a task waits.
+        // No epoll events are requested until a task waits for the descriptor.
         let watched = watch_descriptor(&inner, EventFlags::ONESHOT, sides.clone())?;
         Ok(Self { watched: EpollRegistration { watched, inner }, sides })
     }
@@ -196,8 +196,8 @@ impl<T: AsFd> Pollable<T> {
         .await
     }
 
-    /// Requests one event for the directions that have a waiter. The kernel reports it immediately
-    /// if the descriptor is already ready.
+    /// Requests one epoll event for reading, writing or both, depending on which tasks wait. The
+    /// kernel reports the event immediately if the descriptor is already ready.
     fn arm(&self) -> io::Result<()> {
         let mut flags = EventFlags::ONESHOT;
         let is_awaited = |side: &Readiness| {

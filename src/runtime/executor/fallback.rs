@@ -47,7 +47,7 @@ pub async fn connect_any<T, C: Future<Output = io::Result<T>>, D: Future>(
     }
 }
 
-/// Waits for any of the futures, and removes it.
+/// Waits for the first of the futures to finish, removes it and returns its output.
 async fn first_finished<F: Future>(futures: &mut Vec<Pin<Box<F>>>) -> F::Output {
     poll_fn(|cx| {
         for index in 0..futures.len() {
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
     use crate::executor::{now, simulated, sleep};
 
-    /// The milliseconds that an attempt takes, and its result.
+    /// A simulated connection attempt: its duration in milliseconds, and its result.
     type Attempt = (u64, Result<(), Errno>);
 
     const CONNECTS_IMMEDIATELY: Attempt = (0, Ok(()));
@@ -97,7 +97,7 @@ mod tests {
     const REFUSES: Attempt = (0, Err(Errno::CONNREFUSED));
     const NO_ROUTE: Attempt = (0, Err(Errno::NETUNREACH));
 
-    /// Returns the index of the chosen address, and the number of delays that it took.
+    /// Returns the index of the connected address, and the elapsed time in fallback delays.
     fn run_attempts(attempts: &'static [Attempt]) -> (Result<u16, ErrorKind>, u128) {
         let addresses = (0..attempts.len() as u16).map(|port| ([127, 0, 0, 1], port).into());
         let connect = async |address: SocketAddr| {

@@ -17,7 +17,7 @@ enum LegacyRow<'a> {
 }
 
 impl<'a> LegacyRow<'a> {
-    /// Returns `None` if the database has no legacy table for a variant of this name.
+    /// Returns `None` if the database has no legacy table for a gray variant of this name.
     fn new(tables: &TableSchemas, gray: &'a str) -> Option<Self> {
         let (row, table) = match gray {
             BETA => (Self::Beta, "config_info_beta"),
@@ -35,8 +35,8 @@ impl<'a> LegacyRow<'a> {
     }
 }
 
-/// Writes a gray variant under the tenant `name.namespace`; `source` is `src_ip` and `src_user`.
-/// Call it before writing `config_info_gray`, whose row must not be older.
+/// Writes a gray variant to its legacy table; `source` holds the `src_ip` and `src_user` columns.
+/// Call this first: the row in `config_info_gray` must not be older than the legacy row.
 pub fn upsert(
     session: &mut dyn Session,
     tables: &TableSchemas,
@@ -71,7 +71,7 @@ pub fn upsert(
     Ok(())
 }
 
-/// Deletes a gray variant under the tenant `name.namespace`, if it has a row.
+/// Deletes a gray variant's legacy row under the tenant `name.namespace`, if there is one.
 pub fn remove(
     session: &mut dyn Session,
     tables: &TableSchemas,

@@ -1,5 +1,4 @@
-//! The replicated state: entries are applied to memory in log order, and the changed records are
-//! written to disk in checkpoints.
+//! Applies Raft entries to the in-memory state in log order, and checkpoints the changes to disk.
 
 mod checkpoint;
 mod digests;
@@ -36,17 +35,15 @@ use std::fmt::{Debug, Display};
 use std::io;
 use std::rc::Rc;
 
-/// A type-erased error of a [`Machine`]. The group only reports it.
+/// A type-erased error of a [`Machine`]. The Raft group only reports it, and never inspects it.
 pub type MachineError = Box<dyn std::error::Error>;
 
-/// The replicated state machine, as the Raft core uses it.
 pub trait Machine: 'static {
-    /// The result of a command. A command that cannot be executed has an error as its output;
-    /// applying itself never fails.
+    /// The result of a command. An invalid command yields an error output; applying never fails.
     type Output: Clone + Debug + 'static;
 
-    /// Called for all commands of a committed entry before the first is applied. Fails if the
-    /// command needs a newer binary; the node then halts before the entry.
+    /// Fails if the command needs a newer binary; the node then halts before applying the entry.
+    /// Called for every command of a committed entry before the first one is applied.
     fn check_supported(&self, _command: &[u8]) -> Result<(), MachineError> {
         Ok(())
     }
@@ -57,8 +54,8 @@ pub trait Machine: 'static {
     /// copy anything that is kept for long.
     fn apply(&mut self, at: u64, command: &Bytes, records: &mut Vec<Record>) -> Self::Output;
 
-    /// Called after commands were applied and before their replies are sent: publishes the result
-    /// to readers and to the other cores.
+    /// Publishes the applied changes to readers and to the other cores. Called after commands are
+    /// applied and before their replies are sent.
     fn publish_applied(&mut self);
 
     /// Called before a snapshot is loaded. While it returns `true`, every record of the snapshot is
@@ -71,7 +68,6 @@ pub trait Machine: 'static {
         Ok(())
     }
 
-    /// Removes all state, before a snapshot is loaded.
     fn clear(&mut self);
 
     /// Loads one record of a checkpoint or snapshot. Its bytes are a slice of a larger buffer, so
@@ -94,15 +90,15 @@ pub struct AppliedState<M: Machine> {
     membership: RefCell<StoredMembership>,
     pending: RefCell<PendingRecords>,
     pending_bytes_max: Cell<usize>,
-    /// Records of the entry that is being applied. A checkpoint must not contain them: it ends at
-    /// the previous entry, so this one is applied again after a restart or a snapshot.
+    /// The records changed by the entry being applied. They must stay out of a checkpoint, which
+    /// ends at the previous entry, since this entry is applied again after a restart or snapshot.
     current_records: RefCell<Vec<Record>>,
     pub(super) digests: StateDigests,
     pub(super) max_version: Cell<u16>,
     outputs: Rc<RecentOutputs<M::Output>>,
-    /// The last entry that the durable checkpoint contains.
+    /// The last log entry that the checkpoint on disk contains.
     checkpointed: Cell<Option<LogId>>,
-    /// A checkpoint is being written or a snapshot installed.
+    /// True while a checkpoint is being written or a snapshot is being installed.
     is_checkpointing: Cell<bool>,
     checkpoint_waiters: RefCell<WakerSet>,
     on_checkpoint: RefCell<Option<Box<dyn Fn()>>>,
@@ -112,7 +108,7 @@ pub struct AppliedState<M: Machine> {
 }
 
 impl<M: Machine> AppliedState<M> {
-    /// Wraps a machine that was loaded from the checkpoint ending at `checkpointed`.
+    /// Wraps a state machine loaded from a checkpoint; `checkpointed` is its last log entry.
     pub fn new(
         store: Rc<Store>,
         log: RaftLog,
@@ -150,12 +146,12 @@ impl<M: Machine> AppliedState<M> {
         Applier { applied: self.clone(), generation: *generation }
     }
 
-    /// Sets a function that is called after each checkpoint that `checkpoint_or_wait` started.
+    /// Sets a callback that runs after each checkpoint started by `checkpoint_or_wait`.
     pub fn set_on_checkpoint(&self, callback: impl Fn() + 'static) {
         *self.on_checkpoint.borrow_mut() = Some(Box::new(callback));
     }
 
-    /// Sets the last checkpointed entry after a reopen. Pending records are kept.
+    /// Sets the last checkpointed entry after the store is reopened. Keeps pending records.
     pub fn set_checkpointed(&self, checkpointed: Option<LogId>) {
         self.checkpointed.set(checkpointed);
     }
@@ -164,7 +160,6 @@ impl<M: Machine> AppliedState<M> {
         self.last.get()
     }
 
-    /// The members as of the last applied entry.
     pub fn membership(&self) -> StoredMembership {
         self.membership.borrow().clone()
     }
@@ -191,8 +186,8 @@ impl<M: Machine> AppliedState<M> {
         Some(read(&mut *self.machine.try_borrow_mut().ok()?))
     }
 
-    /// Reads the current records of one table, in the order of `keys`: from those pending for the
-    /// next checkpoint, else from the file. `read` runs on this core or on the storage thread.
+    /// Reads the current records for `keys` from one table, in order. Records that await the next
+    /// checkpoint take precedence over the file. `read` runs on this core or on the storage thread.
     pub async fn read_records<T: Send + 'static, E: Display>(
         &self,
         table: Table,
@@ -207,7 +202,7 @@ impl<M: Machine> AppliedState<M> {
             };
             keys.iter().map(newest).collect()
         };
-        // Jobs run in order, so a checkpoint in progress completes before this job starts.
+        // Storage jobs run in order, so a checkpoint in progress completes before this read.
         let job = move |file: &mut StateFile| {
             let mut all = Vec::with_capacity(keys.len());
             for (at, pending) in pending.iter().enumerate() {
@@ -227,7 +222,7 @@ impl<M: Machine> AppliedState<M> {
         self.store.run_state_job(job).await
     }
 
-    /// The commands of an entry. If one is unsupported, the node halts before the entry.
+    /// Returns an entry's commands. If one is unsupported, the node halts before applying any.
     fn supported_commands(&self, entry: &Entry) -> Result<Vec<Bytes>, StoreError> {
         let Payload::Normal(batch) = &entry.payload else { return Ok(Vec::new()) };
         let checked = unpack_batch(batch).map_err(MachineError::from).and_then(|commands| {
@@ -306,14 +301,13 @@ impl<M: Machine> AppliedState<M> {
     }
 }
 
-/// Implements openraft's `RaftStateMachine` for [`AppliedState`].
 pub struct Applier<M: Machine> {
     applied: Rc<AppliedState<M>>,
     generation: u64,
 }
 
 impl<M: Machine> Applier<M> {
-    /// Locks the state for changes. Fails if a newer applier exists.
+    /// Locks the state machine for changes. Fails if a newer [`Applier`] has replaced this one.
     async fn lock(&self) -> io::Result<LocalGuard<'_, u64>> {
         let guard = self.applied.apply_lock.lock().await;
         if *guard == self.generation {
@@ -350,8 +344,8 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
             }
             unpublished += commands.len();
             if commands.iter().any(|command| Command::is_raise_version(command)) {
-                // Checkpoint the new version, because only that makes an older binary exit at
-                // startup. On failure the store keeps the error; the records stay pending.
+                // Checkpoint the raised cluster version, because an older binary refuses to start
+                // only if it is in a checkpoint. On failure the store keeps the error.
                 drop(self.applied.checkpoint_now().await);
             }
             if commands.iter().any(|command| Command::is_check_state(command)) {
@@ -373,8 +367,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
         Ok(())
     }
 
-    /// `force` is false if [`trim_log`](super::group) requested the snapshot; then the last
-    /// checkpoint is reused.
+    /// Reuses the last checkpoint unless `force` is set. [`trim_log`](super::group) never sets it.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<CheckpointBuilder<M>> {
         Some(CheckpointBuilder { applied: self.applied.clone(), needs_new_checkpoint: force })
     }

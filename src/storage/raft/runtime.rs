@@ -32,7 +32,6 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct CoreRuntime;
 
-/// Starts a task. Dropping the returned handle does not cancel it.
 pub fn spawn<F>(future: F) -> TaskHandle<F::Output>
 where
     F: Future + 'static,
@@ -40,7 +39,7 @@ where
 {
     let (done, outcome) = oneshot_channel();
     executor::spawn(async move {
-        // The handle may have been dropped.
+        // The send fails harmlessly if the task's handle was dropped.
         let _ = done.try_send(future.await);
     })
     .detach();
@@ -87,7 +86,7 @@ impl AsyncRuntime for CoreRuntime {
         Timeout { future: Box::pin(future), sleep: Self::sleep_until(deadline) }
     }
 
-    /// A panicking task ends the process (in tests, its thread), so no handle reports a panic.
+    /// Always false: a panicking task ends the process (in tests, its thread) before any join.
     fn is_panic(_: &Self::JoinError) -> bool {
         false
     }

@@ -35,7 +35,7 @@ pub trait Service {
     fn response_head(&mut self, _stream: u32) -> HeaderBlock<'_> {
         HeaderBlock::OkHeaders
     }
-    /// Signals that the next message was received compressed.
+    /// Called just before `on_message` if that message arrived compressed.
     fn on_inflated(&mut self, _stream: u32) {}
     /// Delivers a complete, inflated message. For a unary call, this also ends the request.
     fn on_message(&mut self, stream: u32, method: Method, message: &[u8]);
@@ -56,14 +56,14 @@ pub struct ReceiveProgress {
 pub struct Connection {
     http2: http2::Connection<Call>,
     body_bytes: u32,
-    /// The earliest time at which a call may be overdue.
+    /// The earliest time at which one of this connection's calls may time out.
     calls_due: Option<u32>,
     /// Number of open streams for which [`Call::is_idle_stream`] is true.
     idle_streams: u16,
 }
 
-/// Size limit of [`Connection`]. An idle connection also holds two streams and nine HPACK table
-/// entries (see `heap_bytes`).
+/// Upper bound on the size of the [`Connection`] struct. On the heap, an idle connection also holds
+/// two streams and nine HPACK table entries (see `heap_bytes`).
 pub const CONNECTION_BYTES_MAX: usize = 176;
 const _: () = assert!(size_of::<Connection>() <= CONNECTION_BYTES_MAX);
 
@@ -85,16 +85,13 @@ impl Connection {
         }
     }
 
-    /// Sends the server's SETTINGS and the initial connection-level flow-control window.
     pub fn send_preface(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
         self.http2.send_preface(&codec.http2, out);
     }
 
     /// Handles at most one buffer of received bytes, and passes complete messages to the service.
-    ///
-    /// `out` holds this connection's bytes that have not been written to the socket yet; responses
-    /// to control frames and rejections are appended. After an error, flush `out`, close, and call
-    /// `release`.
+    /// Appends control frame replies and rejections to `out`, the connection's unsent output. After
+    /// an error, flush `out`, close the socket, and call `release`.
     pub fn receive(
         &mut self,
         input: &[u8],
@@ -159,7 +156,6 @@ impl Connection {
         }
     }
 
-    /// Handles a reset by the peer or the HTTP/2 layer: frees the buffer and notifies the service.
     fn on_reset(
         &mut self,
         stream: u32,
@@ -215,7 +211,7 @@ impl Connection {
         }
     }
 
-    /// Resets a stream. Returns the method if the call was still open.
+    /// Resets a stream. Returns its gRPC method if the call was still open.
     fn reset_stream(
         &mut self,
         stream: u32,
@@ -231,14 +227,13 @@ impl Connection {
         (call.stage != CallStage::Done).then_some(call.method)
     }
 
-    /// Response bytes that wait for flow control or a slow socket. Push less when this grows.
+    /// The response bytes queued behind flow control or a slow socket, for push backpressure.
     pub fn pending_bytes(&self) -> usize {
         self.http2.pending_bytes()
     }
 
-    /// Reports the number of bytes written to the socket but not yet sent, and appends pending
-    /// output to `out` if there is capacity again. Call it after each flush of `out` while
-    /// [`Self::pending_bytes`] > 0.
+    /// Sets the number of flushed bytes that the socket has not sent yet, and moves pending output
+    /// to `out` if there is room. Call it after each flush while [`Self::pending_bytes`] > 0.
     pub fn set_backlog(&mut self, bytes: usize, codec: &mut Codec, out: &mut Vec<u8>) {
         self.http2.set_backlog(bytes, &mut codec.http2, out);
     }

@@ -44,7 +44,7 @@ pub enum Event<'i, C> {
         bytes: &'i [u8],
         end: bool,
     },
-    /// The stream ended early: reset by the peer, or by the server because of a peer's error.
+    /// The stream was reset, either by the peer or by this server because of the peer's error.
     Reset { stream: u32, call: C },
 }
 
@@ -57,12 +57,12 @@ struct PartialDataFrame {
     flags: u8,
 }
 
-/// The payload's first byte, the padding length, has not arrived yet.
+/// Set while the first byte of a padded DATA payload, the padding length, has not arrived.
 const DATA_PAD_PENDING: u8 = 1;
 const DATA_END: u8 = 2;
 const DATA_DISCARD: u8 = 4;
 const DATA_OPEN: u8 = 8;
-/// At least one chunk of the payload, possibly empty, has been delivered.
+/// Set once at least one chunk of the DATA payload, possibly empty, has been delivered.
 const DATA_STARTED: u8 = 16;
 
 const PREFACE_DONE: u8 = 24;
@@ -72,7 +72,7 @@ const SETTINGS_ACKED: u8 = 2;
 const GOING_AWAY: u8 = 4;
 const CLOSED: u8 = 8;
 const PING_SENT: u8 = 16;
-/// A frame or header block has been incomplete since `incomplete_since_ms`.
+/// Set while a frame or header block is incomplete; `incomplete_since_ms` holds the start time.
 const INPUT_INCOMPLETE: u8 = 32;
 /// Output has been blocked since `blocked_since_ms`.
 const OUTPUT_BLOCKED: u8 = 64;
@@ -96,7 +96,7 @@ pub struct Connection<C> {
     incomplete_since_ms: u32,
     blocked_since_ms: u32,
     pending_bytes: u32,
-    /// Bytes flushed from `out` that the socket has not taken yet, as reported by the caller.
+    /// Output bytes that the caller has flushed but the socket has not accepted yet.
     backlog: u32,
     unfinished: u16,
     preface: u8,
@@ -136,17 +136,14 @@ impl<C: Default> Connection<C> {
         frame::write_window_update(out, 0, more);
     }
 
-    /// True if a frame or a header block is incomplete.
     pub fn has_partial_input(&self) -> bool {
         self.flags & INPUT_INCOMPLETE != 0
     }
 
-    /// Number of incomplete requests, including open bidirectional streams.
     pub fn unfinished_requests(&self) -> usize {
         usize::from(self.unfinished)
     }
 
-    /// Response bytes held back by flow control or a slow socket.
     pub fn pending_bytes(&self) -> usize {
         self.pending_bytes as usize
     }
@@ -262,7 +259,7 @@ impl<C: Default> Connection<C> {
         }
     }
 
-    /// Validates a frame as far as its header allows.
+    /// Validates a frame as far as possible from its header alone.
     fn check_frame(&mut self, frame: &Frame) -> Result<(), Reason> {
         if self.flags & SETTINGS_SEEN == 0
             && (frame.kind != FrameKind::Settings || frame.has_flag(frame::ACK))
@@ -314,7 +311,7 @@ impl<C: Default> Connection<C> {
         }
     }
 
-    /// Closes the connection: writes a GOAWAY, counts the reason, and accepts no more input.
+    /// Writes a GOAWAY, counts the close reason in the metrics, and accepts no more input.
     fn close(&mut self, reason: Reason, core: &mut Core, out: &mut Vec<u8>) -> Closed {
         self.flags |= CLOSED;
         core.counters.record_close(reason);
@@ -322,7 +319,6 @@ impl<C: Default> Connection<C> {
         Closed { reason }
     }
 
-    /// Resets a stream because of a peer's error.
     fn reset_on_error(
         &mut self,
         id: u32,

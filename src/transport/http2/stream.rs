@@ -1,8 +1,6 @@
 //! The open streams of a connection (RFC 9113, 5.1).
-//!
-//! Client stream ids only grow, so a vector in order of opening is sorted: lookup is a binary
-//! search. A stream is in the list from its HEADERS until both sides have ended it or one has reset
-//! it.
+//! Client stream IDs only grow, so the list is sorted and lookup is a binary search. A stream is in
+//! the list from its HEADERS frame until both sides have ended it or one has reset it.
 
 use std::collections::VecDeque;
 
@@ -11,10 +9,9 @@ use super::pending_memory::Chunk;
 
 /// Minimum capacity of the stream list: one bidirectional stream and one unary call.
 const CAPACITY_MIN: usize = 2;
-/// Above this capacity, memory is released as soon as three quarters are unused.
+/// A stream list above this capacity is shrunk as soon as three quarters of it are unused.
 const SHRINK_THRESHOLD: usize = 16;
 
-/// The value of `length_left` for a stream without `content-length`.
 pub const LENGTH_UNKNOWN: u32 = u32::MAX;
 
 pub const REMOTE_CLOSED: u8 = 1;
@@ -33,14 +30,14 @@ pub enum ResponseEnd<'a> {
 #[derive(Debug)]
 pub enum PendingEnd {
     Open,
-    /// END_STREAM on the last DATA frame.
+    /// The response ends with the END_STREAM flag on its last DATA frame.
     Stream,
     OkTrailers,
     /// Custom trailers, already HPACK-encoded.
     Plain(Box<[u8]>),
 }
 
-/// Output that waits for flow control or the socket: shared slices, not copies.
+/// Output that waits for flow control or the socket. It is held as shared slices, not copied.
 #[derive(Debug)]
 pub struct PendingOutput {
     pub chunks: VecDeque<Chunk>,
@@ -48,13 +45,13 @@ pub struct PendingOutput {
     pub end: PendingEnd,
 }
 
-/// A stream and the upper layer's state for it.
+/// An HTTP/2 stream, with the state `C` that the layer above keeps for it.
 #[derive(Debug)]
 pub struct Stream<C> {
     pub id: u32,
     pub send: SendWindow,
     pub receive: ReceiveWindow,
-    /// The rest of the announced `content-length`, or [`LENGTH_UNKNOWN`].
+    /// The bytes of the announced `content-length` still to be received, or [`LENGTH_UNKNOWN`].
     pub length_left: u32,
     /// A bit set of [`REMOTE_CLOSED`], [`LOCAL_CLOSED`], [`END_QUEUED`] and [`HEAD_SENT`].
     pub flags: u8,
@@ -93,7 +90,7 @@ impl<C> Streams<C> {
         self.list.is_empty()
     }
 
-    /// The position of a stream; valid until one is removed.
+    /// The index of a stream in the list. It is valid until any stream is removed.
     pub fn position(&self, id: u32) -> Option<usize> {
         // Fast path: most responses are for the newest stream.
         match self.list.last() {
@@ -114,7 +111,7 @@ impl<C> Streams<C> {
         &mut self.list[position]
     }
 
-    /// Adds a stream whose id is above all others.
+    /// Adds a stream. Its ID must be higher than those of all open streams.
     pub fn open(&mut self, stream: Stream<C>) {
         debug_assert!(self.list.last().is_none_or(|last| last.id < stream.id));
         if self.list.capacity() == 0 {
@@ -132,7 +129,6 @@ impl<C> Streams<C> {
         stream
     }
 
-    /// Releases capacity that an idle connection does not need.
     pub fn shrink(&mut self) {
         if self.list.len() <= CAPACITY_MIN && self.list.capacity() > CAPACITY_MIN {
             self.list.shrink_to(CAPACITY_MIN);
@@ -151,7 +147,6 @@ impl<C> Streams<C> {
         std::mem::take(&mut self.list)
     }
 
-    /// Heap memory of the list, without the memory that streams own.
     pub fn heap_bytes(&self) -> usize {
         self.list.capacity() * size_of::<Stream<C>>()
     }
@@ -159,7 +154,7 @@ impl<C> Streams<C> {
 
 const RESET_LOCALLY: u32 = 1 << 31;
 
-/// The last few closed streams, to distinguish a peer's error from a frame that was in flight.
+/// The last few closed streams. They tell a late in-flight frame from a peer's protocol error.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct ClosedStreams {
     ids: [u32; 4],

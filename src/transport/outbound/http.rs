@@ -105,7 +105,7 @@ impl Resolver for BoundedResolver {
     }
 }
 
-/// Limits the lifetime of each connection.
+/// A connector that limits the lifetime of each connection to this duration.
 #[derive(Debug)]
 struct DeadlineConnector(Duration);
 

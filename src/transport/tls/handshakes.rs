@@ -12,7 +12,6 @@ const WARN_EVERY_MS: u64 = 10_000;
 const X509_V1_MESSAGE: &str = "X.509 version 1 client certificates are not supported; reissue the \
                          certificate with an extension, such as extendedKeyUsage=clientAuth";
 
-/// The handshake counters of one port; clones share them.
 #[derive(Debug, Clone)]
 pub struct HandshakeStats {
     /// The port's name in metrics and logs.
@@ -40,7 +39,6 @@ impl HandshakeStats {
         Self { port, counts: Arc::new(counts) }
     }
 
-    /// The numbers of successful and of failed handshakes.
     pub fn totals(&self) -> [u64; 2] {
         [&self.counts.succeeded, &self.counts.failed].map(|count| count.load(Ordering::Relaxed))
     }

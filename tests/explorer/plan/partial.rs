@@ -1,4 +1,4 @@
-//! Operations used only by seeds from [`super::FIRST_PARTIAL_SEED`] on.
+//! Test plan operations that are generated only for seeds >= [`super::FIRST_PARTIAL_SEED`].
 
 use super::{Operation, PlanGenerator};
 use crate::explorer::action::Action::*;
@@ -13,7 +13,7 @@ impl PlanGenerator {
     pub(super) const NETWORK_FAULT: Operation = ("network fault", Self::network_fault);
     pub(super) const WRONG_CLOCK: Operation = ("wrong clock", Self::wrong_clock);
 
-    /// Picks a fault of the link between `node` and `peer`, or of all links of `node`.
+    /// Picks a network fault for the link between `node` and `peer`, or for all links of `node`.
     pub(super) fn partial_fault(&mut self, node: usize, peer: usize) -> Vec<Fault> {
         let rule = self.pick(&[Rule::DROP, Rule::REJECT]);
         let link = rule.from(node).to(peer);
@@ -27,7 +27,7 @@ impl PlanGenerator {
             8 => vec![Fault::CutDirection(node, peer)],
             9 => vec![Blocked(scope.kind(ConnectionKind::CoreLink))],
             10 => vec![Blocked(scope.kind(ConnectionKind::Control))],
-            // Blocking new connections has no effect until one breaks, so also cut the core links.
+            // Blocking new connections has no effect until a link breaks, so also cut core links.
             11 => {
                 let broken = scope.kind(ConnectionKind::CoreLink).age(ConnectionAge::Established);
                 vec![Blocked(scope.age(ConnectionAge::New)), Blocked(broken)]
@@ -45,7 +45,7 @@ impl PlanGenerator {
         self.push([TransferLeader(leader), Observe(faults)]);
     }
 
-    /// A node starts with a wrong clock, which is corrected while it runs or while it is stopped.
+    /// Starts a node with a wrong clock, and corrects the clock while it runs or is stopped.
     fn wrong_clock(&mut self) {
         let (node, members) = (self.pick_member().0, self.members.clone());
         let (stop, shift) = (self.stop(node), self.pick(&[1, 1, -1]) * WRONG_CLOCK_S);
@@ -63,7 +63,7 @@ impl PlanGenerator {
         self.push([Converge(members), AwaitTokens]);
     }
 
-    /// Gives a node a random number of shards at each planned start.
+    /// Gives a node a random number of shards at each start in the test plan.
     pub(super) fn vary_shards(&mut self) {
         for action in std::mem::take(&mut self.actions) {
             if let Start(node, _) = action {

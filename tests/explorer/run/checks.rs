@@ -12,7 +12,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-/// Longer than the testbed's interval, because some conditions start a process on each node.
+/// Longer than the testbed's poll interval, because some checks start a process for each node.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 impl ExplorerRun {
@@ -40,7 +40,7 @@ impl ExplorerRun {
     }
 
     pub(super) fn check_no_crash(&self, node: usize, status: ExitStatus) -> Outcome {
-        // SIGTERM ends a process that has not installed its handler yet.
+        // Our own SIGTERM also kills a process if it has not installed its handler yet.
         let is_ours = |signal| [Signal::KILL, Signal::TERM].map(Signal::as_raw).contains(&signal);
         if status.signal().is_none_or(is_ours) && !self.bed[node].log().contains("panicked") {
             return Ok(());
@@ -121,7 +121,7 @@ impl ExplorerRun {
         let invariant = if is_slow { Invariant::Progress } else { Invariant::Availability };
         let committed = self.writers.history().committed().to_owned();
         for &node in nodes {
-            // A node applies a write, and so all earlier ones, before acknowledging it.
+            // An acknowledged probe write proves that the node has applied all earlier writes.
             let content = self.retry(invariant, |run| {
                 let endpoint = run.bed[node].endpoint();
                 let read =
@@ -139,7 +139,7 @@ impl ExplorerRun {
         Ok(())
     }
 
-    /// Waits until the lock has been granted more than `before` times. Returns the count.
+    /// Waits until the lock has been granted more than `before` times. Returns the grant count.
     pub(super) fn await_grant(&mut self, before: u64) -> Outcome<u64> {
         self.retry(Invariant::Availability, |run| {
             let history = run.contenders.history();
@@ -192,7 +192,7 @@ impl ExplorerRun {
                 self.check_revision(node)?;
             }
         }
-        // Skip the check for releases at cluster version 1, which are known to send empty lists.
+        // Do not check instance lists with releases at cluster version 1, which send empty ones.
         self.clients.registry().is_checked = self.old_nodes.is_empty() || self.old_version > 1.0;
         Ok(())
     }
@@ -200,7 +200,7 @@ impl ExplorerRun {
     fn begin_workload(&mut self) -> Outcome {
         self.clients.start();
         self.contenders.start();
-        // The probe write flushes earlier attempts, so a retry cannot overwrite the history.
+        // The probe write lets earlier attempts settle, so a retry cannot overwrite the history.
         self.retry(Invariant::Availability, |run| {
             let endpoint = run.bed[0].endpoint();
             endpoint.publish("probe", "x")?;

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::{CONSUMER_NODE, Cluster, Fields};
 use crate::sdk::driver::SdkDriver;
 
-/// Creates a draft and submits it. `resource` is the form field that names the resource.
+/// Creates and submits a draft. `resource` is the form field (key, value) that identifies it.
 fn publish(cluster: &Cluster, kind: &str, resource: (&str, &str), version: &str, more: Fields<'_>) {
     let draft = [&[resource, ("targetVersion", version)], more].concat();
     cluster.send("POST", &format!("admin/ai/{kind}/draft"), &draft);

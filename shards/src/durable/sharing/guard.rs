@@ -32,8 +32,8 @@ fn check_limit(count: usize, max: usize, what: &str) -> CheckResult {
     }
 }
 
-/// Rejects an overlap of a link and an approval policy, unless the link explicitly bypasses
-/// approval. A source's changes would otherwise reach the linked names without approval.
+/// Rejects a link whose config names overlap an approval policy, unless it explicitly bypasses
+/// approval. Changes in the link's source namespace would otherwise take effect without approval.
 fn check_overlap(link: &Link, policy: &Policy) -> CheckResult {
     let Header { name, kind, group, pattern, .. } = &link.header;
     let overlaps = overlap(group, &policy.group) && overlap(pattern, &policy.data_id);
@@ -64,8 +64,8 @@ impl SharingValidator<'_> {
             Command::DeleteNamespace { id } => self.check_namespace_deletion(id),
             Command::Change(change) => match change.request().operation {
                 ChangeOperation::SetPolicy { policy } => {
-                    // A policy for a mistyped namespace ID would protect nothing. Configs can exist
-                    // without a namespace record, so they count too.
+                    // Reject a mistyped namespace ID, whose policy would protect nothing. A
+                    // namespace that has configs but no namespace record counts as existing.
                     if self.config_counts.get(change.namespace()) == 0 {
                         self.check_namespace_exists(change.namespace())?;
                     }
@@ -78,8 +78,7 @@ impl SharingValidator<'_> {
         }
     }
 
-    /// Rejects deleting a namespace with exports or links: a new one with its ID would inherit
-    /// them.
+    /// Rejects deleting a namespace with exports or links, as a recreated one would inherit them.
     fn check_namespace_deletion(&self, id: &str) -> CheckResult {
         if self.rules.links_of(id).is_empty() && self.rules.exports_of(id).is_empty() {
             return Ok(());
@@ -141,7 +140,7 @@ impl SharingValidator<'_> {
         check_not_reserved(&export.header)?;
         check_limit(export.consumers.len(), CONSUMERS_MAX, "consumers of an export")?;
         let old = self.rules.exports_of(namespace).iter().find(|it| it.header.name == *name);
-        // A consumer namespace that no longer exists must not prevent removing another consumer.
+        // Check only added consumers, so that a deleted namespace does not block other edits.
         let mut added = export.consumers.iter().filter(|it| old.is_none_or(|old| !old.allows(it)));
         added.try_for_each(|consumer| self.check_namespace_exists(consumer))?;
         let total: usize = self.rules.exports().map(|export| export.consumers.len()).sum();

@@ -26,7 +26,7 @@ struct IndexEntry {
     latest_request: usize,
 }
 
-/// Identifies an in-flight request by the memory address of its key, which is unique per request.
+/// Identifies an in-flight request by the address of its service key, which each request allocates.
 fn request_id(service: &ServiceKey) -> usize {
     service.text().as_ptr().addr()
 }
@@ -44,7 +44,7 @@ impl PublishedServices {
         self.position(service).is_some()
     }
 
-    /// Adds a service, and records its request as the latest.
+    /// Adds a service, and records this request as the latest one for the service.
     pub fn insert(&mut self, service: &ServiceKey, hasher: &RandomState) {
         let entry = |position: usize, service: &ServiceKey| {
             (

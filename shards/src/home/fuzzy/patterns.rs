@@ -1,7 +1,6 @@
-//! The patterns that this home core's clients watch, and the fan-out of name changes to them.
-//!
-//! The directory core reports added and removed names. They are matched again here, because every
-//! client that watches *any* matching pattern gets a message. The fan-out proceeds in steps.
+//! The fuzzy-watch patterns of this core's clients, and the fan-out of name changes to them.
+//! The directory core reports added and removed names. This core matches each name again, to notify
+//! every client that watches *any* matching pattern. The fan-out proceeds in steps.
 
 use crate::containers::slab::Slab;
 use crate::naming::fuzzy::{MatchableName, NameChange, Pattern};
@@ -12,7 +11,7 @@ use std::collections::{HashMap, VecDeque};
 pub struct WatchedPatterns<N> {
     records: Slab<WatchedPattern>,
     by_text: HashMap<Box<str>, u32, RandomState>,
-    /// Added and removed names whose watchers were not all notified yet.
+    /// The added and removed names for which some watchers still have to be notified.
     fan_outs: HashMap<N, NameFanOut, RandomState>,
     fan_out_queue: VecDeque<N>,
     /// Slots of connections with messages to send.
@@ -22,15 +21,15 @@ pub struct WatchedPatterns<N> {
 #[derive(Debug)]
 struct WatchedPattern {
     pattern: Pattern,
-    /// Connection slots, unordered.
+    /// The connection slots of this pattern's watchers, unordered.
     watchers: Vec<u32>,
 }
 
 #[derive(Debug)]
 struct NameFanOut {
     change: NameChange,
-    /// The remaining patterns, as (pattern index, number of watchers still to notify). A pattern
-    /// index may have been reused, so the pattern is matched again.
+    /// The patterns still to process, as (pattern index, number of watchers to notify). An index
+    /// may since have been reused, so each pattern is matched against the name again.
     remaining: Vec<(u32, u32)>,
     /// The name changed again after some watchers were notified, so the fan-out must be repeated.
     needs_rerun: bool,
@@ -123,7 +122,7 @@ impl<N: MatchableName> WatchedPatterns<N> {
         }
     }
 
-    /// The next connection slot to notify, with the name and its change.
+    /// Returns the next notification to send: the connection slot, the name and its change.
     pub fn next_change(&mut self) -> Option<(u32, N, NameChange)> {
         while let Some(name) = self.fan_out_queue.front().cloned() {
             if let Some((slot, change)) = self.next_watcher(&name) {

@@ -79,7 +79,7 @@ fn slow_reader_detects_lost_events_and_resumes_at_end() {
     let second = Position { number: start.number + 1, ..start };
     let page = read(&mut journal, read_after(second)).expect("an answer");
     assert_eq!((page.is_lost, page.events.len()), (false, INSPECTION_ROWS_MAX));
-    // Positions from another run or node, or that never existed.
+    // Positions from another process run or node, or that never existed, are invalid.
     for invalid in [Position { journal: 2, number: 1 }, Position { number: u64::MAX, ..start }] {
         assert!(read(&mut journal, read_after(invalid)).expect("an answer").is_lost, "{invalid:?}");
     }

@@ -1,5 +1,5 @@
-//! Runs in which no live instance may disappear from any list: rolling restarts, redirects, single
-//! crashes and long partitions, with one service for each provider.
+//! Simulations in which no live instance may disappear from any instance list: rolling restarts,
+//! redirects, single crashes and long partitions. Each provider has its own service.
 
 use crate::key::Core;
 use crate::limits::SLOW_REDO_MS;
@@ -10,15 +10,14 @@ use crate::sim::cluster::http_clients::HttpClient;
 use crate::sim::cluster::sdk::Sdk;
 use crate::sim::cluster::world::World;
 
-/// Time allowed for the nodes to start and list all providers.
 const SETUP_MS: u64 = 12_000;
 
 const RESTART_MS: u64 = 8_000;
 
 const DISRUPTIONS_PER_RUN: usize = 3;
 
-/// Longest partition. Retention counts from the last contact, which for a Python client can be two
-/// registration attempts before the partition began.
+/// The longest simulated partition. It is shorter than the retention of instances, which counts
+/// from a client's last contact: for Python, up to two registration attempts before the partition.
 const PARTITION_MS_MAX: u64 = 110_000;
 
 impl World {
@@ -45,7 +44,7 @@ impl World {
 
     fn set_up_providers(&mut self) {
         self.summary.nodes = self.hosts.len() as u64;
-        // Clients take no random actions.
+        // Setting `healed` stops the clients from taking random actions.
         self.healed = true;
         let services = self.services.clone();
         let (connected, http_services) = services.split_at(self.clients.len());
@@ -94,7 +93,7 @@ impl World {
             65..80 => self.cut_core_links()?,
             _ => self.partition_node(host)?,
         }
-        // A provider deregisters, possibly before it has re-registered after the disruption.
+        // Deregister a provider, possibly before it has re-registered after the disruption.
         if self.random.percent(50) {
             let delay_ms = self.random.below(5_000);
             self.run_for(delay_ms)?;
@@ -119,7 +118,7 @@ impl World {
         self.run_for(ms / 2)
     }
 
-    /// Makes a provider lose its node while the other nodes cannot replicate its service's slot.
+    /// Disconnects a provider from its node while other nodes cannot replicate its service.
     fn cut_core_links(&mut self) -> Result<(), String> {
         let client = self.random.below(self.faults.clients) as usize;
         let Some(lost) = self.clients[client].node_run.map(|at| at.host) else { return Ok(()) };
@@ -137,7 +136,7 @@ impl World {
         self.run_until(self.clock.now_ms + ms)
     }
 
-    /// Makes a node redirect all of its clients, as an unready node does.
+    /// Makes a node tell all its clients to reconnect elsewhere, as an unready node does.
     pub(super) fn redirect_clients(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.is_serving()) else { return };

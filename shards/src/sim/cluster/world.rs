@@ -25,11 +25,11 @@ use crate::sim::server::Input;
 use crate::sim::workload;
 use std::collections::BTreeMap;
 
-/// Intervals of a node's peer maintenance, and of writing its file, ms.
+/// The intervals of a node's peer maintenance and of saving its instances file.
 const TICK_MS: u64 = 100;
 const SAVE_MS: u64 = 1_000;
 
-/// How much later than the previous node a node applies a new cluster version, ms.
+/// The delay between one node applying a new cluster version and the next node doing so.
 const VERSION_LAG_MS: u64 = 300;
 
 const BUSY_RETRY_MS: u64 = 2;
@@ -51,7 +51,7 @@ pub struct World {
     pub connections: u64,
     pub calls: BTreeMap<u64, PendingCall>,
     pub last_call: u64,
-    /// Core links that wait for their admission, by connection.
+    /// Requested core-to-core links that are not yet admitted, keyed by connection number.
     pub requested_links: BTreeMap<u64, Connection>,
     pub clients: Vec<Client>,
     pub http_clients: Vec<HttpClient>,
@@ -264,7 +264,7 @@ impl World {
         let service = self.services.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Ok(()) };
         self.summary.lists += 1;
-        // An unready node redirects its subscribers, so its lists may be incomplete.
+        // An unready node's lists may be incomplete, because it is sending its subscribers away.
         let is_ready = self.hosts[at.host]
             .node
             .as_ref()
@@ -292,7 +292,6 @@ impl World {
         self.clock.push(online.to_client_ms, event);
     }
 
-    /// Sends a request to a core of a node, or retries it.
     pub(super) fn request(&mut self, host: usize, requester: Requester) {
         let now_ms = self.clock.now_ms;
         let (Requester::Job { core, request, .. }
@@ -422,7 +421,7 @@ impl World {
         self.schedule_wakeups(host);
     }
 
-    /// Begins the initial sync with the peers, once the instances of the last run are loaded.
+    /// Called once the instances saved by the node's previous run have been loaded.
     fn start_sync(&mut self, host: usize) {
         let others = (0..self.hosts.len()).filter(|other| *other != host);
         let others: Vec<String> = others.map(Host::address).collect();
@@ -438,8 +437,8 @@ impl World {
         self.run_peer_actions(host);
     }
 
-    /// Enables core links once the node applies the new cluster version. Each node does so later
-    /// than the previous one.
+    /// Enables core-to-core links once the node applies the new cluster version. Each node applies
+    /// it later than the previous node.
     fn apply_cluster_version(&mut self, host: usize) {
         let applied_ms = self.faults.links_from_ms.saturating_add(host as u64 * VERSION_LAG_MS);
         let Some(node) = self.hosts[host].node.as_mut() else { return };

@@ -1,5 +1,4 @@
-//! Lists the listeners of configs (`config.md` 15): gRPC connections and long polls. Each node
-//! tracks only its own.
+//! Lists the gRPC clients and long polls that listen to configs, node by node (`config.md` 15).
 
 use super::search::namespace;
 use super::{HandlerError, HandlerResult, NameParams, required_param};
@@ -27,7 +26,7 @@ pub async fn list_config_listeners(api: &Api, input: &Input<'_>) -> HandlerResul
     listeners_response(input, "config", listeners)
 }
 
-/// The connections that listen to a config, and which of them have its newest content.
+/// Lists the connections that listen to a config, and whether each has its newest content.
 pub async fn get_delivery_status(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
@@ -36,19 +35,19 @@ pub async fn get_delivery_status(api: &Api, input: &Input<'_>) -> HandlerResult 
     Ok(query_delivery(api, WatchKind::Config, parts, with_polls).await?)
 }
 
-/// The configs that an address listens to: in one namespace, or with `all` in every one.
+/// Lists the configs that a client IP listens to, in one namespace or, with `all`, in every one.
 pub async fn list_listened_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let ip = required_param(input, "ip", input.get("ip"))?.trim();
     let all = input.flag("all")?.unwrap_or(false);
     let (requested, mut listeners) = (namespace(input), Map::new());
-    // In v1 and v2, the default namespace is blank in the request and in the group key.
+    // API v1 and v2 write the default namespace as "", both in the request and in the group key.
     let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
     for_each(
         collect_listeners(api, input, ListenerQuery::Client(ip.to_owned())).await?,
         |(key, md5)| {
             // No decoding is needed: a namespace has no characters that a group key escapes.
             let Some((name, namespace)) = key.rsplit_once('+') else { return };
-            // The route's permission covers one namespace, but `all` returns others, too.
+            // The route's permission check covers one namespace, but `all` returns others too.
             if (all || namespace == requested) && may_read(api, input, &key) {
                 listeners.insert(if omits_public { name.to_owned() } else { key }, md5);
             }
@@ -70,9 +69,9 @@ fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ListenerQuery {
-    /// The client addresses that listen to a config, with the MD5 of their copy.
+    /// Lists the client IPs that listen to this config, with the MD5 of each client's copy.
     To(ResourceName),
-    /// The configs that a client address listens to, with the MD5 of its copy.
+    /// Lists the configs that the client at this IP listens to, with the MD5 of its copies.
     Client(String),
 }
 

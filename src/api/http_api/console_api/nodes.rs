@@ -19,7 +19,7 @@ use serde_json::Value;
 /// Namespace, group and name.
 pub type ResourceName = (String, String, String);
 
-/// Address, port and cluster of an instance.
+/// The IP address, port and cluster of an instance.
 pub type InstanceKey = (String, i32, String);
 
 /// A query to one node. Nodes of other versions may not support all variants.
@@ -30,8 +30,8 @@ pub enum NodeQuery {
         service: ResourceName,
         places: Vec<InstanceKey>,
     },
-    /// Clients whose id, address or application contains the text, starting at a cursor. `stuck`:
-    /// only those that have stopped reading their socket.
+    /// Lists the clients whose ID, address or application contains `text`, starting at a cursor.
+    /// With `stuck`, lists only those that have stopped reading their socket.
     Clients {
         text: String,
         #[serde(default)]
@@ -47,7 +47,7 @@ pub enum NodeQuery {
         of: WatchKind,
         name: ResourceName,
     },
-    /// Long poll counts for each recent change of a config.
+    /// Counts of the long polls for a config since each of its recent changes.
     PollReceipts(ResourceName),
     /// The services with health problems.
     Troubles,
@@ -65,22 +65,21 @@ pub enum NodeQuery {
     },
     Rules,
     Plugins,
-    /// Applies and persists a limit rule (the connection rule without `point`). Blank `text`
-    /// removes it.
+    /// Applies and persists the limit rule for `point`, or the connection limit rule if `point` is
+    /// `None`. A blank `text` removes the rule.
     PutRule {
         point: Option<String>,
         text: String,
     },
 }
 
-/// The nodes' replies with their addresses, and the addresses of the nodes that did not reply.
 #[derive(Debug, Default)]
 pub struct NodeResponses {
     pub replies: Vec<(String, Value)>,
     pub unreachable: Vec<String>,
 }
 
-/// Handles a query from another node. The reply is empty on failure.
+/// Handles a query from another node. Returns an empty reply on failure.
 pub async fn handle_query(api: &Api, query: &[u8]) -> Bytes {
     let Ok(query) = serde_json::from_slice(query) else { return Bytes::new() };
     match query_local_node(api, &query).await {
@@ -96,7 +95,7 @@ pub fn local_address(api: &Api) -> String {
     local.map(|local| local.address.clone()).unwrap_or_default()
 }
 
-/// Queries all nodes concurrently. This node's reply comes first.
+/// Queries all nodes concurrently. The local node's reply is first in the result.
 pub async fn query_all(api: &Api, query: &NodeQuery) -> Result<NodeResponses, CallError> {
     let (mut responses, local) =
         future::zip(query_other_nodes(api, query), query_local_node(api, query)).await;
@@ -136,7 +135,7 @@ fn send_query<'a>(
         return None;
     }
     let query = serde_json::to_vec(query).ok()?.into();
-    // Core 0 is arbitrary: any core can forward the query to the peer links.
+    // Core 0 is an arbitrary choice: any core can forward the query to another node.
     let request = Box::new(Request::Query { to: member.node, query });
     Some(api.call_shard(Call::Distro { core: Core(0), request }))
 }

@@ -48,7 +48,7 @@ fn rings_are_added_before_connections_are_rejected() {
     bed.run_until("all heard", |_, record| record.logs.values().all(|seen| seen.bytes == b"x"));
     let _over = bed.connect();
     bed.run_until("turned away", |engine, _| engine.sends().counters.rejected == 1);
-    // The first ring has a free slot, but accepts are pending on another one.
+    // Free a slot in the first ring while the pending accepts are on another ring.
     drop(pairs.remove(0));
     bed.run_until("left", |_, record| record.live.len() == 59);
     let (mut stream, socket) = bed.connect_pair();

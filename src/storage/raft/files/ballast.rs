@@ -13,7 +13,7 @@ const FILE_NAME: &str = "ballast";
 /// Large enough for a Raft vote, a log entry and a checkpoint of a few configs.
 const FILE_BYTES: u64 = 4 << 20;
 
-/// The file is created only if at least this many bytes are free.
+/// The ballast file is created only if at least this many bytes of disk space are free.
 const FREE_BYTES_MIN: u64 = 8 * FILE_BYTES;
 
 /// Deletes the ballast file if the disk is full, or creates it if there is plenty of space. Called

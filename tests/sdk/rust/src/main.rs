@@ -89,7 +89,7 @@ async fn main() {
     std::process::exit(0);
 }
 
-/// Writes one line atomically, because listeners run on the SDK's own threads.
+/// Writes one line atomically, because listeners print from the SDK's own threads.
 fn emit(message: &Value) {
     let mut out = std::io::stdout().lock();
     if writeln!(out, "{message}").and_then(|()| out.flush()).is_err() {

@@ -57,7 +57,7 @@ fn summarize_syncs(received: &[Value]) -> Vec<(String, u64, u64, usize, usize)> 
     received.iter().map(summarize).collect()
 }
 
-/// As in Nacos, 45 configs take three batches and the final message.
+/// As in Nacos, the 45 config names are sent in three batches, followed by a finish message.
 #[test]
 fn initial_watch_receives_all_names_in_batches() {
     let mut node = fixture();
@@ -128,7 +128,7 @@ fn exceeding_watch_limits_returns_an_error_and_keeps_the_watch() {
         node.publish(&format!("w{number}"), "1");
     }
     let conn = node.connect_client(1);
-    // Deletions are not sent: beyond the limit, a name that was not sent may still exist.
+    // No deletions are sent: once the match limit is exceeded, an unlisted name may still exist.
     let json = watch_request("public>>g>>w*", r#""w77+g+public""#, true);
     let (response, received) = watch_and_ack(&mut node, conn, &json);
     assert_eq!((&response["errorCode"], &response["resultCode"]), (&50_311.into(), &500.into()));
@@ -151,7 +151,7 @@ fn cancelled_watch_receives_no_pushes() {
     let cancel = r#"{"groupKeyPattern":"public>>g>>*","watchType":"CANCEL_WATCH"}"#;
     assert_eq!(node.request(conn, Kind::ConfigFuzzyWatch, cancel)["resultCode"], 200);
     assert_eq!(pushes(&node.publish("w1", "1")), []);
-    // A watch cancelled before its response: both requests get a response, and nothing is pushed.
+    // Cancel a watch before its response is sent: both requests are answered, nothing is pushed.
     let sent = node.call(conn, Kind::ConfigFuzzyWatch, &watch_request("public>>g>>*", "", true));
     assert_eq!(sent, []);
     let answers = node.call(conn, Kind::ConfigFuzzyWatch, cancel);

@@ -77,7 +77,7 @@ fn unacknowledged_notification_is_retried_with_backoff() {
     centre.core.ack(conn, last, true);
     query_config(&mut centre, conn);
     assert_eq!(ids(&centre.core.advance(60_000)), NO_IDS);
-    // The number of retries starts again at zero.
+    // The next change starts with a retry count of zero.
     centre.publish("a", "2");
     assert_eq!(ids(&centre.core.advance(5_200)).len(), 1);
 }
@@ -87,7 +87,7 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
     let mut centre = fixture();
     let conn = add_listener(&mut centre, 1);
     for round in 1..=2 {
-        // A burst of changes does not count against the limit.
+        // Notifications of new changes do not count against the repeat limit.
         for change in 0..10 {
             let sent = ids(&centre.publish("a", &change.to_string()));
             centre.core.ack(conn, sent[0], true);
@@ -157,7 +157,7 @@ fn connection_is_closed_after_retries_are_exhausted() {
     assert_eq!(centre.core.home.listeners.subscriptions().records().len(), 0);
 }
 
-/// The second notification is needed because the client may have queried before that change.
+/// A second notification is needed, as the client may have queried before the second change.
 #[test]
 fn second_change_is_notified_after_the_ack() {
     let mut centre = fixture();
@@ -170,7 +170,7 @@ fn second_change_is_notified_after_the_ack() {
     assert_eq!(ids(&centre.core.drain()), NO_IDS);
     centre.core.ack(conn, second[0], true);
     assert_eq!(ids(&centre.core.drain()), NO_IDS);
-    // Without an ack the change is sent after half a second.
+    // If the previous notification is not acknowledged, the next one is sent after 500 ms.
     centre.publish("a", "4");
     centre.publish("a", "5");
     assert_eq!(ids(&centre.core.advance(450)), NO_IDS);

@@ -1,4 +1,4 @@
-//! Completes watch calls, and subscribes this core to their services at the owner core.
+//! Completes watch calls, and subscribes to each watched service at the core that owns it.
 
 use crate::home::context::Context;
 use crate::home::fuzzy::Services;
@@ -15,7 +15,7 @@ use crate::wheel::{NO_TICK, Tick, Timer, Wheel};
 use std::sync::Arc;
 
 impl Watchers {
-    /// Replies with the state of a service as soon as it is newer than `after`.
+    /// Replies with the state of a service as soon as that state is newer than `after`.
     pub(crate) fn watch_next(
         &mut self,
         cx: &mut Context,
@@ -61,7 +61,7 @@ impl Watchers {
         Ok(index)
     }
 
-    /// Handles a service's idle timeout: removes the service unless a call is waiting for it.
+    /// Handles a watched service's idle timeout: stops watching it unless a call is waiting.
     pub(crate) fn on_idle_timeout(
         &mut self,
         cx: &mut Context,
@@ -94,7 +94,7 @@ impl Watchers {
         }
     }
 
-    /// Caches a view from the owner core and completes the calls that wait for it.
+    /// Caches a service's state from its owner core, and completes the watch calls waiting for it.
     pub(crate) fn notify(
         &mut self,
         key: &ServiceKey,
@@ -117,7 +117,7 @@ impl Watchers {
         self.arm_idle_timer(index, wheel, turn);
     }
 
-    /// Starts the idle timeout of a service that no call waits for.
+    /// Starts the idle timer of a watched service if no watch call is waiting for it.
     fn arm_idle_timer(&mut self, index: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
         let service = &mut self.services[index];
         if service.waiting.is_empty() && service.timer == NO_TICK {
