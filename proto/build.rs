@@ -21,7 +21,6 @@ const REFLECTION_SCHEMAS: [&str; 9] = [
 const NOT_GENERATED: [&str; 2] =
     ["nacos_grpc_service.proto", "grpc/reflection/v1alpha/reflection.proto"];
 
-/// Subsets of the schemas of other projects.
 const EXTERNAL_SCHEMAS: [&str; 7] = [
     "external/authorization.proto",
     "external/common.proto",
@@ -43,7 +42,7 @@ const SORTED_MAPS: [&str; 7] = [
     ".external.key_management",
 ];
 
-/// Fields that are encoded once and shared between responses.
+/// Protobuf messages whose `bytes` fields are encoded once and shared between responses.
 const SHARED_BYTES: [&str; 2] = [".external.common.Any", ".external.istio.Resources"];
 
 fn main() -> Result<(), Box<dyn Error>> {

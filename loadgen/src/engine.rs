@@ -32,9 +32,8 @@ const RESERVED_FDS: usize = 256;
 
 #[derive(Debug)]
 pub enum SocketEvent<'a> {
-    /// The TCP handshake is complete, and receiving has begun.
     Connected,
-    /// Received bytes, valid only during the call.
+    /// Received bytes, valid only during the event callback.
     Received(&'a [u8]),
     /// The kernel accepted the whole buffer of [`Engine::send`]; it is returned for reuse.
     Sent(Vec<u8>),
@@ -114,7 +113,6 @@ impl Engine {
         Ok(())
     }
 
-    /// Calls `on_event` for each pending event, then recycles the receive buffers.
     pub fn drain_events(&mut self, mut on_event: impl FnMut(u32, SocketEvent<'_>)) {
         for (at, ring) in self.rings.iter_mut().enumerate() {
             let base = (at * self.ring_sockets) as u32;
@@ -128,7 +126,6 @@ impl Engine {
     }
 }
 
-/// Fails with an explanation if io_uring is unavailable to this process.
 pub fn require_io_uring() -> io::Result<()> {
     io_uring::IoUring::new(1).map(drop).map_err(|error| {
         let text = format!(
@@ -148,7 +145,6 @@ fn nofile_limit() -> io::Result<usize> {
     Ok(usize::try_from(limit.rlim_cur).unwrap_or(usize::MAX))
 }
 
-/// Creates a descriptor that is readable when one of these rings has completions.
 fn completion_epoll(rings: &[Ring]) -> io::Result<OwnedFd> {
     // SAFETY: no pointers; a new descriptor or -1.
     let fd = unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) };
@@ -175,7 +171,7 @@ mod tests {
     use nacre_client::clock;
     use std::net::TcpListener;
 
-    /// A wait that lasts this long counts as a stall; the connects need far less.
+    /// A wait this long counts as a stall; connecting normally takes far less time.
     const STALL_TIMEOUT: Duration = Duration::from_secs(20);
 
     /// A connect is five linked operations. The kernel runs only some per system call and gives no

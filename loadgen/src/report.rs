@@ -10,7 +10,6 @@ use hdrhistogram::Histogram;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 
-/// The latency percentiles that every report shows.
 pub const QUANTILES: [(&str, f64); 5] =
     [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1.0)];
 
@@ -34,7 +33,6 @@ struct TableRow {
     source: RowSource,
 }
 
-/// The figure or series that a table row displays.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum RowSource {
     Text,
@@ -62,7 +60,6 @@ impl Report {
         format!("{} {}: {}", self.target, self.scenario, self.workload)
     }
 
-    /// Adds a figure: its JSON name and value, and its label and text in the table.
     pub fn add_figure(&mut self, name: &str, value: f64, label: &str, text: String) {
         self.figures.insert(name.to_owned(), json!(value));
         self.add_row(label, text, RowSource::Figure(name.to_owned()));
@@ -73,12 +70,12 @@ impl Report {
         self.add_row(label, value.to_string(), RowSource::Count(name.to_owned()));
     }
 
-    /// Adds a figure to the file but not to the table.
+    /// Adds a measurement to the results file but not to the printed table.
     pub fn add_hidden_figure(&mut self, name: &str, value: f64) {
         self.figures.insert(name.to_owned(), json!(value));
     }
 
-    /// Adds a line to the table but not to the file.
+    /// Adds a row to the printed table but not to the results file.
     pub fn add_text_row(&mut self, label: &str, text: String) {
         self.add_row(label, text, RowSource::Text);
     }
@@ -127,7 +124,6 @@ impl Report {
         self.histograms.push((name, slices));
     }
 
-    /// Adds a remark that does not make the run a failure.
     pub fn add_note(&mut self, message: String) {
         self.notes.push(message);
     }
@@ -140,7 +136,6 @@ impl Report {
         self.failures.is_empty()
     }
 
-    /// Returns the value of the figure with this JSON name.
     pub fn get(&self, name: &str) -> Option<f64> {
         self.figures.get(name)?.as_f64()
     }
@@ -168,7 +163,6 @@ impl Report {
     }
 }
 
-/// Formats labels and values in two columns.
 fn format_table(lines: &[(String, String)]) -> String {
     let width = lines.iter().map(|(label, _)| label.chars().count()).max().unwrap_or(0);
     lines.iter().map(|(label, value)| format!("  {label:width$}  {value}\n")).collect()

@@ -45,7 +45,6 @@ pub enum Driver {
     H2,
 }
 
-/// The server or cluster under test, and how to connect.
 #[derive(Debug, Clone)]
 pub struct Target {
     pub name: String,
@@ -67,7 +66,6 @@ pub struct Target {
 }
 
 impl Target {
-    /// Creates a target without CPU and memory measurement.
     pub fn new(name: &str, address: SocketAddr) -> Self {
         Self {
             name: name.to_owned(),
@@ -105,7 +103,6 @@ impl Target {
         ((client + self.team.index()) % self.node_count()) as u8
     }
 
-    /// Returns an error if there are too few items (`count`) to give each thread at least one.
     fn check_one_per_thread(&self, count: usize, what: &str) -> io::Result<()> {
         match self.threads {
             threads if threads <= count.max(1) => Ok(()),
@@ -115,7 +112,6 @@ impl Target {
         }
     }
 
-    /// Runs a scenario on each thread, and merges their reports.
     fn run_on_threads(
         &self,
         scenario: &str,
@@ -125,7 +121,6 @@ impl Target {
         self.run_on_n_threads(self.threads, scenario, workload, work)
     }
 
-    /// Like [`Target::run_on_threads`], but with `size` threads.
     fn run_on_n_threads(
         &self,
         size: usize,
@@ -150,7 +145,6 @@ impl Target {
     }
 }
 
-/// Marks the run as failed if any connection was lost.
 fn report_lost_connections(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost_connections();
     report_losses(lost, reasons, report);
@@ -162,14 +156,13 @@ fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report
     }
 }
 
-/// Reports each non-zero count as a failure.
 fn report_errors(counts: &[(u64, &str)], report: &mut Report) {
     for (count, what) in counts.iter().filter(|(count, _)| *count > 0) {
         report.fail(format!("{count} {what}"));
     }
 }
 
-/// Fails the run if any response was wrong. `failure` is reported if the checker has no reason.
+/// Fails the run if a response was wrong, reporting the checker's reason or else `failure`.
 fn report_wrong_responses(checker: &ResponseChecker, failure: Option<&str>, report: &mut Report) {
     if let (count @ 1.., reason) = checker.errors() {
         let reason = reason.or(failure).unwrap_or_default();

@@ -63,7 +63,6 @@ fn samples_cover_every_sdk() {
     );
 }
 
-/// The first sample of this source and type whose body contains the text.
 fn find_sample(source: &str, kind: &str, containing: &str) -> Sample {
     samples::load_requests()
         .into_iter()
@@ -152,7 +151,6 @@ fn encoded_payloads_match_recorded_bytes() {
     assert!(compared > 20, "{compared}");
 }
 
-/// Parses the recorded JSON into the client's struct and serializes it again.
 fn round_trip<M: NamedMessage>(sample: &Sample) -> Value {
     let message: M = serde_json::from_str(sample.body.get())
         .unwrap_or_else(|error| panic!("{error}: {sample:?}"));

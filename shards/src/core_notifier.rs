@@ -61,8 +61,8 @@ impl CoreNotifier {
         }
     }
 
-    /// Queues notifications for the cores that own these service slots, except the local core,
-    /// which has already handled the change. The tables already contain the new state.
+    /// Queues notifications for the cores that own the changed service `slots`, except `local`,
+    /// which has already handled the change. The shared tables must already contain the new state.
     pub fn queue_services(&mut self, map: CoreMap, local: Core, slots: &[u32]) {
         for slot in slots {
             let core = map.core_of_slot(*slot);
@@ -75,7 +75,7 @@ impl CoreNotifier {
         self.replies.push_back((to, core_reply));
     }
 
-    /// Queues a message that is not a reply, and so has no reserved capacity.
+    /// Queues a lock notification. Unlike a reply, it has no reserved queue capacity.
     pub fn queue_notice(&mut self, to: Core, notice: CoreReply) {
         self.notices.push_back((to, notice));
         self.has_changes = true;
@@ -127,14 +127,14 @@ impl CoreNotifier {
     }
 }
 
-/// Merges batches into one change per config: `notifies` is ORed, and the last `presence` wins.
+/// Merges batches into one change per config, keeping any notification and the last `presence`.
 fn merge_batches(batches: impl Iterator<Item = Arc<[ConfigChange]>>) -> Arc<[ConfigChange]> {
     let mut all: Vec<ConfigChange> = batches.flat_map(|batch| batch.to_vec()).collect();
     all.sort_by(|a, b| a.key.cmp(&b.key));
     let merged: Vec<ConfigChange> = all
         .chunk_by(|a, b| a.key == b.key)
         .map(|same| {
-            // Fuzzy watchers may be notified of the same state twice, but never miss one.
+            // Keep the last creation or deletion; fuzzy watchers tolerate a repeated one.
             let last: Option<NameChange> = same.iter().rev().find_map(|change| change.presence);
             let notifies = same.iter().any(|change| change.notifies);
             ConfigChange { key: same[0].key.clone(), notifies, presence: last }

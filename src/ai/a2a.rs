@@ -70,7 +70,7 @@ impl ResourceType for Agent {
         Ok(vec![layout::card_file(record, version, content)])
     }
 
-    /// Always true: `layout::check_keys` already detects foreign configs by their content.
+    /// Always true, because `layout::check_keys` already detects unrelated configs by content.
     fn owns_index(_: &Record) -> bool {
         true
     }
@@ -118,7 +118,6 @@ fn registration_param(cx: &Context) -> Result<Option<RegistrationType>> {
     optional_param(cx, "registrationType").map(RegistrationType::parse).transpose()
 }
 
-/// Returns the agent card as Nacos' `AgentCardDetailInfo`.
 async fn query_card(
     cx: &Context,
     requested: Option<&str>,

@@ -67,7 +67,7 @@ fn run() -> Result<(), Box<dyn std::error::Error>> {
     Ok(())
 }
 
-/// Writes the compressed files, and the table that `console.rs` includes.
+/// Writes the console's gzipped files to `out`, with a Rust table of them for `console.rs`.
 fn embed_files(files: &Files, tag: &str, out: &Path) -> io::Result<()> {
     let mut table = format!(
         "/// The ETag of `index.html`.\nconst TAG: &str = {:?};\n\

@@ -38,7 +38,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-/// The authenticator of one core; cheap to clone.
 #[derive(Clone)]
 pub struct Authenticator(Rc<AuthenticatorInner>);
 
@@ -51,8 +50,7 @@ struct AuthenticatorInner {
     state: RefCell<State>,
     watchers: RevocationWatchers,
     checks: PendingChecks,
-    /// See [`AuthCounters::baselines_full`]. Not in `state`, which is borrowed when this is
-    /// updated.
+    /// Backs [`AuthCounters::baselines_full`]. Kept outside `state`, which is borrowed on updates.
     baselines_full: Cell<u64>,
 }
 
@@ -72,19 +70,18 @@ struct State {
 /// Results of password checks, and rejections at limits, on this core since its start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AuthCounters {
-    /// Correct passwords, including cache hits.
+    /// Number of password checks that succeeded, including cache hits.
     pub correct: u64,
-    /// Wrong password or unknown user.
+    /// Number of password checks that failed due to a wrong password or an unknown user.
     pub wrong: u64,
     /// Attempts rejected without a comparison because of too many earlier failures.
     pub throttled: u64,
     /// Attempts rejected without a comparison because the password thread's queue was full.
     pub busy: u64,
-    /// Attempts that joined an identical check in progress; also counted under their result.
+    /// Password checks that joined an identical running check; also counted under their result.
     pub shared: u64,
-    /// Jobs rejected because the identity provider's queue was full.
     pub provider_queue_full: u64,
-    /// Tokens without a credential claim that were rejected because `Baselines` was full.
+    /// Tokens not bound to a password that were rejected because the `Baselines` table was full.
     pub baselines_full: u64,
 }
 
@@ -105,7 +102,6 @@ impl ActiveKey {
     }
 }
 
-/// A task that waits for the password thread.
 #[derive(Default)]
 struct WorkerWaiter {
     result: Option<JobResult>,
@@ -126,7 +122,7 @@ pub enum AuthorizeError {
     Denied(Denial),
     /// A worker thread must verify the credentials first.
     NeedsPasswordCheck,
-    /// The policy service must decide these checks first.
+    /// The external policy service must evaluate these checks before the request can proceed.
     NeedsPolicyCheck(Vec<Option<AuthzCheck>>),
 }
 
@@ -194,7 +190,6 @@ impl Authenticator {
         &self.0.policy
     }
 
-    /// The replicated users and permissions, shared by all cores.
     pub fn identities(&self) -> &auth::SharedIdentities {
         self.0.tables.identities()
     }
@@ -265,8 +260,8 @@ impl Authenticator {
         Ok(claims)
     }
 
-    /// The policy checks for a request, one per config context. `None` if the policy service does
-    /// not control the request, or the user lacks the permission anyway.
+    /// Builds one policy check per requested resource; `None` for a resource that the user lacks
+    /// permission for or the policy service does not control. Returns `None` if no check remains.
     fn policy_checks(
         &self,
         service: &ExtAuthz,
@@ -308,8 +303,8 @@ impl Authenticator {
         }
     }
 
-    /// Queries the policy service about several resources of one request. Returns a decision for
-    /// each, or none if the service controls none of them. Fails if all are denied.
+    /// Queries the policy service about several resources of one request. Returns one decision per
+    /// resource, or an empty slice if the service controls none of them. Fails if all are denied.
     pub async fn check_policy_each(
         &self,
         claims: Option<&Claims>,
@@ -339,7 +334,6 @@ impl Authenticator {
         }
     }
 
-    /// Queries the policy service for the namespaces in which the caller may perform these actions.
     pub async fn namespace_access(
         &self,
         claims: Option<&Claims>,
@@ -351,8 +345,8 @@ impl Authenticator {
         NamespaceAccess::query(service, &caller, (from, protocol), actions).await
     }
 
-    /// The default until [`Authenticator::namespace_access`] is called: denies everything that the
-    /// policy service controls.
+    /// The permissions that apply until [`Authenticator::namespace_access`] is called. They deny
+    /// every action that the external policy service controls.
     pub fn default_namespace_access(&self) -> NamespaceAccess {
         NamespaceAccess::deny_all(self.0.ext_authz.as_ref())
     }
@@ -421,8 +415,8 @@ impl Authenticator {
     ) -> Result<Rc<VerifiedToken>, TokenError> {
         let now_s = now.unix_ms / 1_000;
         self.refresh_signer(state, identities);
-        // Verify a revoked cache entry again: a token that is not bound to a password may be valid
-        // for the user's new one.
+        // Treat a revoked cache entry as a miss: a token that is not bound to a password may still
+        // be valid after the user's password has changed.
         if let Some(cached) =
             state.tokens.get(token).filter(|cached| !cached.is_revoked(identities))
         {
@@ -436,7 +430,7 @@ impl Authenticator {
         Ok(state.tokens.add(token, claims.map_err(TokenError::Denied)?))
     }
 
-    /// Verifies a token of this server, or else one of the identity provider.
+    /// Verifies a token issued by this server or by the OpenID Connect provider.
     fn verify_token(&self, state: &State, token: &str, now: Now) -> Result<Claims, TokenError> {
         let policy = &self.0.policy;
         let ours = match state.active_key.signer() {
@@ -453,7 +447,7 @@ impl Authenticator {
         }
     }
 
-    /// Reselects the signer if a key may have changed. A new key invalidates all tokens.
+    /// Selects the token signer again if a key may have changed. A new key invalidates all tokens.
     fn refresh_signer(&self, state: &mut State, identities: &Identities) {
         let keys = &self.0.policy.keys;
         let versions = Some((keys.version(), identities.epoch()));
@@ -736,7 +730,7 @@ fn policy_principal(claims: Option<&Claims>, identities: &Identities) -> Rc<Prin
     Rc::new(Principal { name: user.name.clone(), roles: roles.into() })
 }
 
-/// Removes the ticket when the waiting task ends or is dropped.
+/// Removes a task's pending worker job entry when the task finishes or is cancelled.
 struct TicketGuard<'a> {
     authenticator: &'a Authenticator,
     ticket: u64,

@@ -16,8 +16,7 @@ pub struct TokenKeys {
     version: AtomicU64,
     accepted: AtomicU64,
     rejected: AtomicU64,
-    /// The replicated key from this node's key file; proposed again if the replicated state has
-    /// none.
+    /// The cluster's token key from the local key file; proposed again if the Raft state has none.
     saved: Option<Vec<u8>>,
 }
 
@@ -57,12 +56,11 @@ impl TokenKeys {
         self.rejected.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// The numbers of accepted and of rejected key changes since startup.
     pub fn change_counts(&self) -> (u64, u64) {
         (self.accepted.load(Ordering::Relaxed), self.rejected.load(Ordering::Relaxed))
     }
 
-    /// The key to propose if the replicated state has none: the saved one, or a new one.
+    /// The token key to propose if the replicated state has none: the saved key, or a random one.
     pub fn key_to_propose(&self) -> Vec<u8> {
         let generate = || rand::random::<[u8; GENERATED_KEY_BYTES]>().to_vec();
         self.saved.clone().unwrap_or_else(generate)

@@ -23,7 +23,6 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
 }
 
-/// Returns the config group that mirrors a ConfigMap or Secret.
 pub fn group(kind: Kind, name: &str) -> String {
     match kind {
         Kind::Secret => format!("secret.{name}"),
@@ -31,7 +30,6 @@ pub fn group(kind: Kind, name: &str) -> String {
     }
 }
 
-/// Returns the kind and name of the object that a config group mirrors.
 pub fn mirrored_object(group: &str) -> Option<(Kind, &str)> {
     let (kind, name) = group.split_once('.')?;
     match kind {
@@ -42,7 +40,7 @@ pub fn mirrored_object(group: &str) -> Option<(Kind, &str)> {
 }
 
 impl DynamicConfig {
-    /// The error is the message for the resource's status.
+    /// Validates the resource. The error is the message to show in its status.
     pub fn validate(&self, namespace: &str) -> Result<(), String> {
         if let Some(error) = &self.parse_error {
             return Err(error.clone());

@@ -11,7 +11,7 @@ pub struct NamespaceMap {
     wildcard: Wildcard,
 }
 
-/// The mapping of namespaces that are not listed.
+/// How to map Kubernetes namespaces that have no explicit mapping.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Wildcard {
     None,
@@ -89,7 +89,7 @@ impl NamespaceMap {
         self.wildcard != Wildcard::None
     }
 
-    /// A single `None` stands for the whole cluster.
+    /// The Kubernetes namespaces to watch; a single `None` means all namespaces.
     pub fn watched_namespaces(&self) -> Vec<Option<String>> {
         match self.wildcard {
             Wildcard::None => self.explicit.keys().cloned().map(Some).collect(),

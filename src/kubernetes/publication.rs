@@ -17,7 +17,7 @@ pub struct ImportMarker<'a> {
     pub source: &'a str,
 }
 
-/// The label of Services that nacre has created. They are not imported again.
+/// The label on Services that nacre has created, which prevents importing them back.
 pub const OWNER_LABEL: &str = "nacre/owner";
 
 /// Annotations of `nacos-controller`, with the same meaning.
@@ -36,7 +36,6 @@ pub struct ImportRules {
     pub metadata_units_max: usize,
 }
 
-/// The desired state in nacre of one Kubernetes Service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DesiredService {
     pub namespace: String,
@@ -134,7 +133,6 @@ impl<'a> MainPort<'a> {
         }
     }
 
-    /// Returns the port number for the endpoints of a slice with these ports.
     fn number(&self, ports: &[Port]) -> Option<i32> {
         let found = ports.iter().find(|port| port.name == self.name);
         let number = self.fixed_number.or(found.and_then(|port| i32::try_from(port.port).ok()));
@@ -144,7 +142,7 @@ impl<'a> MainPort<'a> {
 
 type Pairs = Vec<(String, String)>;
 
-/// The metadata that only some instances have.
+/// The metadata specific to one endpoint: its zone and named ports.
 struct EndpointMetadata(Pairs);
 
 /// Builds an endpoint's metadata: its zone, and the named ports if the Service has several.
@@ -179,7 +177,7 @@ fn common_metadata(metadata: &Metadata, protocol: &str) -> Pairs {
     meta.into_iter().chain(protocol).chain(others).collect()
 }
 
-/// Builds metadata from the import marker and the pairs that fit. A key's first value wins.
+/// Builds metadata from the marker and `pairs`, up to `units_max`. A key's first value wins.
 fn limit_metadata<'a>(
     (mark, object): (&str, &str),
     pairs: impl Iterator<Item = &'a (String, String)>,

@@ -38,13 +38,13 @@ pub struct ConfigDiff {
     pub missing: u64,
     pub differing: u64,
     pub target_only: u64,
-    /// The names of the first differing configs.
+    /// The names of the first few configs that differ between source and target.
     pub examples: Vec<String>,
-    /// Beta releases that the target has with other content or addresses.
+    /// Number of beta releases whose content or client addresses differ on the target.
     pub differing_betas: u64,
     /// The configs and beta releases of the source.
     pub items: Vec<Item>,
-    /// The `items` that the target lacks.
+    /// The source's configs and beta releases that the target lacks.
     pub absent: Vec<Item>,
     /// Configs that cannot be compared, with the reason.
     pub failures: Vec<String>,
@@ -88,7 +88,7 @@ impl ConfigDiff {
     }
 }
 
-/// How a config and its beta release compare; `None` if the source has none.
+/// How a config and its beta release differ on the target; `None` for one that the source lacks.
 #[derive(Debug, Clone, Copy)]
 struct ConfigComparison {
     formal: Option<DiffState>,
@@ -99,7 +99,7 @@ struct ConfigComparison {
 pub struct CopyStats {
     pub configs: u64,
     pub betas: u64,
-    /// The first configs that the target rejected, with the reason.
+    /// The first few configs that the target rejected, each with the reason.
     pub rejected: Vec<String>,
     pub rejections: u64,
 }
@@ -118,13 +118,12 @@ pub struct ConfigCopier<'a> {
     pub excluded: &'a BTreeSet<Item>,
     /// The namespace's AI resources, whose configs are not copied one by one.
     pub ai: &'a AiResources,
-    /// Where replaced content is logged, if the directory is usable.
+    /// The directory in which overwritten content is logged; `None` if it is unusable.
     pub state: Option<&'a StateDirectory>,
-    /// Whether a stop signal was received. A config in progress is finished first.
+    /// Whether a stop signal was received. The config being copied is still finished.
     pub is_stopped: &'a (dyn Fn() -> bool + Sync),
 }
 
-/// The beta release of a config on the source, and on the target.
 struct BetaComparison {
     config: Config,
     addresses: String,
@@ -153,11 +152,11 @@ struct CopyOutcome {
     beta: bool,
 }
 
-/// A source config and its state according to the listings; `None` if it has only a beta release.
+/// A source config and how it differs by the servers' config lists; `None` if it is beta-only.
 type ListedConfig = (Name, Option<DiffState>);
 
 impl ConfigCopier<'_> {
-    /// Calls `page` with the configs of a namespace. Returns how many only the target has.
+    /// Calls `page` for each page of a namespace's configs. Returns the count of target-only ones.
     fn for_each_page(
         &self,
         namespace: &str,
@@ -180,7 +179,6 @@ impl ConfigCopier<'_> {
         Ok(index.len() as u64)
     }
 
-    /// Compares the configs of a namespace, and their beta releases if `betas` is true.
     pub fn compare_namespace(&self, namespace: &str, betas: bool) -> Result<ConfigDiff, HttpError> {
         let mut diff = ConfigDiff::default();
         let target_only = self.for_each_page(namespace, |rows| {
@@ -207,8 +205,8 @@ impl ConfigCopier<'_> {
         Ok(ConfigDiff { target_only, ..diff })
     }
 
-    /// Compares a config in full. `listed` is only a hint, because listings omit most attributes
-    /// and do not reveal an interrupted history replay.
+    /// Compares a config's content and attributes. `listed`, the result from the config lists, is
+    /// only a hint: lists omit most attributes and do not reveal an interrupted history replay.
     fn diff_formal(&self, name: &Name, listed: DiffState) -> Result<DiffState, HttpError> {
         if listed == DiffState::Missing {
             return Ok(listed);
@@ -226,7 +224,7 @@ impl ConfigCopier<'_> {
         Ok(if is_equal { DiffState::Equal } else { DiffState::Differs })
     }
 
-    /// Reads a source config. One from a file inherits the attributes it lacks from `existing`.
+    /// Reads a source config. If the source is a file, missing attributes come from `existing`.
     fn source_config(
         &self,
         name: &Name,
@@ -312,7 +310,7 @@ impl ConfigCopier<'_> {
         };
         let listed = listed.filter(|_| !self.excluded.contains(&Item::Config(name.clone())));
         let listed = listed.filter(|_| !self.ai.is_resource_config(name));
-        // With equal listings only attributes can differ, and only `Overwrite` replaces those.
+        // Configs listed as equal can differ only in attributes, which only `Overwrite` copies.
         let listed =
             listed.filter(|it| *it != DiffState::Equal || self.policy == ConflictPolicy::Overwrite);
         if listed.map(|state| self.diff_formal(name, state)).transpose()?.is_some_and(should_copy) {
@@ -351,7 +349,7 @@ impl ConfigCopier<'_> {
             }
             (_, Some(side)) if self.history > 0 => {
                 let mut versions = side.previous_versions(name, self.history)?;
-                // A bridge would mistake a version with the current content for the replay's end.
+                // Skip versions equal to the current one: a bridge would think the replay was done.
                 versions.retain(|it| it.md5() != config.md5());
                 let replayed = versions.iter().rposition(|it| Some(it.md5()) == replaces);
                 for version in &versions[replayed.map_or(0, |at| at + 1)..] {
@@ -371,7 +369,6 @@ impl ConfigCopier<'_> {
         Ok(true)
     }
 
-    /// Retries on transient errors, such as a server restart or a full queue.
     pub fn with_retries<T>(&self, work: impl Fn() -> Result<T, HttpError>) -> Result<T, HttpError> {
         for pause in RETRY_DELAYS_MS {
             match work() {

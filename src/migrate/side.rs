@@ -18,7 +18,6 @@ const READINESS: &str = "/v3/admin/core/state/readiness";
 const METRICS: Paths<'static> =
     Paths { v1: "/v1/ns/operator/metrics", v3: "/v3/admin/ns/ops/metrics" };
 
-/// The HTTP API generation of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ApiVersion {
     /// 1.x and 2.x: `/v1`.
@@ -33,11 +32,9 @@ pub struct Server {
     pub generation: ApiVersion,
     /// `Nacos` or `nacre`.
     pub product: &'static str,
-    /// The version that the server reports.
     pub version: String,
-    /// Whether clients must authenticate.
     pub requires_login: bool,
-    /// Whether the server is a nacre that stores configs in an external database.
+    /// Whether this is a nacre server that stores configs in an external database.
     pub has_database: bool,
     has_conditional_mirrors: AtomicBool,
 }
@@ -47,7 +44,7 @@ pub struct Namespace {
     pub id: String,
     pub name: String,
     pub description: String,
-    /// The config count from the namespace list.
+    /// The number of configs, as reported by the server's namespace list.
     pub configs: u64,
 }
 
@@ -95,7 +92,7 @@ impl Server {
         self.product == "nacre"
     }
 
-    /// Whether the server ignores a write of a mirror if a client has registered the address.
+    /// Whether the server ignores a bridge's copy of an instance that a client has registered too.
     pub fn has_conditional_mirrors(&self) -> bool {
         self.has_conditional_mirrors.load(Ordering::Relaxed)
     }
@@ -110,7 +107,6 @@ impl Server {
         Ok(())
     }
 
-    /// Fetches the current version of the server at this address.
     pub(super) fn current_version(&self) -> Result<String, HttpError> {
         Ok(text(&self.get(STATE, &[])?, &["version"]))
     }
@@ -143,7 +139,6 @@ impl Server {
         Ok(used.map(|(id, _)| id.clone()).collect())
     }
 
-    /// Sends a GET request to the path for the server's generation.
     pub fn get(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
         self.http.json(Method::Get, paths.select(self.generation), pairs, &[])
     }
@@ -170,7 +165,6 @@ impl Server {
         }
     }
 
-    /// Returns the namespace parameter of a config request, for the server's API generation.
     pub fn namespace_param<'a>(&self, namespace: &'a str) -> Pair<'a> {
         match self.generation {
             ApiVersion::V1 if namespace == PUBLIC => ("tenant", ""),
@@ -186,7 +180,6 @@ impl Server {
         }
     }
 
-    /// Returns true if the server is ready to serve clients.
     pub fn is_ready(&self) -> bool {
         match self.generation {
             ApiVersion::V1 => self.get(METRICS, &[]).is_ok_and(|state| state["status"] == "UP"),
@@ -250,12 +243,12 @@ impl<'a> Paths<'a> {
     }
 }
 
-/// The first string among these members, whose names vary between versions; empty if none.
+/// Returns the first string field among `names` (aliases across server versions), or "" if none.
 pub fn text(value: &Value, names: &[&str]) -> String {
     names.iter().find_map(|name| value[*name].as_str()).unwrap_or_default().to_owned()
 }
 
-/// The first array among these members, whose names vary between versions; empty if none.
+/// Returns the first array field among `names` (aliases across server versions), or [] if none.
 pub fn rows<'a>(page: &'a Value, names: &[&str]) -> &'a [Value] {
     let found = names.iter().find_map(|name| page[*name].as_array());
     found.map(Vec::as_slice).unwrap_or_default()

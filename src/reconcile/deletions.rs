@@ -7,7 +7,6 @@ pub const WINDOW_MS: u64 = 60_000;
 pub struct DeletionWindow(Vec<u64>);
 
 impl DeletionWindow {
-    /// The number of deletions in the last [`WINDOW_MS`].
     pub fn count(&self, now_ms: u64) -> usize {
         self.0.iter().filter(|at_ms| now_ms < *at_ms + WINDOW_MS).count()
     }
@@ -17,7 +16,6 @@ impl DeletionWindow {
         self.0.resize(self.0.len() + count, now_ms);
     }
 
-    /// Whether `count` more deletions stay within `limit`.
     pub fn allows(&self, count: usize, limit: usize, now_ms: u64) -> bool {
         self.count(now_ms) + count <= limit
     }

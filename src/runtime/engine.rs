@@ -40,7 +40,6 @@ use std::net::SocketAddr;
 use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
-/// The kernel interface that an engine uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// Needs Linux 6.1 and a host that allows it.
@@ -50,7 +49,6 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// The name in settings and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::IoUring => "io_uring",
@@ -59,7 +57,6 @@ impl Kind {
     }
 }
 
-/// The configuration of an engine. The defaults suit a server.
 #[derive(Debug, Clone)]
 pub struct Config {
     pub kind: Kind,
@@ -88,7 +85,6 @@ impl Default for Config {
     }
 }
 
-/// Receives the events of an engine's sockets.
 pub trait Handler {
     fn on_accepted(&mut self, sends: &mut SendQueues, socket: Socket, peer: SocketAddr);
     /// Bytes were received, in order. The slice is valid only during this call.
@@ -117,7 +113,6 @@ enum Backend {
     Epoll(Box<epoll::Engine>),
 }
 
-/// Calls the same method on the engine in use.
 macro_rules! either {
     ($self:ident, $engine:ident => $call:expr) => {
         match &mut $self.0 {
@@ -137,7 +132,6 @@ impl Engine {
         }))
     }
 
-    /// Calls [`Self::bind`] and then [`Self::open_ports`].
     pub fn listen(&mut self, addresses: &[SocketAddr]) -> Result<Vec<SocketAddr>, EngineError> {
         let bound = self.bind(addresses)?;
         self.open_ports()?;
@@ -181,12 +175,12 @@ impl Engine {
         either!(self, engine => engine.run_turn(now_ms, handler))
     }
 
-    /// Submits queued sends in the middle of a turn. New events wait for [`Self::run_turn`].
+    /// Submits queued sends mid-iteration. New events are not fetched until [`Self::run_turn`].
     pub fn send_now(&mut self) {
         either!(self, engine => engine.send_now());
     }
 
-    /// The write side, for use between turns.
+    /// The sockets' send queues, for writing between event-loop iterations.
     pub fn sends(&mut self) -> &mut SendQueues {
         either!(self, engine => &mut engine.sends)
     }

@@ -27,7 +27,7 @@ const DEPENDENT_KEYS: [&Key; 11] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AiSettings {
     pub registry: nacre_ai::Settings,
-    /// Addresses of the registry port; empty if it is off.
+    /// Listen addresses of the AI registry's port; empty if that port is disabled.
     pub addresses: Vec<SocketAddr>,
 }
 

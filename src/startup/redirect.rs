@@ -85,7 +85,7 @@ async fn redirect(
 ) {
     for core in 0..node.shared.cores {
         let reset = Box::new(Redirect { clients: scope_for_core(core), to: to.clone() });
-        // A busy core keeps its clients until the next round.
+        // Ignore failures: a busy core's clients are redirected in the next round.
         let _ = node.shared.shard_client.call(Call::Reset { core: Core(core), reset }).await;
     }
 }

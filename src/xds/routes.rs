@@ -29,7 +29,6 @@ pub fn listener(name: &Rc<str>) -> Rc<Resource> {
     UnnamedResource::new(listener.encode_to_vec()).with_name(name)
 }
 
-/// An unnamed route configuration that sends every request to this cluster.
 pub fn route_all_to_cluster(cluster: &str) -> RouteConfiguration {
     let route = Route {
         r#match: Some(RouteMatch { prefix: Some(String::new()), ..RouteMatch::default() }),

@@ -7,14 +7,12 @@ use std::task::{Context, Poll, Waker};
 
 #[derive(Debug, Default)]
 pub struct ChangeSignal {
-    /// IDs of the services that have changed.
     services: RefCell<BTreeSet<u64>>,
     names: Cell<bool>,
     rules: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
-/// The changes since the last poll.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     pub services: BTreeSet<u64>,

@@ -77,7 +77,7 @@ fn pull_keeps_local_edits() {
     cli.write("d/G/edited", "local");
     cli.put("remote -g G", "2");
     cli.ok("config delete removed -g G");
-    // A diff must not turn the server's change into a local edit.
+    // Running `diff` must not make the next pull treat the server's change as a local edit.
     cli.exits(1, "config diff d");
     assert_contains(&cli.ok("config pull d -g G"), "keep G/edited (edited locally)");
     let files = || ["edited", "remote"].map(|name| cli.read(&format!("d/G/{name}")));

@@ -104,7 +104,7 @@ impl Namespace {
         assert_eq!(status, 200, "{name}: {body}");
     }
 
-    /// `Null` if the object does not exist.
+    /// Fetches a Kubernetes object; returns `Null` if it does not exist.
     pub fn get(&self, kind: ResourceKind, name: &str) -> Value {
         match self.api.request("GET", &format!("{}/{name}", self.resource_path(kind)), None) {
             (200, object) => object,
@@ -128,7 +128,6 @@ impl Namespace {
         self.patch(SLICES, &format!("{name}-1"), &slice_manifest(name, addresses));
     }
 
-    /// Whether the node's metrics report a problem with this object and reason.
     pub fn has_problem(&self, node: &Server, name: &str, reason: &str) -> bool {
         let metrics = get_text(node.http_port(), "/nacos/actuator/prometheus").unwrap_or_default();
         let labels = format!("object=\"{}/{name}\",reason=\"{reason}\"}} 1", self.name);
@@ -148,7 +147,6 @@ pub fn status(node: &Server) -> Result<String, String> {
     run_command(node, &["status"])
 }
 
-/// Waits until `nacre status` fails with this text.
 #[track_caller]
 pub fn wait_for_alert(node: &Server, text: &str) {
     until(text, || status(node).is_err_and(|output| output.contains(text)));

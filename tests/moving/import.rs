@@ -9,7 +9,6 @@ use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::process::Stdio;
 
-/// Configs in the large namespace.
 const CONFIGS: u64 = 10_000;
 const WRITERS: u64 = 16;
 
@@ -191,7 +190,7 @@ fn interrupted_history_import_resumes_and_is_not_synced_back() {
     for version in ["1", "2", "3"] {
         publish(&old, "a", version);
     }
-    // The state that an import leaves if it is killed after the first historical version.
+    // Recreate the state left by an import that is killed after writing one history version.
     let replayed = [
         ("dataId", "a"),
         ("groupName", "G"),

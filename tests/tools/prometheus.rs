@@ -46,7 +46,7 @@ fn promtool_problems(server: &Server, path: &str) -> String {
     text
 }
 
-/// Causes an event of each kind, so that no series is missing.
+/// Triggers every kind of counted event, so that every metric series exists.
 fn generate_events(server: &Server) -> Client {
     let target = |query: &str| format!("/nacos/v1/cs/configs?dataId=d&group=G&{query}");
     let client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");

@@ -129,7 +129,7 @@ fn watch_after_a_reconnect_gets_only_missed_changes() {
         [format!("ADD_SERVICE {}", key("new")), format!("DELETE_SERVICE {}", key("gone"))];
     assert_eq!(actual, expected);
     assert!(watcher.next_push(QUIET).is_err(), "a diff sync has no finish message");
-    // A client whose names are up to date receives no sync.
+    // A client that already knows the current service names receives no sync message.
     let in_sync = client(&server);
     in_sync.fuzzy_watch("fw-diff>>*>>*", &[key("kept"), key("new")], false).unwrap();
     assert!(in_sync.next_push(SYNC_DELAY + QUIET).is_err());

@@ -88,7 +88,7 @@ impl OwnerFixture {
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
-    /// Delivers new service names to the directory, which is on this core as well.
+    /// Delivers new service names to the service directory, which this fixture's core also owns.
     fn flush_directory(&mut self) {
         let mut out = vec![];
         while self.state.has_pending_output() {

@@ -38,7 +38,7 @@ const STARTS_PER_ITERATION: usize = 4_096;
 /// Maximum wait per event-loop iteration while clients connect.
 const CONNECT_WAIT_NS: u64 = 10_000_000;
 
-/// Clients to try per scheduled change. Those whose service has a change in flight are skipped.
+/// Clients tried per scheduled change, skipping those whose service has a change in flight.
 const CHANGE_ATTEMPTS: u64 = 8;
 
 /// An event-loop iteration longer than this delays acks so much that the server may push again.
@@ -54,9 +54,9 @@ const TAG_MIX: u32 = 5;
 #[derive(Debug, Clone)]
 pub(super) struct GroupSettings {
     pub(super) clients: usize,
-    /// Instances and subscriptions of each client.
+    /// Number of registered instances, and also of subscriptions, per client.
     pub(super) per_client: usize,
-    /// Instances and subscribers of each service.
+    /// Number of instances, and also of subscribers, per service.
     pub(super) per_service: usize,
     /// Approximate bytes of metadata per instance.
     pub(super) metadata_bytes: usize,
@@ -77,7 +77,7 @@ pub(super) struct ClientGroup {
     lists: ListCache,
     /// Per client, the number of confirmed setup steps (registrations and subscriptions).
     setup_steps: Vec<u8>,
-    /// Completed steps of all clients, to detect progress.
+    /// Total registrations and subscriptions confirmed for all clients; used to detect progress.
     pub(super) steps_done: u64,
     pub(super) complete: usize,
     requested: usize,
@@ -145,8 +145,7 @@ impl ClientGroup {
         }
     }
 
-    /// Connects clients until `until` are complete or Ctrl-C is pressed. Sends keep-alives
-    /// meanwhile.
+    /// Connects clients, sending keep-alives, until `until` have finished setup or Ctrl-C arrives.
     pub(super) fn connect_up_to(&mut self, until: usize, drive: &mut EventLoop) -> io::Result<()> {
         self.requested = until;
         // Each client sends its keep-alive at a fixed offset; unconnected clients are skipped.
@@ -154,7 +153,7 @@ impl ClientGroup {
         let mut progress =
             ProgressBar::new("clients", self.complete as u64, until as u64, drive.now_ns());
         let mut last_change = ((0, 0, 0), drive.now_ns());
-        // Clients that fail over do not count as lost.
+        // If clients reconnect automatically, closed connections do not count as lost clients.
         let reconnects = self.redo.is_some();
         let lost_count =
             |drive: &EventLoop| if reconnects { 0 } else { drive.lost_connections().0 };
@@ -208,7 +207,6 @@ impl ClientGroup {
         self.topology.clients
     }
 
-    /// Keeps the clients running until all threads have reached this barrier.
     pub(super) fn barrier(&mut self, team: &ThreadGroup, drive: &mut EventLoop) -> io::Result<()> {
         team.barrier(|| {
             self.run_once(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)
@@ -287,7 +285,7 @@ impl ClientGroup {
         self.deployments.due_ns()
     }
 
-    /// Gives the next registration of a restarted client new metadata, and measures its delivery.
+    /// Gives a restarted client's next registration new metadata, to measure its push latency.
     fn begin_deployed_change(&mut self, client: u32, now_ns: u64) {
         let step = usize::from(self.setup_steps[client as usize]);
         if step >= self.topology.per_client || !self.deployments.is_restarting(client) {
@@ -353,7 +351,6 @@ impl ClientGroup {
         Some((message, TAG_SUBSCRIBE))
     }
 
-    /// Handles a confirmed registration or subscription: starts the next, or completes the client.
     fn on_setup_step_done(&mut self, cx: &mut EventContext<'_>) {
         let client = cx.client;
         self.setup_steps[client as usize] += 1;
@@ -374,7 +371,7 @@ impl ClientGroup {
         self.buffer_full += u64::from(!cx.call(message, tag, now_ns));
     }
 
-    /// Resets a client whose connection was lost. Returns whether it had been complete.
+    /// Resets a client whose connection was lost. Returns whether it had finished its setup.
     fn reset_client(&mut self, client: u32) -> bool {
         let step = std::mem::take(&mut self.setup_steps[client as usize]);
         let was_complete = usize::from(step) == self.topology.setup_step_count();
@@ -405,7 +402,6 @@ impl ClientGroup {
         Ok(left)
     }
 
-    /// Checks an instance list received by push or response, and records the change's latency.
     fn on_list(&mut self, client: u32, now_ns: u64, body: &[u8], source: ListSource) {
         let Some(list) = self.lists.get_or_decode(body) else {
             self.unreadable += 1;
@@ -427,7 +423,6 @@ impl ClientGroup {
         self.first_failure.get_or_insert_with(|| error.to_string());
     }
 
-    /// Reports all counts and failures. `stale` comes from [`Self::wait_for_convergence`].
     pub(super) fn report_results(
         &mut self,
         stale: usize,

@@ -21,13 +21,13 @@ use std::io;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::time::Duration;
 
-/// Thread indices: bystanders, providers, then the subscribers' threads. Bystanders run on the
-/// caller's thread, whose priority must not change.
+/// Thread indices: bystanders (clients of unrelated services), providers, then subscribers.
+/// Bystanders run on the caller's thread, whose priority must not change.
 const BYSTANDER_THREAD: usize = 0;
 const PROVIDER_THREAD: usize = 1;
 const SUBSCRIBER_THREAD: usize = 2;
 
-/// Number of instances, and of subscribers, of each bystander service.
+/// Number of instances, and of subscribers, of each small service unrelated to the deployment.
 const CLIENTS_PER_SERVICE: usize = 10;
 
 /// Maximum instance count, so that all old and new instances have distinct addresses in 10/8.
@@ -41,14 +41,14 @@ pub struct Plan {
     pub batch: usize,
     pub every: Duration,
     pub bystanders: usize,
-    /// Interval between successive bystander changes.
+    /// Interval between metadata changes of the bystanders (clients of unrelated services).
     pub bystander_every: Duration,
-    /// Time before the deployment, in which bystanders are measured alone.
+    /// Time before the deployment, for measuring the baseline latency of unrelated clients.
     pub quiet: Duration,
     pub keepalive: Duration,
-    /// How long to wait for registrations and lists without any progress.
+    /// How long to wait without any progress for registrations and instance lists.
     pub timeout: Duration,
-    /// Whether providers and subscribers run only when the bystanders leave the core idle.
+    /// Whether the deployment's threads run at idle priority, yielding to the unrelated clients.
     pub idle_priority: bool,
     pub run: String,
 }

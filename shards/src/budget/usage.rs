@@ -28,11 +28,11 @@ pub struct Amount {
     pub configs: i64,
     /// Bytes of configs, gray variants, persistent instances, service settings and overrides.
     pub stored_bytes: i64,
-    /// Memory of instances and of the service lists that contain them.
+    /// Bytes of memory used by instances and by the instance lists that contain them.
     pub instance_bytes: i64,
     /// Memory of the config history index. No quota applies, because tenants cannot free it.
     pub history_bytes: i64,
-    /// Subscriptions, listeners, and the configs of pending long polls.
+    /// Number of subscriptions, config listeners, and configs watched by pending long polls.
     pub watches: i64,
 }
 

@@ -17,7 +17,6 @@ impl<T: Hash + Eq> Interner<T> {
         Self { records: Slab::default(), numbers: RecordIndex::new(hasher) }
     }
 
-    /// Returns the id of `value`, storing it if it is new, and increments its reference count.
     pub fn intern(&mut self, value: T) -> u32 {
         if let Some(number) = self.numbers.find(&value, |at| self.records[at].0 == value) {
             self.records[number].1 += 1;

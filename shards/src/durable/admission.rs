@@ -32,7 +32,7 @@ const COMMAND_COPIES: u64 = 6;
 /// Number of temporary copies of replaced content while it moves to the history.
 const REPLACED_COPIES: u64 = 4;
 
-/// Total temporary memory that commands which free memory may use beyond the budget.
+/// Maximum temporary bytes that memory-freeing commands may together use beyond the budget.
 const RELEASE_RESERVE_BYTES: u64 = 4 << 20;
 
 /// Tracks the memory and quota reserved by this node's admitted commands that are still in flight.
@@ -138,8 +138,8 @@ impl AdmissionControl {
         }
     }
 
-    /// Checks Nacos' capacity limits for gray variants and gray-only configs. The state machine
-    /// cannot check them, because old logs would then replay differently.
+    /// Checks Nacos' capacity limits for gray releases and for configs without formal content. The
+    /// state machine cannot enforce these limits, because old logs would then replay differently.
     fn check_capacity(
         &self,
         tables: &Tables,
@@ -164,8 +164,8 @@ impl AdmissionControl {
     }
 }
 
-/// Checks an encoded batch against the readers' tables, without proposing it. Fails with the
-/// rejection or commit error that proposing it would produce.
+/// Checks an encoded batch against the published tables without proposing it to Raft. Fails with
+/// the rejection or commit error that a real proposal would produce.
 pub fn dry_run(tables: &Tables, encoded: &[u8]) -> Result<(), Result<CommandReply, CommitError>> {
     AdmissionControl::default().admit(tables, encoded)?;
     let Ok(Command::Batch(batch)) = Command::decode(encoded) else {
@@ -238,12 +238,12 @@ fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
     Impact::Namespace { namespace, growth: Amount::default(), replaced_bytes }
 }
 
-/// Returns a batch's net effect, so that a namespace at its quota can still replace configs.
+/// Returns a batch's net usage change, so that a namespace at its quota can still replace configs.
 fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
     let mut total = batch.apply.map(|apply| apply.footprint(batch.source)).unwrap_or_default();
     let mut replaced = 0;
     for item in batch.items() {
-        // The shared tables have no baselines, so assume that an updated config already has one.
+        // The tables omit baselines (last applied contents); assume an updated config has one.
         let adds_baseline = match item.operation {
             Operation::Publish(publish) => {
                 if let Impact::Namespace { growth, replaced_bytes, .. } =

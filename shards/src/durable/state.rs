@@ -34,12 +34,10 @@ pub struct ReplicatedState {
 }
 
 impl ReplicatedState {
-    /// An empty state, which publishes its data to readers through `tables`.
     pub fn new(tables: Arc<Tables>) -> Self {
         Self::with_scope(tables, StateScope::All)
     }
 
-    /// An empty state that publishes only the data within `scope`.
     pub fn with_scope(tables: Arc<Tables>, scope: StateScope) -> Self {
         let ledger = Ledger::new(tables.budget().usage().clone());
         let cx = ApplyContext {
@@ -118,7 +116,7 @@ impl ReplicatedState {
         self.cx.scope == StateScope::All && self.kinds.configs.next_preload_pass(&self.cx.tables)
     }
 
-    /// Replaces a visible config variant with the snapshot's record, which frees the old content.
+    /// Replaces a served config or gray release with its snapshot record, freeing the old content.
     pub fn preload_record(&mut self, record: &Record) -> Result<(), RecordError> {
         let Record { table, key, value } = record;
         let value = value.as_deref().unwrap_or_default();
@@ -201,7 +199,7 @@ impl ReplicatedState {
         &self.kinds.identity.working
     }
 
-    /// Returns each resource kind's name and the reader-visible state of its examples.
+    /// Returns each resource kind's name with a text dump of what readers see of its test data.
     #[cfg(any(test, feature = "sim"))]
     pub fn dump(&self) -> Vec<(&'static str, String)> {
         self.kinds.dump(&self.cx)

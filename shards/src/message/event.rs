@@ -38,7 +38,7 @@ pub enum Cause {
     /// The client's heartbeats stopped or resumed.
     Heartbeat,
     HealthCheck,
-    /// Another node replicated the change, or left the cluster.
+    /// The change was replicated from another node, or was caused by a node leaving the cluster.
     Node,
 }
 
@@ -72,7 +72,7 @@ impl Event {
         }
     }
 
-    /// The size of the event and its strings. Keys are shared with the tables.
+    /// The bytes used by the event and its strings, excluding keys, which the tables share.
     pub fn bytes(&self) -> usize {
         let string_bytes = match &self.subject {
             Subject::Instance { host, .. } => host.text_bytes(),
@@ -108,17 +108,14 @@ pub struct Position {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventsRequest {
-    /// The position to read from. With `None`, the reply only has the position of the journal's
-    /// end.
+    /// The journal position to read from; `None` requests only the journal's end position.
     pub after: Option<Position>,
     pub filter: EventFilter,
 }
 
-/// A page of the events that a reader has not seen yet.
 #[derive(Debug, Clone, PartialEq)]
 pub struct EventPage {
     pub events: Vec<Arc<Event>>,
-    /// The position at which the next read continues.
     pub next: Position,
     /// Events after the requested position were overwritten. The reader must reread the current
     /// state, and continue at `next`.

@@ -17,7 +17,7 @@ pub struct Fallback {
 #[derive(Debug, Clone, PartialEq)]
 pub struct LinkedSource {
     pub key: ServiceKey,
-    /// `None` while the source has no instances.
+    /// A copy of the source service's instances; `None` while it has none.
     pub copy: Option<Arc<SourceCopy>>,
 }
 
@@ -27,17 +27,17 @@ impl LinkedSource {
     }
 }
 
-/// The sources of one service, and how many of them its list includes.
+/// The source services that a linked service draws instances from, and how many it now includes.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SourceSelection {
     pub sources: Vec<LinkedSource>,
-    /// `None` means that all sources are always included.
+    /// When to include sources as a fallback; `None` always includes all of them.
     pub fallback: Option<Fallback>,
     included: usize,
-    /// The number of sources that were included in a list sent to clients. Only their removal is
-    /// delayed, so the order in which a starting node loads its instances causes no fallback.
+    /// Number of sources whose instances clients have received. Only their removal is delayed, so a
+    /// source included briefly while a starting node loads its instances is dropped immediately.
     served: usize,
-    /// A pending failback: the reduced number of sources needed, and when it dropped to that.
+    /// A pending removal of fallback sources: the lower count now needed, and since when (ms).
     recovery: Option<(usize, u64)>,
 }
 
@@ -59,7 +59,7 @@ impl SourceSelection {
         self.included_sources().iter().any(|source| source.copy.is_some())
     }
 
-    /// How long other nodes may still list the sources that this node excludes; `None` if none is.
+    /// How long other nodes may keep listing sources excluded here; `None` if none is excluded.
     pub fn removal_delay_ms(&self) -> Option<u64> {
         let fallback = self.fallback.filter(|_| self.included < self.sources.len());
         fallback.map(|fallback| fallback.stable_ms)
@@ -91,9 +91,8 @@ impl SourceSelection {
         last.map_or(self.sources.len(), |at| at + 1)
     }
 
-    /// Sets the number of included sources to `needed`. An increase applies immediately; sources
-    /// that clients have seen are removed only after `needed` has been stable. Returns true on a
-    /// change.
+    /// Sets the number of included sources to `needed`; returns true on a change. Additions apply
+    /// immediately, but sources that clients have seen are removed only once `needed` is stable.
     pub fn update(&mut self, now_ms: u64, needed: usize) -> bool {
         let unchanged = self.recovery.take().filter(|(count, _)| *count == needed);
         let since_ms = unchanged.map_or(now_ms, |(_, since_ms)| since_ms);
@@ -128,7 +127,6 @@ impl SourceSelection {
     }
 }
 
-/// A service's own instances and its sources, as its owner core sees them.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceSources {
     pub own: Vec<Host>,

@@ -16,17 +16,15 @@ pub const SWITCH_VALUE_BYTES_MAX: usize = 16_384;
 /// Entries that are accepted but have no effect, as in Nacos.
 const NO_OP_ENTRIES: [&str; 2] = [BASELINES_ENTRY, "doubleWriteEnabled"];
 
-/// The switch that stores the server's credential baselines (`auth.md` 4.1). Every release
-/// replicates its value without interpreting it, so the baselines need no new cluster version.
+/// The switch that stores each user's baseline password fingerprint (`auth.md` 4.1). Every release
+/// replicates this value without interpreting it, so storing them needs no new cluster version.
 pub const BASELINES_ENTRY: &str = "batch";
 
 /// The client names that the `pushVersion` entry accepts.
 pub const PUSH_CLIENTS: [&str; 5] = ["go", "java", "python", "c", "csharp"];
 
-/// The allowed values of the `overriddenServerStatus` switch.
 pub const STATUSES: [&str; 6] = ["UP", "DOWN", "STARTING", "PAUSED", "WRITE_ONLY", "READ_ONLY"];
 
-/// The adaptive interval of one kind of health check.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct CheckInterval {
     /// Longest and shortest time between two checks of an instance, ms.
@@ -36,7 +34,7 @@ pub struct CheckInterval {
     pub factor: f64,
 }
 
-/// URL prefixes, each with a status code.
+/// Blocked URL prefixes, each with the HTTP status code to return.
 pub type LimitedUrls = Box<[(Box<str>, u16)]>;
 
 /// The effective values of all switches. Names and units are Nacos'.
@@ -47,7 +45,7 @@ pub struct Switches {
     pub client_beat_interval_ms: i64,
     /// The `pushVersion` of each client, in the order of [`PUSH_CLIENTS`].
     pub push_versions: [Box<str>; PUSH_CLIENTS.len()],
-    /// `cacheMillis` of lists; `None`: the node's setting applies.
+    /// The `cacheMillis` value sent in instance lists; `None` uses the node's setting.
     pub push_cache_ms: Option<i64>,
     pub default_cache_ms: i64,
     pub masters: Option<Box<str>>,
@@ -66,7 +64,7 @@ pub struct Switches {
     pub http: CheckInterval,
     pub tcp: CheckInterval,
     pub mysql: CheckInterval,
-    /// One of [`STATUSES`].
+    /// The server status that an operator has forced; one of [`STATUSES`].
     pub overridden_status: Option<&'static str>,
     pub default_instance_ephemeral: bool,
     pub distro_server_expired_ms: i64,
@@ -306,12 +304,12 @@ fn parse_status(value: &str) -> Result<Option<&'static str>, SwitchError> {
     })
 }
 
-/// The switches that operators have set, in order. Each occurs once, `pushVersion` once per client.
+/// The (name, value) switches set by operators, in order. Only `pushVersion` repeats, once per SDK.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SwitchValues(Vec<(Box<str>, Box<str>)>);
 
 impl SwitchValues {
-    /// Sets an entry, replacing its previous value. A rejected one changes nothing.
+    /// Sets a switch, replacing its previous value. An invalid name or value changes nothing.
     pub fn put(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
         self.effective().set(entry, value)?;
         self.0.retain(|(old_entry, old_value)| !is_same_switch(old_entry, old_value, entry, value));
@@ -323,17 +321,15 @@ impl SwitchValues {
         self.0.iter().map(|(entry, value)| (&**entry, &**value))
     }
 
-    /// The default switches with these entries applied.
     pub fn effective(&self) -> Switches {
         let mut switches = Switches::default();
         for (entry, value) in self.iter() {
-            // Ignore entries that only a later version knows.
+            // Ignore unknown switches, which a newer nacre release may have stored.
             let _ = switches.set(entry, value);
         }
         switches
     }
 
-    /// Adds an entry read from storage, without validating it.
     pub(crate) fn push_unchecked(&mut self, entry: &str, value: &str) {
         self.0.push((entry.into(), value.into()));
     }

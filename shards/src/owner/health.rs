@@ -167,7 +167,7 @@ fn checked_instance<'a>(service: &'a ServiceKey, checked: &'a CheckTarget) -> Ch
             let grpc = checked.grpc_service.clone().map(Probe::Grpc);
             Some(grpc.unwrap_or(Probe::Connect))
         }
-        // Invalid probes were rejected when the checker was set.
+        // The error can be ignored, because the probe was validated when it was configured.
         Checker::Http { path, headers, .. } => Probe::http(path, headers).ok(),
         Checker::Mysql { user, password, command } => Probe::mysql(user, password, command).ok(),
         Checker::None => None,

@@ -39,7 +39,7 @@ pub struct Options {
     #[command(flatten)]
     #[serde(skip)]
     pub(super) connection: ConnectionOptions,
-    // The file's keys for `connection`. Serde's `flatten` would accept unknown keys.
+    // Settings file keys for `connection`, repeated because serde's `flatten` allows unknown keys.
     #[arg(skip)]
     #[serde(deserialize_with = "deserialize_servers")]
     server: Option<String>,
@@ -269,7 +269,6 @@ pub struct FileOptions {
     pub owner: Option<FileOwner>,
 }
 
-/// A list item of the settings file, with its line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WithLine<T> {
     pub line: u64,
@@ -289,7 +288,6 @@ fn deserialize_pairs<'de, D: Deserializer<'de>>(
     Ok(or_empty::<_, BTreeMap<_, _>>(deserializer)?.into_iter().collect())
 }
 
-/// Deserializes a null value as an empty collection.
 fn or_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
@@ -300,7 +298,6 @@ fn deserialize_switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool
     Ok(Option::<BoolValue>::deserialize(deserializer)?.is_some_and(|it| it.0))
 }
 
-/// Deserializes a comma-separated string, as for `--server`, or a list of addresses.
 fn deserialize_servers<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<String>, D::Error> {

@@ -176,7 +176,6 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<BatchEntries> {
     work::run_job(unpack).await?
 }
 
-/// Saves each valid bundle of the archive, and reports the others.
 pub async fn upload_batch<T: BundleType>(cx: &Context) -> Result<Response> {
     cx.authorize_any_write()?;
     let overwrite = Overwrite::from_request(cx)?;

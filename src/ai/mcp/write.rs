@@ -10,11 +10,11 @@ use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// A new server with an online version.
+    /// Creates an MCP server with an online version.
     Create,
-    /// A new online version, which becomes the latest.
+    /// Adds an online version, which becomes the latest.
     Release,
-    /// A new or replaced online version of an existing server.
+    /// Adds or replaces an online version of an existing MCP server.
     Update {
         as_latest: bool,
     },
@@ -31,7 +31,7 @@ pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option
     let Some(record) = resources.find(&spec.name).await? else { return Ok(None) };
     let is_hidden = record.resolve_online(Some(&spec.version), None).is_none();
     let version = record.version(&spec.version).filter(|it| is_hidden && it.status.is_published());
-    // If work is pending, this is a retry of an interrupted release, which `save` must complete.
+    // A pending write means that this retries an interrupted release, which `save` must complete.
     let Some(version) = version.filter(|_| record.pending.is_none()) else { return Ok(None) };
     let identity = |content: &Content| {
         let tools = content.tools.iter().flat_map(|tools| items(&tools["tools"]));
@@ -43,8 +43,8 @@ pub async fn find_withdrawn(cx: &Context, spec: &Specification) -> Result<Option
     Ok(is_same.then_some(record))
 }
 
-/// Preserves the fixed address if `spec` refers to the version's own service. Clients such as
-/// nacos-mcp-router send back the `serviceRef` that they have read when they update the tools.
+/// Keeps the version's stored fixed address if `spec` refers to the version's dedicated service.
+/// Clients such as nacos-mcp-router send back the `serviceRef` they read when they update tools.
 async fn keep_address(cx: &Context, record: &Record, spec: &mut Specification) -> Result<()> {
     let version = record.version(&spec.version).filter(|it| it.status.is_published());
     if let Some(version) = version
@@ -70,7 +70,7 @@ pub async fn save(cx: &Context, mut spec: Specification, mode: Mode) -> Result<R
     }
     endpoints::authorize_references(cx, &spec.name, &spec.content).await?;
     let new_id = match &spec.id {
-        // Drafts get a random ID, since they have no configs that would reveal a duplicate.
+        // Drafts get a random ID: they store no configs, so a duplicate ID would go undetected.
         Some(id) if !exists && matches!(mode, Mode::Create | Mode::Release) => check_id(cx, id)?,
         _ => random_uuid(),
     };

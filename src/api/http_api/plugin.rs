@@ -84,7 +84,7 @@ fn plugins(api: &Api) -> Vec<Plugin> {
     .into()
 }
 
-/// Whether each plugin is enabled on this node, by plugin id.
+/// Returns a JSON object that maps each plugin ID to whether it is enabled on this node.
 pub(super) fn plugin_states(api: &Api) -> Value {
     plugins(api).iter().map(|plugin| (plugin.id(), Value::Bool(plugin.is_enabled))).collect()
 }
@@ -125,7 +125,6 @@ fn get_plugin(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     Ok(detail)
 }
 
-/// Reports for each cluster member whether a plugin is enabled.
 async fn get_availability(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = find_plugin(api, input)?.id();
     let members = member_states(api, input).await?.into_iter();

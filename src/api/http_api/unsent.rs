@@ -4,7 +4,7 @@ use nacre_runtime::heap;
 use nacre_shards::message::result::CallError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Unread responses may always use this share of the heap limit. One response is always allowed.
+/// Percentage of the heap limit that unread responses may always use. One response always fits.
 const GUARANTEED_PERCENT: u64 = 6;
 
 /// Beyond the guaranteed share, unread responses may fill the heap up to this share of its limit.
@@ -18,7 +18,7 @@ static UNSENT_BYTES: AtomicU64 = AtomicU64::new(0);
 pub(super) struct UnsentBytes(u64);
 
 impl UnsentBytes {
-    /// Sets the accounted size of the response; small sizes are ignored. Fails if memory is short.
+    /// Charges the response's size to the memory budget unless it is small. Fails if memory is low.
     pub fn resize(&mut self, bytes: usize) -> Result<(), CallError> {
         if bytes <= heap::UNCHECKED_BYTES {
             return Ok(());

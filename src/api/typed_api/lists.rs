@@ -19,7 +19,6 @@ use nacre_transport::grpc::Status;
 pub struct ListCache(BodyCache<(ServiceKey, Filter), u64>);
 
 impl ListCache {
-    /// Returns a service's filtered instances as an encoded message, cached by revision.
     pub fn get_or_encode(&self, view: &View, filter: &Filter) -> RpcResult<Bytes> {
         let key = (view.service().clone(), filter.clone());
         if let Some(message) = self.0.get(&key, |revision| *revision == view.revision) {
@@ -29,7 +28,7 @@ impl ListCache {
         let _reservation = heap::reserve(view.json_len() * 3)
             .ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))?;
         let message = parse_list(&view.body(filter))?.encode_to_vec();
-        // Unregistered services get a new revision each time, so they are not cached.
+        // Do not cache a service without instances: it gets a new revision on every query.
         if view.is_empty() {
             return Ok(message.into());
         }
@@ -51,8 +50,8 @@ pub(super) fn instance(host: Listed) -> Instance {
     }
 }
 
-/// Converts a JSON instance list to a message. A full `SubscribeResponse` has the same fields, so
-/// one encoding serves both calls.
+/// Converts a JSON instance list to a `QueryInstancesResponse`. A full `SubscribeResponse` has the
+/// same protobuf fields, so one encoding serves both the query and the subscribe call.
 fn parse_list(list: &[u8]) -> RpcResult<QueryInstancesResponse> {
     let info: ServiceInfo = serde_json::from_slice(list).map_err(|error| {
         RpcError::new(Status::Internal, format!("failed to decode the instance list: {error}"))

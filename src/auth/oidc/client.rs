@@ -20,7 +20,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// An authorization code from the browser, with its PKCE verifier and nonce.
 #[derive(Clone, PartialEq, Eq)]
 pub struct CodeGrant {
     pub code: String,
@@ -36,7 +35,7 @@ impl fmt::Debug for CodeGrant {
 
 pub struct OidcClient {
     oidc: Arc<OidcProvider>,
-    /// The token keys, whose version is incremented to invalidate the cached tokens.
+    /// The server's token keys. Incrementing their version invalidates all cached tokens.
     tokens: Arc<TokenKeys>,
     agent: Agent,
     clock: Clock,
@@ -71,7 +70,6 @@ impl OidcClient {
         }
     }
 
-    /// Fetches the keys again when their TTL or the backoff after a failure has passed.
     pub fn refresh_if_due(&mut self) {
         if self.clock.tick().now.tick_ms >= self.next_refresh_ms {
             self.refresh_metadata();

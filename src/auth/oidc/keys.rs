@@ -27,7 +27,7 @@ impl ProviderKey {
         };
         curve_matches
             && self.algorithm.is_none_or(|only| only == algorithm)
-            // A key id is optional on both sides (RFC 7515, 4.1.4).
+            // The key ID is optional in both the key and the token (RFC 7515, 4.1.4).
             && self.id.as_deref().zip(id).is_none_or(|(own, named)| own == named)
     }
 }

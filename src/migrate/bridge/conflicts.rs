@@ -21,7 +21,7 @@ const REQUESTS_DIR: &str = "resolve";
 /// Length of a conflict ID, in hexadecimal digits.
 pub const ID_DIGITS: usize = 12;
 
-/// The conflict reason for an item that server `at` deleted before a valid baseline existed.
+/// The conflict reason for an item that server `at` deleted before a common state was recorded.
 pub fn early_deletion_reason(at: usize) -> String {
     format!("deleted on the {} server before a baseline existed", SIDE_NAMES[at])
 }
@@ -31,7 +31,6 @@ pub fn rollback_reason(at: usize) -> String {
     format!("the {} server was restored, lost data or was edited in SQL", SIDE_NAMES[at])
 }
 
-/// A conflicting item, which the user must resolve with `nacre bridge-resolve`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {
     pub id: String,
@@ -81,12 +80,12 @@ pub fn resolve_command(directory: &StateDirectory) -> String {
     format!("nacre bridge-resolve --state '{}' --keep old|new ID...", directory.0.display())
 }
 
-/// The file that requests to keep one server's version. The bridge removes it when it is done.
+/// The path of the marker file that picks a conflict's winner. The bridge deletes it when done.
 pub fn request_path(directory: &StateDirectory, id: &str, keep: Replica) -> PathBuf {
     directory.0.join(REQUESTS_DIR).join(format!("{id}.{}", SIDE_NAMES[index(keep)]))
 }
 
-/// Asks the bridge to resolve a conflict, replacing an earlier request.
+/// Asks the bridge to resolve a conflict, replacing any earlier request for that conflict.
 pub fn request_resolution(
     directory: &StateDirectory,
     id: &str,

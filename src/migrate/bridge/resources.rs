@@ -30,7 +30,7 @@ use std::io::{self, Write as _};
 
 const BASELINES_FILE: &str = "ai-resources.json";
 
-/// How often the AI records are listed and failed resources are retried.
+/// How often the AI registry's records are listed and failed resources are retried.
 const POLL_INTERVAL_MS: u64 = 3_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -43,22 +43,22 @@ enum Problem {
     Conflict(Conflict),
     Failure(String),
     Skipped(String),
-    /// Not copied, although the options require it.
+    /// The resource was not copied, although the bridge's mode requires copying it.
     RequiredButSkipped(String),
 }
 
 #[derive(Default)]
 struct NamespaceState {
-    /// A digest of the records of both servers, or why they cannot be listed.
+    /// A digest of both servers' AI records, or the error from listing them.
     records: Option<Result<Md5, String>>,
-    /// Changed configs in the registry's groups that have not been assigned to a resource yet.
+    /// Changed configs in the AI registry's groups that are not yet assigned to a resource.
     changed: BTreeSet<Name>,
     is_due: bool,
     problems: Vec<Problem>,
 }
 
 impl NamespaceState {
-    /// The error from listing the records, which leaves the resources' scopes unknown.
+    /// The error from listing the AI records, without which private resources are unrecognizable.
     fn error(&self) -> Option<&String> {
         self.records.as_ref()?.as_ref().err()
     }
@@ -70,7 +70,7 @@ pub struct ResourceReconciler<'a> {
     directory: &'a StateDirectory,
     baselines: Baselines,
     clusters: ClusterIds,
-    /// The configs in the registry's groups that an import has seen on each server.
+    /// For each server, the configs in the AI registry's groups that an earlier import found there.
     imported: [BTreeSet<Name>; 2],
     namespaces: BTreeMap<String, NamespaceState>,
     /// The namespace snapshots that [`Self::scan`] has read for [`Self::reconcile`].
@@ -78,7 +78,7 @@ pub struct ResourceReconciler<'a> {
     requests: HashMap<String, Replica>,
     deletions: DeletionWindow,
     poll_due_ms: u64,
-    /// Copies and deletions on the old and the new server since the start.
+    /// Numbers of copies and deletions made since startup, on the old and on the new server.
     copied: [u64; 2],
     removed: [u64; 2],
 }
@@ -145,7 +145,7 @@ impl<'a> ResourceReconciler<'a> {
         (self.clusters, self.namespaces, self.poll_due_ms) = (clusters, BTreeMap::new(), 0);
     }
 
-    /// Reads the namespaces whose resources may have changed; removes their configs from `changes`.
+    /// Reads namespaces with possibly changed AI resources, and takes their configs from `changes`.
     pub fn scan(&mut self, discovery: &mut Detector<'_>, changes: &mut Changes, now_ms: u64) {
         for items in [&mut changes.listed, &mut changes.notified] {
             items.retain(|item| match item {
@@ -174,7 +174,7 @@ impl<'a> ResourceReconciler<'a> {
                 }
             };
             for name in std::mem::take(&mut namespace.changed) {
-                // Without the records, a projection of a private resource looks like any config.
+                // Without the AI records, a private resource's Nacos-format copy looks public.
                 if namespace.error().is_some() && ai_layout::is_projection(&name) {
                     let exists = (0..2).any(|at| snapshot.config_row(at, &name).is_some());
                     namespace.changed.extend(exists.then_some(name));
@@ -196,7 +196,7 @@ impl<'a> ResourceReconciler<'a> {
     fn poll_records(&mut self, id: &str) {
         let namespace = self.namespaces.entry(id.to_owned()).or_default();
         let is_denied = |error: &String| error.starts_with(ai_layout::SCOPE_UNKNOWN_ERROR);
-        // Do not retry a denied request unless the namespace has resources.
+        // If listing was denied, retry only if the namespace has unresolved resource problems.
         if namespace.error().is_some_and(is_denied) && namespace.problems.is_empty() {
             return;
         }
@@ -249,7 +249,6 @@ impl<'a> ResourceReconciler<'a> {
         Ok(())
     }
 
-    /// Whether work is already pending for the next scan.
     pub fn has_pending(&self) -> bool {
         self.namespaces.values().any(|namespace| namespace.is_due)
     }
@@ -390,7 +389,6 @@ impl<'a> ResourceReconciler<'a> {
         Ok(self.describe_omission(snapshot, id))
     }
 
-    /// Copies the tombstone of a private MCP server to the server that lacks it.
     fn copy_reservation(
         &mut self,
         snapshot: &Snapshot<'_>,
@@ -416,14 +414,13 @@ impl<'a> ResourceReconciler<'a> {
     fn describe_omission(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
         let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission_reason(at, id)?)))?;
         let line = format!("{}: {reason}", snapshot.title(id));
-        // After an import from Nacos 3.3, both servers have the private resource.
+        // A private resource may already be on both servers after an import from Nacos 3.3.
         let is_missing = snapshot.omission_reason(1 - from, id).is_none();
         let is_required = is_missing && self.options.mode.writes_to(REPLICAS[1 - from]);
         Some(if is_required { Problem::RequiredButSkipped(line) } else { Problem::Skipped(line) })
     }
 }
 
-/// The inputs for reconciling one namespace.
 struct NamespacePass<'a> {
     namespace: &'a str,
     snapshot: &'a Snapshot<'a>,
@@ -431,7 +428,7 @@ struct NamespacePass<'a> {
     now_ms: u64,
 }
 
-/// Builds a conflict. Its ID hashes both states, so a resolution never applies to unseen content.
+/// Builds a conflict. Its ID hashes both servers' contents, so a later edit voids any resolution.
 fn conflict(title: &str, reason: &str, parts: &[ConfigDigests; 2]) -> Conflict {
     let digest = |parts: &ConfigDigests| Digest::from(Md5::digest(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));

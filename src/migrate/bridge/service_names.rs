@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 const SERVICES_MAX: usize = 50_000;
 
-/// The services of all namespaces of a server.
 #[derive(Debug, Clone, Default)]
 pub struct ServiceNames {
     pub names: BTreeSet<ServiceName>,
@@ -17,7 +16,7 @@ pub struct ServiceNames {
 }
 
 impl ServiceNames {
-    /// Lists the services again. A namespace that fails keeps its previous names.
+    /// Lists the services again. A namespace whose listing fails keeps its previous service names.
     pub fn refresh(&self, side: &Server, extra_namespaces: &[String]) -> Self {
         let failure =
             |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());

@@ -1,9 +1,9 @@
 //! Decides what a node without data does: join a cluster, bootstrap one, or wait.
 //!
-//! One node bootstraps, as the only voter of a cluster with random ids, and the others join it.
-//! That cluster serves only when enough listed nodes have joined (`raft::marker`). A node joins one
-//! cluster and remembers it, so two clusters from one list cannot both serve, wherever the process
-//! is interrupted. A node that lost its data gets a new id, because the old one may have voted.
+//! One node bootstraps a cluster with random IDs as its only voter, and the others join. The
+//! cluster serves only once enough nodes of the member list have joined (`raft::marker`). A node
+//! joins one cluster and persists that choice, so a member list never yields two serving clusters,
+//! even after a crash. A node that lost its data gets a new ID, since the old one may have voted.
 
 use super::hello::Hello;
 use sha2::{Digest, Sha256};
@@ -29,15 +29,14 @@ impl Policy {
     }
 }
 
-/// A node without data, and the inputs of its bootstrap decision.
 pub struct BootstrapCandidate<'a> {
     pub address: &'a str,
-    /// The member list, including this node.
+    /// The addresses in the configured member list, including this node's.
     pub listed: &'a [String],
     pub policy: Policy,
     /// Whether this node has found a cluster before, in this run or an earlier one.
     pub is_joining: bool,
-    /// The responses of the other listed nodes.
+    /// The hello responses received from the other nodes in the member list.
     pub hellos: &'a [&'a Hello],
 }
 
@@ -60,7 +59,7 @@ pub enum WaitReason {
     SeveralClusters,
     Disabled,
     Joining,
-    /// The listed nodes that are not available for a bootstrap.
+    /// Too few nodes can take part in a bootstrap; holds the addresses of the missing ones.
     TooFewNodes(Vec<String>),
     Nominated(String),
 }
@@ -94,7 +93,7 @@ impl fmt::Display for WaitReason {
 }
 
 impl<'a> BootstrapCandidate<'a> {
-    /// Whether a listed node belongs to a cluster. This node must then never bootstrap.
+    /// Whether any node in the member list is in a cluster. If so, this node must never bootstrap.
     pub fn has_found_cluster(&self) -> bool {
         self.hellos.iter().any(|hello| hello.identity.is_some() || hello.view.is_loading)
     }
@@ -143,8 +142,7 @@ impl<'a> BootstrapCandidate<'a> {
         self.hellos.iter().copied().filter(takes_part)
     }
 
-    /// Chooses the cluster to join. One with several voters is preferred to one with a single
-    /// voter.
+    /// Chooses the cluster to join, preferring one with several voters to a single-voter one.
     fn choose_cluster(&self) -> Decision {
         let clusters = |is_eligible: fn(&Hello) -> bool| -> BTreeSet<u128> {
             let eligible = self.hellos.iter().filter(|hello| is_eligible(hello));
@@ -160,8 +158,8 @@ impl<'a> BootstrapCandidate<'a> {
     }
 }
 
-/// The checksum of a sorted member list. It differs from that of cluster version 1, whose nodes
-/// bootstrap by other rules and must not count this node.
+/// The checksum of a sorted member list. It deliberately differs from cluster version 1's checksum:
+/// nodes of that version bootstrap by other rules, and must not count this node as a participant.
 pub fn list_checksum(listed: &[String]) -> u64 {
     let digest = Sha256::digest(format!("2:{}", listed.join(",")));
     u64::from_le_bytes(digest[..8].try_into().expect("eight bytes"))
@@ -204,7 +202,7 @@ mod tests {
         assert_eq!(decide("a", Policy::Majority, false, &[&b]), bootstrap(false));
         let too_few = Decision::Wait(WaitReason::TooFewNodes(vec!["c".to_owned()]));
         assert_eq!(decide("a", Policy::All, false, &[&b]), too_few);
-        // b and c have not seen a yet, and b may be bootstrapping.
+        // Nodes b and c have not discovered node a yet, so b may be bootstrapping.
         let (b, c) = (empty_node_hello("b", "b"), empty_node_hello("c", "b"));
         assert_eq!(decide("a", Policy::Majority, false, &[&b, &c]), wait_for("a"));
         let other_list = Hello { list_checksum: 1, ..empty_node_hello("b", "a") };

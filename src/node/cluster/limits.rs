@@ -47,11 +47,11 @@ pub const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// The probe interval while either node is starting, and after a probe has failed.
 pub const PROBE_RETRY: Duration = Duration::from_millis(100);
 
-/// How long a majority of empty nodes waits for the remaining listed nodes, which may have data,
-/// before it bootstraps.
+/// How long a majority of nodes without data waits before bootstrapping, in case the remaining
+/// nodes of the member list have data.
 pub const BOOTSTRAP_DELAY: Duration = Duration::from_secs(3);
 
-/// How long a member's recorded address must time out before the member is accepted at another one.
+/// How long a member's old address must be unresponsive before its new address is accepted.
 pub const MOVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a member may take to become ready before the others raise an alert.
@@ -62,7 +62,7 @@ pub const LAG_MAX: Duration = Duration::from_secs(8);
 
 pub const WARN_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Timeout for a peer to apply one message of changes; it is then considered unreachable.
+/// Timeout for a peer to apply one message of instance changes; it then counts as unreachable.
 pub const DISTRO_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub const BUSY_RETRY_DELAY: Duration = Duration::from_millis(2);
@@ -70,22 +70,22 @@ pub const BUSY_RETRY_DELAY: Duration = Duration::from_millis(2);
 /// Timeout of a forwarded call. Short enough for the client to retry on another node.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How often Distro checks which nodes are reachable and which have timed out.
+/// How often Distro (instance replication) checks which peers are reachable or have timed out.
 pub const MEMBER_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Timeout for connecting a core link and having it admitted, after which it is retried.
+/// Timeout for opening a per-core peer connection and being admitted; it is then retried.
 pub const LINK_SETUP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The receiver closes a core link after this long without data. Digests arrive every 3 s. Must be
-/// well below the retention time of instances, whose expiry is suspended while the link is closed.
+/// Idle timeout of an incoming per-core peer connection, which gets a digest every 3 s. Must be
+/// well below the instance retention time, since instance expiry pauses while it is closed.
 pub const LINK_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Response timeout of a core link message, after which the link is closed. It is long because all
-/// links to a peer may share a slow network; the control connection detects dead peers earlier.
+/// Response timeout that closes a per-core peer connection. It is long because all connections to a
+/// peer may share a slow network; the control connection detects dead peers earlier.
 pub const LINK_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The HTTP/2 flow-control window of a core link, sized for one message of changes.
+/// The HTTP/2 window of a per-core peer connection, sized for one message of instance changes.
 pub const LINK_WINDOW_BYTES: u32 = 1 << 20;
 
-/// Maximum connections queued for one core. Further ones are closed, and retried.
+/// Maximum peer connections queued for one core. Further ones are closed, and the peer retries.
 pub const LINK_INBOX_MAX: usize = 128;

@@ -13,9 +13,8 @@ pub struct GrpcConnection {
     pub grpc: grpc::Connection,
     /// The bidirectional stream for pushes; `None` until the setup has arrived.
     pub push_stream: Option<NonZeroU32>,
-    /// True if the shard was notified that this client is congested.
     pub congested: bool,
-    /// True if a non-zero backlog was reported to `grpc`, and must be updated after the next send.
+    /// True if `grpc` was told of a non-zero send backlog, which must be updated after each send.
     pub has_backlog: bool,
     /// True while the connection is being closed; further input is ignored.
     pub closing: bool,
@@ -71,7 +70,7 @@ impl GrpcConnections {
         self.slots[slot] = Some(Box::new(link));
     }
 
-    /// The connection of this slot, if its generation still matches.
+    /// Returns the connection in `slot`, unless the slot was reused since `generation`.
     pub fn get(&mut self, slot: u32, generation: u32) -> Option<&mut GrpcConnection> {
         self.slots
             .get_mut(slot as usize)?
@@ -97,7 +96,6 @@ impl GrpcConnections {
     }
 }
 
-/// Returns the key that identifies a socket's connection in the shard.
 pub fn conn_key(home: Home, socket: Socket) -> ConnKey {
     ConnKey { home, slot: socket.slot, generation: socket.generation }
 }

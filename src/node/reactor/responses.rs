@@ -1,4 +1,4 @@
-//! Sends gRPC responses that bypass the shard: errors, health, reflection and task output.
+//! Sends gRPC responses that bypass the shard: errors, health, reflection and async handler output.
 
 use super::core_state::CoreState;
 use super::limits::RESPONSE_BYTES_MAX;
@@ -14,7 +14,6 @@ use nacre_shards::message::effect::Effect;
 use nacre_transport::grpc::{self, Message, Outcome};
 
 impl CoreState {
-    /// Sends the responses that were queued while the connection's bytes were processed.
     pub(super) fn send_postponed(&mut self, sends: &mut SendQueues, socket: Socket) {
         if self.postponed.responses.is_empty() {
             return;
@@ -54,7 +53,7 @@ pub(super) fn push_not_serving(
 }
 
 impl CoreState {
-    /// Handles the output of payload handler tasks. Returns the number of items.
+    /// Handles the output of async Nacos request handlers. Returns the number of outputs.
     fn handle_payload_output(&mut self, sends: &mut SendQueues) -> usize {
         let mut count = 0;
         while let Some((conn, stream, output)) = self.task_calls.payloads().pop_output() {
@@ -113,7 +112,7 @@ impl CoreState {
                 self.task_calls.on_congested(conn, stream, link.grpc.pending_bytes());
             }
             match output {
-                // A congested client's stream resumes when it has caught up.
+                // Resume the stream now; a congested client's streams resume once it catches up.
                 CallOutput::Push(_) if link.is_some_and(|link| !link.congested) => {
                     self.task_calls.resume_streams(conn, Some(stream));
                 }

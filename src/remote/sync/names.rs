@@ -26,7 +26,6 @@ pub fn decode(file_name: &str) -> Option<String> {
     (encode(&name) == file_name).then(|| name.into_owned())
 }
 
-/// A config's path relative to the directory.
 pub fn path(key: &Key) -> String {
     format!("{}/{}", encode(&key.group), encode(&key.data_id))
 }

@@ -14,7 +14,6 @@ pub enum ValueType {
 }
 
 impl ValueType {
-    /// The allowed values, for `--help` and error messages.
     pub fn allowed(self) -> String {
         match self {
             ValueType::Flag => "true or false".to_owned(),

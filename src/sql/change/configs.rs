@@ -56,7 +56,7 @@ pub fn change_config(
     }
     let mut done = TransactionResult::new(evaluation.reply, Vec::new());
     let Some(StoredRow::Config { formal, grays, .. }) = evaluation.rows.first() else {
-        // A client whose CAS failed must be able to read the current content immediately.
+        // Return the current rows, so that a client whose CAS failed can read them immediately.
         return Ok(TransactionResult { entries: vec![existing], ..done });
     };
     if !command.keeps_history() {
@@ -119,8 +119,7 @@ impl<'a> ConfigWriter<'a> {
         Ok((self.session, self.tables.insert(tables)))
     }
 
-    /// Each `tenant_id` under which the namespace is stored, with the `src_ip` and `src_user` of
-    /// its row.
+    /// Each `tenant_id` that stores this namespace, with `src_ip` and `src_user` for its row.
     fn tenants_and_authors(&self, variant: &Variant) -> Vec<(&'a str, [Value; 2])> {
         let [one, other] = self.tenants.tenant_ids(self.name.namespace);
         let Details { source_ip, source_user, .. } = variant.details();
@@ -261,9 +260,9 @@ impl<'a> ConfigWriter<'a> {
         Ok(())
     }
 
-    /// Writes the history rows, which hold the replaced content. Servers read history only under
-    /// the `tenant_id` that they use, so the namespace's other `tenant_id` gets a copy. Replaced
-    /// rows with a different content are archived too.
+    /// Writes history rows with the replaced content. The default namespace has two `tenant_id`
+    /// values and each server reads only one, so the other gets a copy. Replaced config rows whose
+    /// content differs from the history row are archived too.
     fn write_history(
         &mut self,
         rows: &[HistoryRow],
@@ -312,7 +311,7 @@ impl<'a> ConfigWriter<'a> {
         Ok(())
     }
 
-    /// Saves a row's content in history, with [`NAMESPACE_COPY_AUTHOR`] as the author.
+    /// Copies a config row into the history table, with [`NAMESPACE_COPY_AUTHOR`] as the author.
     fn archive_row(
         &mut self,
         tenant: &str,
@@ -378,7 +377,7 @@ struct HistoryEntry<'a> {
     content: &'a str,
     md5: Md5,
     details: Details<'a>,
-    /// `src_ip` and `src_user`.
+    /// The values of the `src_ip` and `src_user` columns.
     source: [&'a str; 2],
     comment: &'a str,
     operation: Operation,

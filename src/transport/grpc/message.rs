@@ -7,7 +7,7 @@ pub const PREFIX_BYTES: usize = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Prefix {
-    /// The message is compressed. Flags other than 0 and 1 are errors.
+    /// Whether the message is compressed.
     pub compressed: bool,
     pub bytes: usize,
 }

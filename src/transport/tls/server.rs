@@ -33,7 +33,6 @@ pub struct ServerOptions<'a> {
     /// Comma-separated TLS versions under their Java names. Empty selects all safe versions.
     pub versions: &'a str,
     pub ciphers: &'a str,
-    /// The application protocol, for ALPN.
     pub alpn: &'a str,
 }
 
@@ -63,7 +62,7 @@ impl ServerOptions<'_> {
             config.session_storage = Arc::new(NoServerSessionStorage {});
             config.send_tls13_tickets = 0;
         } else {
-            // Session tickets let reconnecting clients resume without a signature.
+            // Session tickets let reconnecting clients skip the costly handshake signature.
             config.ticketer = ring::Ticketer::new()?;
         }
         // `Session` extracts the keys after the handshake and drops the rustls connection.

@@ -44,7 +44,7 @@ pub(in crate::scenario) struct MixedCalls {
     run: String,
     series: [Series; 4],
     checkers: [ResponseChecker; 4],
-    /// Query responses with a list that is neither current nor explained by a change in progress.
+    /// Number of query responses with an outdated instance list and no change in flight.
     stale: u64,
     wrong: u64,
     skipped: u64,
@@ -122,7 +122,6 @@ impl MixedCalls {
         }
     }
 
-    /// Checks that the list in a query response is for the right service, complete and current.
     fn check_list(&mut self, group: &mut ClientGroup, client: u32, at: usize, message: &[u8]) {
         let body = nacre_client::envelope::decode(message).map(|payload| payload.body);
         let list = body.ok().and_then(|body| group.lists.get_or_decode(body));

@@ -20,13 +20,13 @@ use std::time::Duration;
 enum ListState {
     /// Exactly the old instances.
     Old,
-    /// Each old instance, its replacement, or both.
+    /// For every old instance, the list has that instance, its replacement, or both.
     Mixed,
     /// Exactly the new instances.
     New,
     /// Some old instance and its replacement are both missing.
     Gap,
-    /// A duplicate or unknown instance, or no list at all.
+    /// The list is missing, or has a duplicate or unknown instance.
     Invalid,
 }
 
@@ -85,7 +85,7 @@ struct SubscriberSet<'a> {
     all: Vec<Subscriber>,
     cache: ListCache,
     lists: u64,
-    /// Lists that dropped a live instance. On a standalone node, also those in `ListState::Gap`.
+    /// Number of lists that dropped a live instance or, if standalone, were a `ListState::Gap`.
     incomplete: u64,
     /// Cluster only: lists that lack an instance and its replacement due to replication reordering.
     reordered: u64,
@@ -141,7 +141,6 @@ impl ListReceiver for SubscriberSet<'_> {
     }
 }
 
-/// Counts the connected subscribers whose last list does not match `contents`.
 fn count_mismatched(group: &RollingGroup<SubscriberSet<'_>>, contents: ListState) -> usize {
     let all = group.events.receiver.all.iter().zip(0..);
     all.filter(|(it, client)| it.contents != contents && group.drive.is_ready(*client)).count()
@@ -228,8 +227,8 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    /// Passes `lists`, as (retired count, instances), to one subscriber. Returns how many were
-    /// incomplete and how many reordered. Instances 2 and 3 replace 0 and 1.
+    /// Feeds `lists` of (retired instance count, instance numbers) to one subscriber, and returns
+    /// the numbers of incomplete and of reordered lists. Instances 2 and 3 replace 0 and 1.
     fn count_list_errors(is_cluster: bool, lists: &[(usize, &[usize])]) -> (u64, u64) {
         let deployment = Deployment::default();
         let mut subscribers = SubscriberSet::new(2, 1, &deployment, is_cluster);

@@ -28,7 +28,7 @@ impl ServedConfig {
         &self.slot.entries[self.entry_index]
     }
 
-    /// The key of the name that the client requested, which may differ from the served config's.
+    /// Returns the key that the client requested, which differs from `served`'s key for a link.
     pub fn requested_key(served: Option<&Self>, requested: ConfigName<'_>) -> ConfigKey {
         let own = served.filter(|served| served.is_own);
         own.map_or_else(|| ConfigKey::from_valid(requested), |own| own.entry().key.clone())
@@ -36,8 +36,8 @@ impl ServedConfig {
 }
 
 impl Tables {
-    /// Returns the named config if it has content for the client, else the first linked source with
-    /// content. `has_gray` is called for configs without formal content.
+    /// Returns the named config if it has content for the client, else the first linked config that
+    /// does. `has_gray` tells whether a config without formal content has a matching gray release.
     pub fn resolve(
         &self,
         name: ConfigName<'_>,
@@ -58,7 +58,6 @@ impl Tables {
         })
     }
 
-    /// The config that a client with these labels is served; see [`Tables::resolve`].
     pub fn for_client(&self, name: ConfigName<'_>, labels: Labels<'_>) -> Option<Arc<Entry>> {
         Some(self.resolve(name, |entry| entry.gray_for(labels).is_some())?.entry().clone())
     }
@@ -83,7 +82,7 @@ impl Tables {
         self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
     }
 
-    /// The linked names that resolve to `source`, for lack of a higher-priority formal config.
+    /// The linked names that resolve to `source` because no higher-priority formal config exists.
     pub fn names_resolving_to(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
         let source = [source.namespace, source.group, source.data_id];
         let mut names = rules.dependents(Kind::Config, source);
@@ -94,14 +93,14 @@ impl Tables {
         names.into_iter().map(|name| ConfigKey::from_valid(config_name(name))).collect()
     }
 
-    /// All names under which a config is served: its own, and linked names that resolve to it.
+    /// Returns the config's own name and the names in other namespaces that link to it.
     pub fn served_names(&self, key: ConfigKey) -> Vec<ConfigKey> {
         let mut names = self.names_resolving_to(&self.sharing.rules(), key.name());
         names.push(key);
         names
     }
 
-    /// A namespace's linked configs whose source has formal content. Scans the sources' names.
+    /// The configs linked into `namespace` whose source has formal content. Scans all source names.
     pub fn linked_configs(&self, rules: &Rules, namespace: &str) -> BTreeSet<ConfigKey> {
         let (names, mut found) = (self.names(), BTreeSet::new());
         for source in rules.source_namespaces(Kind::Config, namespace) {

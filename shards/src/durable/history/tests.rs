@@ -7,7 +7,6 @@ fn key(number: u8) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id: &data_id, group: "g", namespace: "public" })
 }
 
-/// Reference model of `History` on a plain list.
 #[derive(Default)]
 struct Model(Vec<(u64, u64, u32, u8)>);
 

@@ -21,7 +21,6 @@ pub struct ConfigFixture {
 }
 
 impl ConfigFixture {
-    /// Creates a node that has replayed its (empty) log.
     pub fn new(settings: Settings) -> Self {
         let mut node = Self::starting(settings);
         node.finish_replay();
@@ -72,7 +71,6 @@ impl ConfigFixture {
         self.core.handle(Message::Call { conn, stream: 5, app: None, author: None, tag, request })
     }
 
-    /// Sends a request that must have exactly one response, and returns it.
     pub fn request(&mut self, conn: ConnKey, kind: Kind, json: &str) -> Value {
         single_reply_json(&self.call(conn, kind, json))
     }

@@ -18,7 +18,7 @@ const LATENCY_FACTOR_MAX: u64 = 10;
 /// The latency estimate is forgotten after this many milliseconds without a confirmation.
 const LATENCY_TTL_MS: u64 = 30_000;
 
-/// Pushes that wait for capacity in the push window. Stale indexes are harmless.
+/// A push that waits for window capacity. Its topic or subscription index may safely be stale.
 #[derive(Debug, Clone, Copy)]
 pub enum PacedPush {
     Topic(u32),
@@ -44,7 +44,7 @@ pub struct PushWindow {
     /// Moving average of the time from a push to its confirmation, and when it was last updated.
     latency_ms: u64,
     sampled_ms: u64,
-    /// Deadline of the timer entry for the next expiry.
+    /// Deadline of the timer that expires the oldest unconfirmed push.
     timer_ms: u64,
     topics: VecDeque<u32>,
     subscriptions: VecDeque<u32>,
@@ -104,7 +104,7 @@ impl PushWindow {
         self.is_full
     }
 
-    /// Releases a subscription's charge and samples its latency (`late_ms` if the charge expired).
+    /// Marks a push as acknowledged and samples its latency, or `late_ms` if it had expired.
     pub fn confirm(
         &mut self,
         subscription: u32,

@@ -8,7 +8,6 @@ use ahash::RandomState;
 use bytes::Bytes;
 use std::collections::{HashMap, HashSet};
 
-/// The changes between two views, as JSON arrays of instances.
 #[derive(Debug)]
 pub struct ViewDiff {
     /// All current instances at the addresses where something has changed.
@@ -88,7 +87,7 @@ impl View {
         let port = &members.next().expect("every instance has a port")[b"\"port\":".len()..];
         let port = if port.starts_with(b"-") { b"0" } else { port };
         let strings = members.next().expect("every instance has an id");
-        // Quotes inside of a string are escaped, so only the member's name can match.
+        // Quotes inside JSON strings are escaped, so only the `ip` key itself can match.
         let strings = &strings[..strings.len() - 1];
         let ip_at = strings.windows(IP.len()).rposition(|window| window == IP);
         let ip = ip_at.map_or(&[][..], |at| &strings[at + IP.len()..]);

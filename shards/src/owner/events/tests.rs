@@ -159,7 +159,7 @@ fn instance_changes_are_reported_with_cause() {
     assert_eq!(fixture.take_events(), events(&expected));
 }
 
-/// A reconnected client registers again before its old connection is detected as dead.
+/// Covers a client that reconnects and registers before its old connection is found dead.
 #[test]
 fn no_event_while_other_connection_publishes_instance() {
     let mut fixture = Fixture::new();

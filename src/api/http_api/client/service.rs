@@ -131,7 +131,7 @@ pub(super) async fn query_subscribers(
     }
 }
 
-/// `service/names`: the listed services of one or all namespaces whose grouped name matches.
+/// `service/names`: lists matching `group@@service` names in one namespace or in all.
 pub async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome {
     let expression = input.get("expr").unwrap_or_default();
     let mut service_names = readable_services(api, input, expression, ServiceKey::grouped).await?;
@@ -144,7 +144,7 @@ pub async fn list_service_names(api: &Api, input: &Input<'_>) -> Outcome {
 pub struct ServiceNames(BTreeMap<String, BTreeSet<String>>);
 
 impl ServiceNames {
-    /// Adds the readable services that are linked from other namespaces, by name without group.
+    /// Adds the readable services linked from other namespaces. Their names omit the group.
     pub async fn with_linked(mut self, api: &Api, input: &Input<'_>) -> Result<Self, CallError> {
         let (sharing, only) = (api.tables.sharing().load_full(), input.get("namespaceId"));
         let mut count = 0;
@@ -173,8 +173,8 @@ impl ServiceNames {
     }
 }
 
-/// The services that the user may read and that match an expression, in the namespace `namespaceId`
-/// if given. `name` selects the part of the name that is listed.
+/// Lists the readable services that match `expression`, limited to `namespaceId` if that parameter
+/// is given. `name` selects which part of each service's key is listed.
 pub async fn readable_services(
     api: &Api,
     input: &Input<'_>,
@@ -269,7 +269,6 @@ pub async fn list_instance_statuses(api: &Api, input: &Input<'_>) -> Outcome {
     let hosts =
         match api.encode_instances(call, |view, filter| view.hosts_body(filter, false)).await {
             Ok(hosts) => hosts,
-            // An unknown service has no instances.
             Err(error) if error.reason == ErrorKind::NotFound => bytes::Bytes::from_static(b"[]"),
             Err(error) => return Err(error),
         };

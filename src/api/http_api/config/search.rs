@@ -82,7 +82,6 @@ async fn scan_lowest_ids(
     Ok(jobs::run_with_deadline("search", scan).await?)
 }
 
-/// The number of matching configs, and one page of them.
 async fn find_page(
     api: &Api,
     filter: Filter,
@@ -113,7 +112,7 @@ async fn find_page(
     })
 }
 
-/// Searches by name only, with pauses between steps. `None` if the filter needs more than names.
+/// Searches by config name, pausing between steps. `None` if the filter also tests other fields.
 async fn search_by_name(
     api: &Api,
     filter: &Filter,
@@ -285,7 +284,7 @@ fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Cal
     Ok(Filter { data_id, group, ..filter.ignoring_case() })
 }
 
-/// Builds an export's filter: by `ids` if given, else like a list's but ignoring content.
+/// Builds an export's filter: by `ids` if given, else by the search parameters except content.
 pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> {
     let mut filter = parse_filter(api, input, false)?;
     filter.content = Pattern::default();
@@ -296,7 +295,7 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> 
     let Filter { namespace, data_id, group, hidden, .. } = filter;
     let all =
         Resource::Item { namespace: &namespace, group: "", kind: ResourceKind::Config, name: "" };
-    // Authorization covered only the name patterns: keep them unless the namespace is readable.
+    // Only the name patterns were authorized, so keep them unless the whole namespace is readable.
     let (data_id, group) = match api.is_allowed(input, Action::Read, &all) {
         true => Default::default(),
         false => (data_id, group),
@@ -308,7 +307,6 @@ pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
     input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
-/// Lists the readable configs of a namespace, without contents (`history/configs`).
 pub async fn list_in_namespace(api: &Api, input: &Input<'_>) -> HandlerResult {
     let name = if input.version == Version::V1 { "tenant" } else { "namespaceId" };
     let requested =

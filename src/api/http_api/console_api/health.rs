@@ -91,7 +91,7 @@ fn merge_replies(
     (all, replies.unreachable)
 }
 
-/// This node's health details for instances of a service, each with its index in `addresses`.
+/// Returns this node's health details for `addresses`, each entry with its index in that slice.
 pub async fn local_health(
     api: &Api,
     service: &ResourceName,

@@ -62,7 +62,7 @@ impl WaitParams {
         Ok(Self { index, duration_ms })
     }
 
-    /// Starts a blocking query. The user must keep read permission for `services` while it waits.
+    /// Starts a blocking query, which fails if the user loses read permission for `services`.
     pub fn start_query<'a>(
         &self,
         request: &'a Request<'a>,
@@ -87,7 +87,6 @@ impl WaitParams {
     }
 }
 
-/// Parses a Go duration, such as `120000ms` or `1m30s`, into milliseconds.
 fn parse_duration(mut text: &str) -> Option<u64> {
     let mut total_ms = 0.0;
     while !text.is_empty() {
@@ -101,7 +100,7 @@ fn parse_duration(mut text: &str) -> Option<u64> {
     Some(total_ms.ceil() as u64)
 }
 
-/// A query that waits for a change. Holds its share of [`WATCHES_MAX`].
+/// A Consul query that waits for a change. Its services count against [`WATCHES_MAX`].
 pub struct BlockingQuery<'a> {
     request: &'a Request<'a>,
     services: &'a [ServiceKey],
@@ -115,7 +114,6 @@ impl BlockingQuery<'_> {
         self.deadline_ms.saturating_sub(self.request.api.metrics.1.elapsed_ms())
     }
 
-    /// Sleeps for `duration_ms`, or until the query's deadline if that is earlier.
     pub async fn sleep(&self, duration_ms: u64) {
         pause(Duration::from_millis(self.remaining_ms().min(duration_ms))).await;
     }

@@ -16,9 +16,9 @@ type Waiter = Rc<Cell<Option<Waker>>>;
 
 #[derive(Default)]
 struct Pacer {
-    /// Work admitted since [`admit_waiters`] last reset the budget.
+    /// Work units admitted since [`admit_waiters`] last reset the budget.
     spent: usize,
-    /// Waiting tasks with their work; at most one per connection.
+    /// Waiting tasks, each with its cost in work units; at most one task per connection.
     queue: VecDeque<(usize, Waiter)>,
     is_running: bool,
 }

@@ -33,7 +33,7 @@ impl NoLeaderTracker {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Forwards a batch to the leader, awaiting an election if needed. If elected, writes it here.
+    /// Forwards a batch to the leader, awaiting an election if needed. A new leader writes locally.
     pub(super) async fn forward_to_leader(
         &self,
         raft: &OpenRaft<M>,

@@ -41,7 +41,7 @@ impl<M: Machine> Inner<M> {
         let requested = async {
             match call(Request::ReadIndex).await? {
                 Response::ReadIndex(index) => Some(index),
-                // An older leader lacks this request. Committing an empty entry is equivalent.
+                // An older leader lacks the read-index request; commit an empty entry instead.
                 Response::Failed(_) => match call(Request::Propose(pack_batch(&[]))).await? {
                     Response::Written(id) => Some(id.index()),
                     _ => None,

@@ -98,7 +98,6 @@ impl EarlyReader {
         self.with_read_txn(|txn| read_checkpoint_meta(&txn.open_table(META)?))
     }
 
-    /// Reads the next batch of records, like [`super::StateFile::load_batch`].
     pub fn load_batch(
         &mut self,
         cursor: Option<RecordCursor>,
@@ -133,7 +132,6 @@ impl WorkerState for EarlyReader {
     fn maintain(&mut self, _: bool) {}
 }
 
-/// An [`Overlay`] that fails every call once `closed` is set.
 #[derive(Debug)]
 struct ClosableOverlay {
     overlay: Overlay,

@@ -134,7 +134,6 @@ async fn handle_test_request(info: ConnectionInfo, request: Request) -> Reply {
     }
 }
 
-/// Sends a request, then reads until the server closes the connection.
 fn exchange(server: &TestServer, request: &str) -> String {
     let mut peer = server.connect();
     peer.write_all(request.as_bytes()).unwrap();

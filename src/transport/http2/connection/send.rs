@@ -23,7 +23,7 @@ const TRAILERS_BYTES: usize = 64;
 pub struct Body<'a> {
     pub prefix: &'a [u8],
     pub head: &'a [u8],
-    /// Encoded once and sent to many clients.
+    /// The part of the message that is encoded once and sent to many clients.
     pub shared: Option<&'a Bytes>,
     pub tail: &'a [u8],
 }
@@ -136,7 +136,6 @@ impl<C: Default> Connection<C> {
         }
     }
 
-    /// Queues output that cannot be sent immediately, then sends what is possible.
     fn enqueue(
         &mut self,
         position: usize,
@@ -271,8 +270,8 @@ impl<C: Default> Connection<C> {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
         let fewer = bytes < self.backlog;
         self.backlog = bytes;
-        // With an empty socket buffer, only an exhausted window blocks output. Small frames that
-        // are sent meanwhile do not count as progress.
+        // A shrinking backlog is progress, unless it is now empty with output still pending. Then
+        // the flow-control window is blocking, and only small frames were sent.
         if fewer && (bytes > 0 || self.pending_bytes == 0) {
             self.blocked_since_ms = core.now_ms;
         }
@@ -310,7 +309,6 @@ fn write_headers_frame(
     out[start..start + 3].copy_from_slice(&length);
 }
 
-/// Moves the first `bytes` bytes of the pending output to `out`.
 fn drain_pending_into(
     pending: &mut PendingOutput,
     mut bytes: usize,

@@ -60,7 +60,7 @@ fn gray_variants_reach_only_matching_clients() {
     let tagged = query_as(other, r#","tag":"t1""#);
     assert_eq!((&tagged["content"], &tagged["tag"]), (&json!("tagged"), &json!("t1")));
     assert_eq!(query_as(labelled, "")["content"], "tagged");
-    // A tag without a variant never returns the formal content.
+    // A query for a tag without a gray release does not fall back to the formal content.
     let unknown = query_as(other, r#","tag":"t2""#);
     assert_eq!((&unknown["errorCode"], &unknown["tag"]), (&json!(300), &json!("t2")));
     node.remove("a");
@@ -121,7 +121,6 @@ fn full_queue_rejects_publish_after_one_second() {
     let effects = node.call(conn, Kind::ConfigPublish, json);
     let [Effect::Reply { body, delay_ms, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!((body.kind, body.error_code, *delay_ms), ("ConfigPublishResponse", 503, 1_000));
-    // Reads still work.
     assert_eq!(query(&mut node, conn, "")["errorCode"], 300);
 }
 
@@ -178,7 +177,7 @@ fn listen_returns_configs_whose_md5_differs() {
     assert_eq!(changed(node.request(conn, Kind::ConfigBatchListen, "{}")), json!([]));
 }
 
-/// A query must update the MD5, because some SDKs listen again only minutes after reading a change.
+/// A query must update the listener's MD5: some SDKs listen again only minutes after the query.
 #[test]
 fn query_updates_listener_md5() {
     let mut node = fixture();
@@ -210,7 +209,7 @@ fn listen_compares_md5_with_the_gray_variant_of_the_client() {
     let is_changed = |response: Value| response["changedConfigs"] != json!([]);
     assert!(is_changed(node.listen(listed, "a", "null", MD5_OF_1)));
     assert!(!is_changed(node.listen(other, "a", "null", MD5_OF_1)));
-    // The tag header of a listen request selects a variant, like the `tag` of a query.
+    // A listen request's tag header selects a gray release, like the `tag` of a query.
     let md5 = String::from_utf8(Md5::digest("tagged").hex_bytes().to_vec()).unwrap();
     let body =
         format!(r#"{{"configListenContexts":[{{"dataId":"a","group":"g","md5":"{md5}"}}]}}"#);

@@ -79,7 +79,7 @@ fn zip_file(entries: &[(&str, &[u8])]) -> Vec<u8> {
     zip.finish().unwrap().into_inner()
 }
 
-/// The configs as `group/dataId type content`, and the names of the other entries.
+/// Returns the configs as `group/dataId type content`, and the non-config entries' names.
 fn summarize(unpacked: &UnpackedArchive) -> (Vec<String>, Vec<&str>) {
     let describe = |item: &Item| {
         format!("{}/{} {} {}", item.group, item.data_id, item.config_type, item.content)
@@ -295,7 +295,7 @@ fn entry_paths_are_normalized() {
     let cases: [TestCase<'_>; 3] = [
         (&[("G\\a", b"x"), (METADATA, listed)], &[]),
         (&[("./G/a", b"x"), ("./.metadata.yml", listed)], &[]),
-        // The directory of an unpacked export, repacked.
+        // An export that was unpacked, then zipped again with its top-level directory.
         (&repacked, &["export/.DS_Store", "__MACOSX/export/._G"]),
     ];
     for (entries, others) in cases {

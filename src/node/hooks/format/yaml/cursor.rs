@@ -98,7 +98,6 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Whether the cursor is at a document marker (`---` or `...`) that starts a line.
     pub fn is_at_marker(&self, marker: &str) -> bool {
         self.column == 0 && self.rest().starts_with(marker) && is_separator(self.peek_at(3))
     }
