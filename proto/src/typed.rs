@@ -20,7 +20,7 @@ pub struct WriteCount {
     pub writes: Vec<()>,
 }
 
-/// Decodes a `SaveChangeRequest` only to count its elements.
+/// A partial view of `SaveChangeRequest`, decoded only to count its writes and plan entries.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct DraftSize {
     #[prost(string, tag = "1")]
@@ -39,15 +39,14 @@ pub struct PlanSize {
     pub services: Vec<()>,
 }
 
-/// Whether a message and its direct children have more than `max` fields in total. Stops reading at
-/// the limit, and does not allocate.
+/// Whether a message and its direct children exceed `max` fields. Stops early and never allocates.
 pub fn has_more_fields_than(message: &[u8], max: usize) -> bool {
     let with_children = |child| std::iter::once(child).chain(field_values(child));
     field_values(message).flat_map(with_children).nth(max).is_some()
 }
 
-/// The fields of a message, up to the first malformed one. Each item is the value of a
-/// length-delimited field, or empty.
+/// Iterates over a protobuf message's fields, up to the first malformed one. Yields the value of
+/// each length-delimited field, and an empty slice for any other field.
 fn field_values(mut message: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (tag, wire_type) = decode_key(&mut message).ok()?;

@@ -61,8 +61,7 @@ fn check_payload(bytes: &[u8]) {
     judge::assert_matches_prost(bytes);
 }
 
-/// Checks that an accepted body is valid JSON with the same values in serde_json, and that a body
-/// that is valid JSON is not rejected as malformed.
+/// Checks that the parser agrees with serde_json on which bodies are JSON, and on their values.
 fn assert_json_invariants(body: &[u8]) {
     let tree = serde_json::from_slice::<Value>(body);
     for kind in Kind::ALL {
@@ -102,12 +101,12 @@ fn assert_http_parser_invariants(body: &[u8]) {
     }
 }
 
-/// Whether valid JSON was rejected as a non-object, the only error of a request without fields.
+/// Whether valid JSON was rejected for not being an object. A fieldless request has no other error.
 fn is_non_object_error(error: &ParseError, tree: &Value) -> bool {
     !tree.is_object() && !tree.is_null() && error.reason() == "an object was expected"
 }
 
-/// Like Jackson and our parser, allows trailing bytes, a byte order mark and huge numbers.
+/// Like Jackson and our parser, this check allows trailing bytes, a BOM and huge numbers.
 fn assert_starts_with_json(body: &[u8]) {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     let mut reader = serde_json::Deserializer::from_slice(body);

@@ -209,7 +209,7 @@ impl HomeState {
             subscription::Stage::Requested => PushStage::Requested,
             subscription::Stage::Idle if record.number == 0 => PushStage::Responded,
             subscription::Stage::Idle => PushStage::Settled,
-            // While a newer state is held back, `due_ms` is the coalescing timeout, not the ack's.
+            // If a newer push is held back, `due_ms` is the coalescing timeout, not the ack's.
             subscription::Stage::InFlight => PushStage::Waiting { until_ms: due_ms },
             subscription::Stage::Delayed => PushStage::Scheduled { at_ms: due_ms },
             subscription::Stage::Withheld => PushStage::Withheld,
@@ -305,7 +305,7 @@ impl OwnerState {
             if let Some(service) =
                 self.services().at(slot).filter(|service| filter.matches_name(service))
             {
-                // Charge one visit per eight instances scanned, so a huge service ends the page.
+                // Every eight instances scanned cost one visit, so a huge service ends the page.
                 let counted =
                     service.cached_counts().map_or_else(|| service.counts().instances, |_| 0);
                 visits = visits.saturating_sub(counted as usize / 8);
@@ -335,7 +335,7 @@ impl OwnerState {
         while slot < end && visits > 0 {
             visits -= 1;
             if let Some(service) = self.services().at(slot).filter(is_match) {
-                // Skip the instances already returned. Eight of them count as one visited record.
+                // Skip the instances that earlier pages returned; every eight cost one visit.
                 visits = visits.saturating_sub(skipped as usize / 8);
                 let hosts = service.hosts().skip(skipped as usize).take(remaining);
                 let hosts: Vec<Host> = hosts.map(|host| host.into_owned()).collect();
@@ -345,7 +345,7 @@ impl OwnerState {
                     rows.push((service.key.clone(), hosts));
                 }
                 if remaining == 0 {
-                    // The service may have more instances.
+                    // The page is full, so the next one resumes within this service.
                     return InspectionReply::Instances { rows, next: Some((slot, skipped)) };
                 }
             }
@@ -363,7 +363,7 @@ impl OwnerState {
 }
 
 impl RowFilter {
-    /// Whether a service's name passes the filter. An empty filter avoids dereferencing the name.
+    /// Whether a service's name passes the filter. An empty filter does not read the name at all.
     fn matches_name(&self, service: &Service) -> bool {
         self.namespace.as_deref().is_none_or(|namespace| service.key.namespace() == namespace)
             && (self.text.is_empty() || service.key.grouped().contains(&self.text))

@@ -1,8 +1,8 @@
-//! Reads and writes resources of any type.
+//! Reads and writes AI resources of any type.
 //!
-//! A write has three steps: store the content as a new blob, commit by a CAS on the record, and
-//! update the configs in Nacos' layout. Readers use only the record and its blobs, so they see a
-//! version completely or not at all. The README has the details.
+//! A write has three steps: store the content as a new blob, commit by a CAS on the resource's
+//! record, and update its Nacos-format configs. Readers use only the record and its blobs, so they
+//! see a version completely or not at all. The README has the details.
 
 mod addresses;
 mod blob;
@@ -30,17 +30,17 @@ use std::rc::Rc;
 
 const NAME_CHARS_MAX: usize = 256;
 
-/// Memory of a parsed record and its copies, as a multiple of its JSON.
+/// Memory used by a parsed record and its copies, as a multiple of its JSON size.
 const RECORD_EXPANSION: usize = 16;
 
 const RECORDS_PER_STEP: usize = 32;
 
-/// The type-specific parts of the resource lifecycle.
+/// The behaviour that differs between the types of AI resource.
 pub trait ResourceType: 'static {
     /// A version's content. Its JSON must be deterministic, since its digest identifies a retry.
     type Content: Serialize + DeserializeOwned + Send + 'static;
 
-    /// The prefix of the data IDs of this type's records.
+    /// The data ID prefix of the configs that store this resource type's records.
     const KIND: &'static str;
     const PATH: &'static str;
     const NAME_FIELD: &'static str;
@@ -48,18 +48,18 @@ pub trait ResourceType: 'static {
     /// True if clients register in services named after the resource. Those services outlive the
     /// resource, so the tombstone of a private one keeps its scope, owner and name.
     const HAS_ENDPOINTS: bool = false;
-    /// True if contents can be megabytes in size and are typed structures rather than JSON trees.
+    /// True if a version's content can be megabytes and is a typed struct rather than a JSON tree.
     const IS_LARGE: bool = false;
 
-    /// The configs of a published version in Nacos' layout. Their keys may depend only on the
-    /// name, [`Record::extra`], the version and its content.
+    /// Builds the Nacos-format configs of a published version. Their keys may depend only on the
+    /// resource's name, [`Record::extra`], the version and its content.
     fn version_files(
         record: &Record,
         version: &Version,
         content: &Self::Content,
     ) -> Result<Vec<ConfigFile>>;
 
-    /// The service that holds a published version's fixed address, in the record's namespace.
+    /// Returns the service, in the record's namespace, whose instance is a version's fixed address.
     fn version_service(_: &Record, _: &Version, _: &Self::Content) -> Option<FixedAddressService> {
         None
     }
@@ -89,12 +89,11 @@ pub trait ResourceType: 'static {
         Ok(BTreeSet::new())
     }
 
-    /// The keys of the configs that [`ResourceType::foreign_content`] reads.
     fn foreign_keys(_: &Store, _: &Record, _: &Version) -> Result<Vec<Key>> {
         Ok(Vec::new())
     }
 
-    /// Builds a record from the configs in Nacos' layout. `_known` is the stored record, if any.
+    /// Builds a record from Nacos-format configs. `_known` is nacre's stored record, if any.
     fn foreign_record(
         _store: &Store,
         _namespace: &str,
@@ -119,7 +118,7 @@ pub trait ResourceType: 'static {
     }
 }
 
-/// A record with the MD5 of its config, for CAS. The MD5 is `None` if the record is not stored.
+/// A record and the MD5 of the config that stores it, for CAS; `None` if it is not stored yet.
 struct Snapshot {
     record: Record,
     md5: Option<String>,
@@ -170,7 +169,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         let (mut records, foreign) = (BTreeMap::new(), T::foreign_names(store, namespace)?);
         let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
         for (index, key) in keys.iter().enumerate() {
-            // Skip tombstones, because looking each one up would scan all configs in Nacos' layout.
+            // Skip deleted records: merging each one would scan all Nacos-format configs.
             if let Some(Snapshot { record, .. }) =
                 ignore_if_damaged(self.read_stored_record(key))?.flatten()
                 && !record.is_absent()
@@ -191,7 +190,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         Ok(records)
     }
 
-    /// The visible resources, sorted by name.
+    /// Returns the resources that the caller may see, sorted by name.
     pub async fn list(&self) -> Result<Vec<Record>> {
         let records = self.all_records().await?;
         let is_all_allowed = self.is_allowed("").await?;
@@ -245,7 +244,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         cache::get_or_compute(key, Box::pin(compute_entry)).await
     }
 
-    /// The current state of a resource; a record without versions if it does not exist.
+    /// Loads a resource's current record; if it does not exist, the record has no versions.
     fn load(&self, name: &str) -> Result<Snapshot> {
         let Snapshot { record, md5 } =
             self.read_stored_record(&record_key::<T>(name))?.unwrap_or_else(|| {
@@ -268,7 +267,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         Ok(Some(Snapshot { record, md5: Some(stored.md5) }))
     }
 
-    /// Whether this node has the record, but not yet the index that was written with it.
+    /// Whether this node has received `record`, but not yet the index configs written with it.
     fn is_index_stale(&self, foreign: &Record, record: &Record) -> bool {
         let modified_ms = |key: &Key| self.cx.store().modified_ms(&record.namespace, key);
         self.cx.store().may_lag() && {
@@ -278,9 +277,9 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         }
     }
 
-    /// Adds the versions that another program has written in Nacos' layout.
+    /// Adds to `record` the versions that another program has written as Nacos-format configs.
     fn merge_foreign(&self, mut record: Record) -> Result<Record> {
-        // Skip the merge while work is pending: Nacos' layout may still list deleted versions.
+        // Skip this during an unfinished write: Nacos' configs may still list deleted versions.
         if record.pending.is_some() {
             return Ok(record);
         }
@@ -310,7 +309,6 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 }
 
-/// Every `RECORDS_PER_STEP` iterations, yields to other requests and checks the memory limit.
 async fn yield_periodically(index: usize) -> Result<()> {
     if (index + 1).is_multiple_of(RECORDS_PER_STEP) {
         nacre_runtime::executor::sleep(std::time::Duration::from_micros(100)).await;
@@ -319,7 +317,7 @@ async fn yield_periodically(index: usize) -> Result<()> {
     Ok(())
 }
 
-/// Maps errors from damaged data to `None`, and propagates retryable errors.
+/// Turns an error caused by damaged data into `Ok(None)`; propagates retryable errors.
 fn ignore_if_damaged<T>(result: Result<T>) -> Result<Option<T>> {
     match result {
         Err(error) if error.is_busy() => Err(error),

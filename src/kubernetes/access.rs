@@ -16,7 +16,7 @@ pub struct ApiAccess {
     kubeconfig: Option<PathBuf>,
 }
 
-/// The connection settings are invalid or unsupported. No message contains a credential.
+/// The connection settings are invalid or unsupported. Error messages never contain credentials.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessError {
     #[error("not running in a pod: KUBERNETES_SERVICE_HOST is not set")]
@@ -43,12 +43,12 @@ impl From<KubeconfigError> for AccessError {
             // The parser's error quotes its input, which may include a private key.
             return Self::Kubeconfig("certificate-authority: malformed PEM".to_owned());
         }
-        // Keep only the first line: the others quote the file, which may contain credentials.
+        // Keep only the error's first line: the rest quotes the file, which may hold credentials.
         Self::Kubeconfig(error.to_string().lines().next().unwrap_or_default().to_owned())
     }
 }
 
-/// The cluster and the user of the current context.
+/// The cluster and the user of the kubeconfig's current context.
 struct KubeContext {
     server: String,
     proxy: Option<http::Uri>,
@@ -68,8 +68,7 @@ impl ApiAccess {
         Ok(Self { server: format!("https://{host}:{port}"), kubeconfig: None })
     }
 
-    /// Uses the current context of a kubeconfig. The files that it refers to are read on
-    /// connecting.
+    /// Uses a kubeconfig's current context. Files that it refers to are read when connecting.
     pub fn from_kubeconfig(path: &Path) -> Result<Self, AccessError> {
         let server = KubeContext::from_current_context(Kubeconfig::read_from(path)?)?.server;
         Ok(Self { server, kubeconfig: Some(path.to_owned()) })
@@ -137,7 +136,7 @@ impl KubeContext {
         let mut config = Config::try_from(file)?;
         // Use only the kubeconfig's proxy; ignore HTTPS_PROXY and NO_PROXY.
         config.proxy_url = self.proxy;
-        // kubectl treats empty values as absent, and API servers have no basic authentication.
+        // Treat empty values as absent, like kubectl. Drop basic auth, which API servers lack.
         let user = &mut config.auth_info;
         let optional = [&mut user.impersonate, &mut user.impersonate_uid, &mut user.token_file];
         for value in optional.into_iter().chain([&mut config.tls_server_name]) {

@@ -25,27 +25,25 @@ pub const CALLS_MAX: usize = 128;
 /// Maximum services reconciled before watch events are read again.
 pub const BATCH_SERVICES_MAX: usize = 1_024;
 
-/// Maximum consecutive steps for one service: create, configure, register instances, verify.
+/// Maximum consecutive steps (create, configure, register, verify) to reconcile one service.
 pub const STEPS_MAX: usize = 8;
 
 pub const IDLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 
-/// Minimum interval between scans for changes of exported services. Scans take at most
-/// 1/[`SCAN_SHARE`] of the time.
+/// Minimum interval between scans of exported services, which take ≤ 1/[`SCAN_SHARE`] of the time.
 pub const SCAN_INTERVAL: Duration = Duration::from_millis(250);
 pub const SCAN_SHARE: u64 = 20;
 
-/// Interval of scanning for changes of configs that belong to Kubernetes objects.
 pub const CONFIG_SCAN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Maximum deletions per minute without confirmation. Applies separately to the
 /// keys of each `DynamicConfiguration`, to imported services and to published Services.
 pub const DELETIONS_MAX: usize = 10;
 
-/// Maximum tombstones per baseline. A restore can revive a deleted key whose tombstone is gone.
+/// Maximum deleted keys remembered per sync baseline. A restore can revive any that are forgotten.
 pub const TOMBSTONES_MAX: usize = 2_048;
 
-/// Maximum uncompressed size of a baseline. The 1 MiB limit of its Secret is reached first.
+/// Maximum uncompressed size of a sync baseline. Its Secret's 1 MiB limit is reached first.
 pub const BASELINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// How many recent history rows of a config are searched for a deletion or a replaced value.
@@ -62,7 +60,7 @@ pub const STATUS_ENTRY_BYTES: usize = 160;
 /// Maximum objects per job that get their own metric series. The total still counts all objects.
 pub const PROBLEM_SERIES_MAX: usize = 100;
 
-/// Interval of checking whether imported services were changed in nacre, in milliseconds.
+/// How often imported services are checked for changes made in nacre, in milliseconds.
 pub const DRIFT_CHECK_MS: u64 = 1_000;
 
 /// Maximum objects listed by name in an alert; the rest are only counted.

@@ -1,6 +1,5 @@
-//! Client for the key service, using the Kubernetes KMS v2 plugin protocol: gRPC over a Unix
-//! socket. HashiCorp Vault and cloud providers offer such plugins. Calls are rare, so each uses its
-//! own connection.
+//! KMS client that uses the Kubernetes KMS v2 plugin protocol (gRPC over a Unix socket), which
+//! Vault and cloud providers support. Calls are rare, so each uses its own connection.
 
 use bytes::Bytes;
 use nacre_proto::services::Message;
@@ -46,7 +45,7 @@ impl Kms {
         &self.socket
     }
 
-    /// The id of the current encryption key. Fails if the service is unreachable or unhealthy.
+    /// Returns the ID of the KMS's current key. Fails if the KMS is unreachable or unhealthy.
     pub fn key_id(&self) -> io::Result<String> {
         let status: StatusResponse = self.call(STATUS, &StatusRequest {})?;
         match (&*status.healthz, &*status.key_id) {
@@ -56,19 +55,17 @@ impl Kms {
         }
     }
 
-    /// Generates a data key, and encrypts it with this service.
     pub fn create_key(&self) -> io::Result<DataKeyStore> {
         let key = DataKey::random()?;
         Ok(DataKeyStore { envelope: self.encrypt(&key)?, key: Arc::new(key) })
     }
 
-    /// Decrypts an envelope's data key. Fails if the service is unreachable or lacks the key.
+    /// Decrypts an envelope's data key. Fails if the KMS is unreachable or lacks the wrapping key.
     pub fn unwrap_key(&self, envelope: Envelope) -> io::Result<DataKeyStore> {
         let key = Arc::new(self.decrypt(&envelope)?);
         Ok(DataKeyStore { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })
     }
 
-    /// Encrypts a data key again, with the service's current key.
     pub fn rewrap_key(&self, old: &DataKeyStore) -> io::Result<DataKeyStore> {
         Ok(DataKeyStore { key: old.key.clone(), envelope: self.encrypt(&old.key)? })
     }
@@ -109,7 +106,7 @@ impl Kms {
     ) -> io::Result<T> {
         let request = request.encode_to_vec();
         let exchange = || panic::isolate("kms", || self.call_blocking(path, &request));
-        // The calling thread may already run an executor, and executors cannot be nested.
+        // Use a new thread: the caller may already run an executor, and executors cannot be nested.
         let response = thread::scope(|scope| {
             let worker = thread::Builder::new().name("kms".to_owned());
             let result = worker.spawn_scoped(scope, exchange)?.join().expect("panics are isolated");
@@ -144,7 +141,7 @@ impl Kms {
     fn connect(&self) -> io::Result<UnixStream> {
         let socket =
             socket_with(AddressFamily::UNIX, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
-        // Bounds `connect`, which blocks while the service's backlog is full.
+        // The send timeout also bounds `connect`, which blocks while the KMS's backlog is full.
         set_socket_timeout(&socket, Timeout::Send, Some(TIMEOUT))?;
         connect(&socket, &SocketAddrUnix::new(&self.socket)?)?;
         let stream = UnixStream::from(socket);
@@ -160,7 +157,7 @@ pub fn open_files(directory: Directory) -> io::Result<Arc<dyn StoreFiles>> {
     Ok(sealed::files(directory, key.as_ref()))
 }
 
-/// A random id that identifies a call in the service's logs.
+/// Returns a random ID that identifies a call in the KMS's logs.
 fn new_request_id() -> io::Result<String> {
     use ring::rand::{SecureRandom, SystemRandom};
     let mut bytes = [0; 16];

@@ -7,7 +7,7 @@ use std::ops::Range;
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum MergeChunk {
-    /// Lines that at most one side has changed, or both identically.
+    /// Lines that at most one side has changed, or that both have changed identically.
     Merged {
         text: String,
     },
@@ -19,7 +19,7 @@ pub enum MergeChunk {
 
 struct MergeSide<'a> {
     lines: Vec<&'a str>,
-    /// The edits that were not merged yet, last first.
+    /// The edits that have not been merged yet, in reverse order.
     edits: Vec<Edit>,
     /// Where the last merged edit ends, in the base and in `lines`.
     merged: (usize, usize),
@@ -41,13 +41,13 @@ impl<'a> MergeSide<'a> {
         Some(Self { lines, edits, merged: (0, 0) })
     }
 
-    /// Maps a line index of the base to this side. It must not precede the last merged edit's end.
+    /// Maps a base line index, at or after the last merged edit's end, to this side's line index.
     fn map_base_line(&self, base: usize) -> usize {
         base - self.merged.0 + self.merged.1
     }
 
-    /// Adds this side's next edit to `region` if they overlap or touch. Lines edited in place are
-    /// independent of each other, so a conflict does not extend to neighbouring settings.
+    /// Adds this side's next edit to `region` if they overlap or touch. Adjacent one-for-one line
+    /// edits stay separate, so that a conflict does not spread to neighbouring settings.
     fn extend_region(&mut self, region: &mut Region) -> bool {
         let Some(next) = self.edits.last() else { return false };
         let is_in_place = region.is_in_place && next.old.len() == next.new.len();
@@ -62,17 +62,17 @@ impl<'a> MergeSide<'a> {
     }
 }
 
-/// Lines of the base whose edits are merged together.
+/// A range of base lines whose edits from both sides are merged as one unit.
 struct Region {
     base: Range<usize>,
     is_in_place: bool,
 }
 
-/// The chunks of the merged text, in order. `None` if a diff reaches its work limit, because a
-/// conflict would then hide unrelated edits.
+/// Merges `mine` and `theirs` into ordered chunks. Returns `None` if a diff reaches its work limit,
+/// because a conflict would then hide unrelated edits.
 ///
-/// `replaced` are the server's versions between `base` and `theirs`. Lines that one of them changed
-/// and `theirs` restored count as changed, so that `mine` cannot undo a rollback.
+/// `replaced` lists the server's versions between `base` and `theirs`. Lines that one of them
+/// changed and `theirs` restored count as changed, so that `mine` cannot undo a rollback.
 pub fn merge_chunks(
     base: &str,
     mine: &str,
@@ -80,7 +80,7 @@ pub fn merge_chunks(
     replaced: &[String],
 ) -> Option<Vec<MergeChunk>> {
     let base = diff::lines(base);
-    // Odd positions are lines, and even ones the gaps between them.
+    // Map line `i` to position `2i + 1`; even positions are the gaps between lines.
     let positions = |lines: &Range<usize>| match lines.is_empty() {
         true => 2 * lines.start..=2 * lines.start,
         false => 2 * lines.start + 1..=2 * lines.end - 1,
@@ -89,7 +89,7 @@ pub fn merge_chunks(
     for version in replaced {
         for Edit { old, new } in diff::diff(&base, &diff::lines(version)).edits {
             was_changed[positions(&old)].fill(true);
-            // Another diff may place the added or removed lines at either end.
+            // Mark both adjacent gaps: another diff may place the size change at either end.
             if old.len() != new.len() {
                 (was_changed[2 * old.start], was_changed[2 * old.end]) = (true, true);
             }
@@ -119,7 +119,6 @@ pub fn merge_chunks(
     Some(chunks)
 }
 
-/// Adds a chunk, or extends the last one if it is of the same kind.
 fn push_chunk(chunks: &mut Vec<MergeChunk>, chunk: MergeChunk) {
     match (chunks.last_mut(), chunk) {
         (_, MergeChunk::Merged { text }) if text.is_empty() => {}

@@ -134,7 +134,7 @@ fn show_change(session: &Session, id: u64) -> Result<(), Error> {
     })
 }
 
-/// The unified diff of one item, followed by its modified attributes.
+/// Returns the unified diff of one item of a change, followed by its modified attributes.
 fn item_diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<String, Error> {
     let (id, group, data_id) = (id.to_string(), cell(&item["groupName"]), cell(&item["dataId"]));
     let namespace = &*session.namespace;
@@ -161,8 +161,7 @@ fn item_diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result
     Ok(text)
 }
 
-/// Creates a draft change, or reuses an identical one from an earlier run. Publishes it unless
-/// `--propose` is set.
+/// Creates a draft change or reuses an identical one, and publishes it unless `--propose` is set.
 pub fn submit_change(
     session: &Session,
     source: &str,

@@ -105,7 +105,7 @@ impl Client {
         Ok(Self { nodes, current: 0.into(), cluster_id, lacks_administrator })
     }
 
-    /// Whether a node has been reached and has accepted the password, if there is one.
+    /// Whether any node has been reached and, if a password is set, has accepted it.
     pub fn is_connected(&self) -> bool {
         self.nodes.iter().any(|node| node.is_connected.load(Ordering::Relaxed))
     }
@@ -208,7 +208,6 @@ impl Client {
         parse_response(path, self.call(|http| http.json(Method::Get, path, pairs, &[]))?)
     }
 
-    /// Like [`Client::get`]; `None` if the resource does not exist.
     pub fn get_optional<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -220,7 +219,7 @@ impl Client {
         }
     }
 
-    /// Like [`Client::get`]; `None` if the server is too old to have the route.
+    /// Like [`Client::get`], but returns `None` if the server is too old to have the route.
     pub fn get_if_supported<T: DeserializeOwned>(
         &self,
         path: &str,

@@ -15,7 +15,7 @@ pub const VALUE_BYTES_MAX: usize = 64 * 1024;
 
 const OPEN: &str = "${";
 
-/// Resolves all placeholders of `text`. `find` returns the raw value of a name.
+/// Resolves all placeholders in `text`. `find` returns the unresolved value of a name.
 pub fn resolve(text: &str, find: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     expand(text, find, 0)
 }
@@ -77,7 +77,7 @@ fn expand_placeholder(
     }
 }
 
-/// Splits a placeholder into name and default, at the first colon outside of nested placeholders.
+/// Splits a placeholder at the first colon that is not inside a nested placeholder.
 fn split_name_and_default(inside: &str) -> (&str, Option<&str>) {
     let ends = closing_braces(inside);
     let (mut at, mut before) = (0, 0);
@@ -94,7 +94,7 @@ fn split_name_and_default(inside: &str) -> (&str, Option<&str>) {
     (inside, None)
 }
 
-/// Maps the start position of each complete placeholder to that of its closing brace.
+/// Maps the start offset of each complete placeholder to the offset of its closing brace.
 fn closing_braces(text: &str) -> HashMap<usize, usize> {
     let bytes = text.as_bytes();
     let (mut open, mut ends) = (Vec::new(), HashMap::new());

@@ -42,7 +42,6 @@ pub struct DatabaseCounters {
     pub connections_lost: Cell<u64>,
 }
 
-/// The connection state and the problems found in the data, for display to operators.
 #[derive(Debug)]
 pub struct Status {
     health: Health,
@@ -62,7 +61,7 @@ impl fmt::Display for Status {
 pub struct Database {
     channels: DatabaseChannels,
     wake_fd: Pollable<OwnedFd>,
-    /// The state served to readers, except for the parts in the Raft log.
+    /// The in-memory copy of the database's data. It excludes data that is kept in the Raft log.
     state: RefCell<ReplicatedState>,
     /// Called with the changed configs, before the writer gets its reply.
     on_changes: Box<dyn Fn(Arc<[ConfigChange]>)>,
@@ -254,7 +253,7 @@ impl Database {
         self.problems.borrow().count
     }
 
-    /// Waits for the initial load. Returns false if the node stops first.
+    /// Waits for the initial load of the database. Returns false if the node stops first.
     pub async fn wait_until_loaded(&self, timeout: Duration) -> Result<bool, ReadyError> {
         let decided = poll_fn(|cx| {
             if self.is_loaded.get() {
@@ -347,7 +346,7 @@ impl Database {
         }
     }
 
-    /// Sends a job to the thread; returns the callback if the queue is full.
+    /// Sends a job to the database thread. Returns `pending` if the queue is full.
     fn submit(&self, job: impl FnOnce(u64) -> Job, pending: PendingJob) -> Result<(), PendingJob> {
         if self.pending.borrow().len() >= JOBS_MAX {
             return Err(pending);

@@ -8,15 +8,14 @@ pub const SERVICES_PER_CORE_MAX: usize = nacre_node::reactor::limits::PROXIED_SE
 /// Maximum resources of all types per stream. Beyond it, the stream ends with RESOURCE_EXHAUSTED.
 pub const RESOURCES_PER_STREAM_MAX: usize = 65_536;
 
-/// Maximum resource types per stream; istiod requests about forty. A stream that exceeds it ends
-/// with RESOURCE_EXHAUSTED.
+/// Maximum resource types per stream (istiod uses about 40). More cause RESOURCE_EXHAUSTED.
 pub const TYPES_PER_STREAM_MAX: usize = 128;
 
 /// Bytes of resources after which a response is split, if the protocol allows that. Many gRPC
 /// clients reject messages above 4 MiB.
 pub const RESPONSE_BYTES: usize = 1 << 20;
 
-/// After listing all services, a core pauses this many times as long as the listing took.
+/// After listing all services, a core pauses for the listing's duration times this factor.
 pub const SCAN_TIME_DIVISOR: u32 = 50;
 
 /// Number of service list changes retained. A stream that missed more rereads the whole list.
@@ -25,15 +24,13 @@ pub const LIST_CHANGES_MAX: usize = 4_096;
 /// Delay before retrying a call that an overloaded shard rejected.
 pub const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// How often authenticated streams check whether their permissions have changed.
 pub const PERMISSION_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Maximum time that clusters are withheld from a reconnecting state-of-the-world proxy while
-/// waiting for its endpoints request, which reveals the cluster names that it uses.
+/// Maximum time that Envoy clusters are withheld from a reconnecting state-of-the-world proxy. Its
+/// endpoints request is awaited first, because it reveals the cluster names that the proxy uses.
 pub const RECONNECT_GRACE: Duration = Duration::from_secs(1);
 
-/// How often configs are scanned for route rules.
 pub const RULES_SCAN_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Interval at which each core checks whether an isolation affects its streams.
+/// How often each core checks whether the node is partitioned, which affects its xDS streams.
 pub const ISOLATION_CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -22,7 +22,8 @@ fn next_push(grpc: &Grpc) -> Value {
     serde_json::from_slice(&grpc.client.next_push(WAIT).expect("a push").body).expect("JSON")
 }
 
-/// Toggles the scope and checks the pushed lists. As in the Go SDK, revisions must increase.
+/// Switches the MCP server between private and public, and checks the pushed instance lists. As in
+/// the Go SDK, their revisions must increase.
 fn assert_pushes_follow_scope(set_scope: impl Fn(&str), next: impl Fn() -> Value) {
     let mut revision = None;
     for (scope, expected) in [("PUBLIC", 1), ("PRIVATE", 0), ("PUBLIC", 1)] {

@@ -124,7 +124,6 @@ fn provider_service() -> ServiceName {
     ServiceName::public("kept")
 }
 
-/// Repeatedly replaces a shared value by compare-and-swap, each time through a random node.
 fn run_writer(work: &Workload, writer: u64) -> Vec<CasAttempt> {
     let mut random = Random::new(writer);
     let mut swaps = Vec::new();

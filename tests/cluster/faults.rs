@@ -12,7 +12,6 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const DEFAULT_FAULTS: u64 = 6;
-/// The longest time that a node is down or frozen.
 const DOWN_MS_MAX: u64 = 2_000;
 
 fn send_signal(node: &Server, name: &str) {

@@ -37,8 +37,7 @@ impl Mount {
         })
     }
 
-    /// Mounts an ext4 image whose blocks can be made to fail: the image is on a tmpfs with barely
-    /// more space than it needs.
+    /// Mounts an ext4 image on a barely larger tmpfs, so that its blocks can be made to fail.
     pub fn thin(bytes: u64) -> Option<Self> {
         Self::new(|data| {
             let below = backing_dir(data);
@@ -87,8 +86,8 @@ impl Mount {
         assert!(fs::write(self.data_dir().join("probe"), "x").is_err(), "still writable");
     }
 
-    /// Punches out the blocks after the last nonzero byte of a file on a [`Mount::thin`]: writing
-    /// them fails until [`Mount::restore_blocks`].
+    /// Makes writes to the zero-filled tail of a file fail until [`Mount::restore_blocks`], by
+    /// punching its blocks out of the disk image. Requires a [`Mount::thin`].
     pub fn fail_blocks_after(&self, name: &str) {
         let path = self.data_dir().join(name);
         let bytes = fs::read(&path).expect("read a file");
@@ -130,7 +129,6 @@ impl Mount {
         after.expect("mount the copy")
     }
 
-    /// Repairs the disk as an operator would: unmount, e2fsck, mount.
     pub fn repair_disk(&self) {
         // Retry: an io_uring briefly outlives its process and keeps the admin socket open.
         until("the disk unmounts", || run(Command::new("umount").arg(self.data_dir())).is_ok());

@@ -49,7 +49,7 @@ fn restart_does_not_trust_page_cache_after_failed_fsync() {
     let settings = ["-D", "nacre.store.reserve-bytes=1000000"];
     let mut server = Server::start_in(mount.home(), &settings, &[]);
     let client = connect(server.grpc_address()).expect("connect");
-    // Small contents, so that the next write goes to the blocks that will fail.
+    // Publish small configs, so that the next write goes to the disk blocks that will fail.
     let mut published = PublishedConfigs::with_size(1_000);
     for _ in 0..5 {
         assert_eq!(published.publish_next(&client), Outcome::Done);

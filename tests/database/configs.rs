@@ -1,4 +1,4 @@
-//! Configs, written by the node or by another server.
+//! Tests of configs in an external database, written by this node or by another server.
 
 use crate::database::nacos;
 use crate::database::support::*;
@@ -58,7 +58,7 @@ pub fn external_changes_arrive_within_a_second(engine: &mut DatabaseServer) {
         nacos::delete_config(engine, "public", &name);
         waits.push(wait_for_content(&node, &name, None));
     }
-    // Manual SQL edits, without a history row.
+    // Simulate manual SQL edits, which add no history row.
     engine.sql("UPDATE config_info SET content = 'by hand', md5 = 'x' WHERE data_id = 'old'");
     waits.push(wait_for_content(&node, "old", Some("by hand")));
     engine.sql("DELETE FROM config_info WHERE data_id = 'old'");
@@ -212,7 +212,6 @@ pub fn history_is_read_from_the_database(engine: &mut DatabaseServer) {
     let target = format!("/nacos/v1/cs/history?dataId=c&group=g&nid={nid}");
     let row = call(&node, "GET", &target, "").json();
     assert_eq!(row["content"], "two", "expected the replaced content: {row}");
-    // Roll back by publishing the old content again.
     publish_ok(&node, "c", row["content"].as_str().expect("a content"));
     assert_eq!(read_config(&node, "c").as_deref(), Some("two"));
 }
@@ -301,7 +300,6 @@ pub fn servers_whose_clocks_differ_see_each_others_changes(engine: &mut Database
             ),
         );
         wait_for_content(&both, &name, Some("theirs"));
-        // A newly started node serves the same content.
         let other = start_node(engine, &[]);
         assert_eq!(read_config(&other, &name).as_deref(), Some("theirs"));
         publish_ok(&both, &name, "ours again");

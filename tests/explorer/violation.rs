@@ -1,4 +1,4 @@
-//! The invariants, and the report that one is violated.
+//! The invariants that the explorer checks, and the type that reports a violation.
 
 use std::fmt;
 
@@ -6,27 +6,27 @@ use std::fmt;
 pub enum Invariant {
     /// All members agree on one history of writes and one membership.
     OneHistory,
-    /// Replication makes progress on any usable link.
+    /// Replication makes progress over any usable network link.
     Progress,
     /// A healthy majority accepts writes, and completes every operation.
     Availability,
-    /// A live provider never disappears.
+    /// The instance of a running, registered client never disappears from the lists.
     LiveProviders,
     /// Grants of a lock never overlap, and their fencing tokens strictly increase.
     MutualExclusion,
     /// Readiness and `nacre status` are accurate.
     HealthSignals,
-    /// Mixed versions cannot diverge.
+    /// Nodes that run different releases never diverge.
     Versions,
     /// An instance that an operator has disabled stays disabled while its provider is connected.
     Overrides,
     /// No listener returns to older content, and `lastRefTime` never decreases.
     NoRollback,
-    /// A node with incomplete lists is not ready while a complete node exists.
+    /// A node with incomplete instance lists is not ready while another node's lists are complete.
     ReadyMeansCorrect,
     /// A majority whose members reach each other accepts writes within 10 s.
     MajorityWrites,
-    /// On a node with a quorum, a dead HTTP provider turns unhealthy on time.
+    /// On a node with a quorum, an HTTP client's instance turns unhealthy on time after it dies.
     DeadProviders,
     /// A node accepts valid tokens once its clock has been corrected.
     CorrectedClock,

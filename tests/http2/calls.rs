@@ -268,7 +268,6 @@ fn invalid_message_framing_returns_internal() {
             (1, 0)
         );
         assert!(wire.take_events().is_empty());
-        // Send the same body again, one byte per frame.
         wire.send(call_headers(3, "/unary"));
         for byte in body {
             wire.send(frame(DATA, 0, 3, &[*byte]));

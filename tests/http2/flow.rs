@@ -269,7 +269,7 @@ fn cancelling_a_queued_response_stops_the_stall_timer() {
     wire.check_timeouts().unwrap();
 }
 
-/// gRPC clients estimate the bandwidth with PINGs while they receive.
+/// gRPC clients send PINGs during downloads to estimate the bandwidth.
 #[test]
 fn a_ping_during_a_download_is_acknowledged() {
     let mut wire = TestConnection::new();

@@ -1,4 +1,4 @@
-//! Watches, outages and kubeconfig options.
+//! Tests of the connection to the Kubernetes API: watches, outages and kubeconfig options.
 
 use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
 use crate::kubernetes::incoming::{IMPORT, LIST_COUNT, wait_for_instances};
@@ -122,14 +122,14 @@ fn forbidden_namespace_does_not_block_other_namespaces() {
 fn tls_server_name_and_proxy_url_are_used() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
-    // The certificate does not name this address.
+    // The API server's certificate is not valid for the relay's address.
     let relay = Relay::start("127.0.0.2", kube.api.port, false);
     let server = format!("https://{}", relay.address);
     let proxy = Relay::start("127.0.0.1", kube.api.port, true);
     for cluster in [
         json!({"server": server, "tls-server-name": "kubernetes.default"}),
         json!({"server": server, "tls-server-name": "kubernetes.default", "proxy-url": format!("http://{}", proxy.address)}),
-        // Only the proxy knows the real port.
+        // Only the proxy knows the API server's real port.
         json!({
             "server": format!("https://127.0.0.1:{}", proxy.address.port()),
             "proxy-url": format!("http://{}", proxy.address),

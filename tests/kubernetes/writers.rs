@@ -23,7 +23,6 @@ const ROUNDS: usize = 6;
 
 const SHARED_IDS: [&str; 3] = ["a.txt", "b.txt", "c.txt"];
 
-/// A running `nacre bridge`; killed on drop.
 struct Bridge(Child);
 
 impl Drop for Bridge {
@@ -41,13 +40,11 @@ struct Scenario {
     line_count: u32,
     /// The acknowledged edits of shared configs: store, data ID and line.
     edits: Vec<(Store, &'static str, String)>,
-    /// The contents that were published with an explicit overwrite.
     overwrites: BTreeSet<String>,
     /// For each single-writer config: the writer, the store, and whether it must exist.
     private: BTreeMap<String, (&'static str, Store, bool)>,
     /// Per writer: the shared config that it has read for its next step, and the content it saw.
     last_reads: BTreeMap<&'static str, (&'static str, String)>,
-    /// The files in Git.
     repository: BTreeMap<String, String>,
     prompt_versions: Vec<String>,
 }
@@ -68,7 +65,7 @@ fn concurrent_writers_never_undo_acknowledged_changes() {
             step(&mut run);
         }
     }
-    // Also check before resolving conflicts, which would restore a lost line.
+    // Check for lost lines now too, because resolving the conflicts would restore them.
     run.assert_nothing_lost();
     until("all stores have the same contents", || {
         SHARED_IDS.map(|id| run.merge_versions(id)) == [true; 3]
@@ -134,7 +131,7 @@ impl Scenario {
         bridge
     }
 
-    /// Merges the stores' versions as an operator would. Returns whether they were already equal.
+    /// Merges a config across all stores, as an operator would. Returns true if they were equal.
     fn merge_versions(&self, id: &str) -> bool {
         let contents = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
         let mut seen = BTreeSet::new();
@@ -149,8 +146,7 @@ impl Scenario {
 
     fn assert_nothing_lost(&self) {
         for id in SHARED_IDS {
-            // Read the stores before the history: a line leaves a store only after reaching the
-            // node.
+            // Read the stores before the history: a line reaches the node before a store drops it.
             let current = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
             let versions = self.content_history(id);
             for pair in versions.windows(2).filter(|pair| !self.overwrites.contains(&pair[1])) {

@@ -12,7 +12,7 @@ const INSTANCE_PATH: &str = "/v1/ns/instance";
 
 const HEARTBEAT_PATH: &str = "/v1/ns/instance/beat";
 
-/// Long timeouts, so that an instance outlasts the test without heartbeats.
+/// Metadata with long timeouts, so that an instance outlasts the test without heartbeats.
 const LONG_TTL: (&str, &str) = (
     "metadata",
     r#"{"preserved.heart.beat.timeout":"900000","preserved.ip.delete.timeout":"900000"}"#,
@@ -22,7 +22,7 @@ fn instance_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a s
     [&[("serviceName", "s"), ("ip", "127.0.0.1"), ("port", port)], more].concat()
 }
 
-/// Returns the instance with this port, even if disabled, or null.
+/// Returns the instance with this port, even if it is disabled; null if there is none.
 fn instance(server: &Server, port: u64) -> Value {
     let all = data(server, "/v3/admin/ns/instance/list", &[("serviceName", "s")]);
     all.as_array().into_iter().flatten().find(|it| it["port"] == port).cloned().unwrap_or_default()
@@ -32,7 +32,7 @@ fn is_mirror(listed: &Value) -> bool {
     ["nacre.bridge", "nacos.bridge"].iter().any(|mark| listed["metadata"][mark].is_string())
 }
 
-/// `[is a mirror, enabled, weight]` of the instance with this port.
+/// Returns `[is mirrored by the bridge, enabled, weight]` of the instance with this port.
 fn state(server: &Server, port: u64) -> Value {
     let current = instance(server, port);
     json!([is_mirror(&current), current["enabled"], current["weight"]])
@@ -62,7 +62,7 @@ fn only_operator_overrides_survive_a_client_move() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     put(&old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
-    // Two clients register as disabled (draining). An operator overrides the weight of one.
+    // Two clients register as disabled (draining). An operator overrides one's weight.
     for port in ["2", "3"] {
         post(
             &old,
@@ -107,7 +107,7 @@ fn move_disabled_clients(old: &Server, new: &Server) {
     }
 }
 
-/// Waits until the operator's override applies on both servers, and the drained client is served.
+/// Waits until instance 1 has the operator's override and instance 2 is enabled on both servers.
 fn wait_for_resolved_holds(old: &Server, new: &Server) {
     until("the holds are resolved", || {
         assert!([old, new].iter().all(|it| instance(it, 1)["enabled"] != true), "1 is served");
@@ -153,7 +153,7 @@ fn hold_is_reported_and_kept_if_the_override_may_have_expired() {
     until("the other is reported", || bridge.status()["unsynced_count"] == 1);
     assert!(bridge.log().contains("an operator may have disabled it on the old server"));
     assert_eq!([&old, &new].map(|it| instance(it, 2)["enabled"].take()), [false, false]);
-    // A console sends back all metadata, including the hold.
+    // A console sends back all metadata, including the bridge's keep-disabled marker.
     let metadata = instance(&new, 2)["metadata"].to_string();
     put(
         &new,
@@ -208,8 +208,8 @@ fn a_leftover_override_on_nacos_does_not_undo_an_operators_edit() {
     assert_eq!(state(&new, 1), json!([false, true, 1.0]));
 }
 
-/// Moves a client from the new to the old server while a request of the bridge is in flight.
-/// `trigger` causes that request.
+/// Moves a client from the new to the old server while the bridge's `request` is in flight.
+/// `trigger` makes the bridge send that request.
 fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigger: fn(&Server)) {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
@@ -236,7 +236,7 @@ fn removing_a_mirror_keeps_a_client_that_has_just_registered() {
 
 #[test]
 fn updating_a_mirror_keeps_a_client_that_has_just_registered() {
-    // The mirror has just been registered, so this request precedes its first heartbeat.
+    // The mirrored instance is new, so this POST is sent before the bridge's first heartbeat.
     check_switch_during(Proxy::new, "POST /nacos/v3/client/ns/instance", |new| {
         post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
@@ -247,7 +247,7 @@ fn creating_a_mirror_on_nacos_keeps_a_client_that_has_just_registered() {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = Proxy::as_2_x(&old);
-    // Nacos would replace the client's instance with a registration, but not with a heartbeat.
+    // The bridge creates the mirror by heartbeat, as registering would replace a client's instance.
     let held = proxy.hold_request("PUT /nacos/v1/ns/instance/beat");
     let _bridge = Bridge::spawn(&proxy.address(), &new, &[]);
     let handle = held.recv_timeout(WAIT).expect("the bridge's request");
@@ -278,8 +278,8 @@ fn mirror_that_a_client_may_have_adopted_is_left_to_expire() {
     for port in ["1", "2"] {
         delete(&new, INSTANCE_PATH, &instance_params(port, &[]));
     }
-    // The first client has stopped. The second has moved to the old server, where its heartbeats
-    // renew the mirror.
+    // Client 1 has stopped. Client 2 has moved to the old server, where its heartbeats renew the
+    // bridge's mirrored instance.
     let wait = |what, is_done: &dyn Fn() -> bool| {
         until(what, || {
             put(&old, HEARTBEAT_PATH, &instance_params("2", &[]));
@@ -363,7 +363,7 @@ fn an_unready_node_receives_mirrors_but_its_lists_are_not_used() {
     let proxy = Proxy::new(&old);
     let mut bridge = Bridge::start(&proxy.address(), &new);
     until("there is a mirror", || is_mirror(&instance(&new, 1)));
-    // The node fails its readiness check, and its list lacks an instance.
+    // Make the old server fail its readiness check, then remove an instance from it.
     proxy.replace_in_requests(&[(b"/state/readiness", b"/state/not-ready")]);
     delete(&old, INSTANCE_PATH, &instance_params("1", &[]));
     for port in [2, 3] {
@@ -556,8 +556,7 @@ fn persistent_instances_sync_both_ways() {
     until("the removal is copied", || instance(&old, 2).is_null());
     until("all is in sync", || bridge.status()["configs_differ"] == 0);
 
-    // Without a revision, a removal while the bridge was down may be data loss, so it is a
-    // conflict.
+    // A removal while the bridge was down may be data loss, so it counts as a conflict.
     bridge.kill();
     delete(&old, INSTANCE_PATH, &persistent("1"));
     bridge.start_again();

@@ -58,7 +58,7 @@ fn query_until(mut query: impl FnMut() -> String, holds: impl Fn(&str) -> bool) 
     }
 }
 
-/// Sorts the lines, because the order of records varies.
+/// Returns the lines sorted, because the order of DNS records varies.
 fn sorted_lines(output: &str) -> Vec<&str> {
     let mut lines: Vec<_> = output.lines().collect();
     lines.sort_unstable();

@@ -9,8 +9,7 @@ use nacre_testkit::wait::until;
 
 const TRAEFIK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/traefik");
 
-/// Validation script that blocks on a bad config until the test removes the file `hold`, then
-/// rejects it.
+/// Validation script: on a bad config, it blocks until the file `hold` is removed, then fails.
 const VALIDATE: &str = "grep -q good $NACRE_FILE || \
                         { touch began; while [ -e hold ]; do sleep 0.1; done; false; }";
 
@@ -50,7 +49,7 @@ fn traefik_routes_to_a_group_and_never_loads_a_rejected_config() {
     home.write("hold", "");
     publish("bad");
     until("the validation begins", || home.path("began").exists());
-    // The new route shows that Traefik has read the directory during the validation.
+    // Once Traefik serves the new route, it has reread the directory during the validation.
     let shop = register("shop");
     until("Traefik routes to the new service", || is_routed("/shop/"));
     assert!(is_routed("/good") && !is_routed("/bad"));

@@ -19,11 +19,11 @@ use std::time::{Duration, Instant};
 const REACTION_MAX: Duration = Duration::from_secs(1);
 /// Attacks before memory is measured, so that each core has allocated its receive buffers.
 const WARMUP_ATTACKS: usize = 4;
-/// Measured attacks. Only the fastest must meet `REACTION_MAX`, because the machine may be busy.
+/// Number of measured attacks. Only the fastest must meet `REACTION_MAX`, as the host may be busy.
 const ATTACKS: usize = 4;
 /// Memory growth allowed over all measured attacks; the allocator alone varies by 1 MiB under load.
 const GROWTH_BYTES_MAX: u64 = 2 << 20;
-/// Interval at which a client with a closed window sends requests.
+/// Interval between the requests of a client whose flow-control window is exhausted.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
 const CHUNK_FRAMES: u32 = 200;
 /// The test fails if the server accepts this many frames without closing the connection.
@@ -54,7 +54,6 @@ fn run_flood(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     });
 }
 
-/// Runs the attack on a new connection. Returns how long the server kept the connection open.
 fn time_until_closed(server: &Server, opening: &[u8], flood: &impl Fn(u32) -> Vec<u8>) -> Duration {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     peer.socket().set_write_timeout(Some(WAIT)).unwrap();
@@ -85,7 +84,6 @@ fn is_closed(peer: &mut RawPeer) -> bool {
     }
 }
 
-/// A well-behaved client that sends health checks continuously.
 struct WellBehavedClient {
     stopped: Arc<AtomicBool>,
     latencies: std::sync::mpsc::Receiver<Duration>,
@@ -108,7 +106,7 @@ impl WellBehavedClient {
         Self { stopped, latencies, thread: Some(thread) }
     }
 
-    /// The p99 latency of the health checks from the previous call until `extra` from now.
+    /// Returns the health checks' p99 latency between the previous call and `extra` from now.
     fn p99_latency(&self, extra: Duration) -> Duration {
         let deadline = Instant::now() + extra;
         let mut all = vec![self.latencies.recv_timeout(WAIT).expect("a latency sample")];
@@ -135,7 +133,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Builds the HEADERS frame of a call, without END_STREAM.
+/// Builds the HEADERS frame of a gRPC call, without END_STREAM.
 fn call_headers(stream: u32) -> Vec<u8> {
     frame(kind::HEADERS, flag::END_HEADERS, stream, &header_block("/Request/request"))
 }
@@ -387,8 +385,8 @@ fn one_connection_that_pipelines_does_not_starve_others() {
             let one = |number| unary_frames(stream_id(number), "ServerCheckRequest", b"{}");
             (from..from + PIPELINED).flat_map(one).collect::<Vec<u8>>()
         };
-        // One chunk is always in flight while the next is written, within the stream limit. This
-        // continues until the honest client has been served; its calls time out if they starve.
+        // Keep one chunk of calls in flight while writing the next, within the stream limit, until
+        // the well-behaved client has been served. Its calls time out if they starve.
         let (mut sent, mut completed) = (0, 0);
         while sent < CALLS || !may_stop.load(Ordering::Relaxed) {
             peer.send(&calls(sent)).unwrap();
@@ -440,7 +438,7 @@ fn client_that_never_reads_uses_bounded_memory() {
     }
 }
 
-/// The port of the only instance; 0 before there is one.
+/// The port of the service's only instance; 0 if it has none yet.
 fn instance_port(info: &nacre_proto::client::ServiceInfo) -> i64 {
     info.hosts.first().map_or(0, |host| host.port)
 }

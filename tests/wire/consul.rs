@@ -84,7 +84,6 @@ pub fn consul_index(response: &Response) -> &str {
     response.header("x-consul-index").unwrap_or_else(|| panic!("no index: {response:?}"))
 }
 
-/// Sends a blocking query for the change after `previous`.
 pub fn watch(server: &Server, target: &str, previous: &Response, token: &str) -> RawConnection {
     let mut http = RawConnection::connect(server);
     let headers = format!("x-consul-token: {token}\r\n");

@@ -36,13 +36,12 @@ impl WebhookReceiver {
         (receiver, server)
     }
 
-    /// Accepts the next request without responding.
     fn accept_event(&self) -> WebhookEvent {
         let request = MockRequest::accept(&self.0.listener().expect("an open port"));
         WebhookEvent { body: serde_json::from_slice(&request.body).expect("JSON"), request }
     }
 
-    /// Responds to the next event with 200 and returns its body.
+    /// Responds to the next webhook event with 200 and returns the event's body.
     fn ack_next(&self) -> Value {
         let event = self.accept_event();
         event.respond(200);
@@ -107,7 +106,7 @@ fn every_change_sends_an_event_with_nacos_fields() {
     });
     assert_eq!(event.body, expected);
     assert_eq!(event.body["modifyTime"].as_str().map(str::len), Some("2026-11-21 12:44:16".len()));
-    // The write completes before the event is sent.
+    // The write is visible even though the webhook receiver has not responded yet.
     assert_eq!(send(&server, "GET", &config_url("a", "")).status, 200);
     event.respond(204);
 
@@ -140,7 +139,6 @@ fn every_change_sends_an_event_with_nacos_fields() {
     until_metric(&server, "nacre_webhook_events_total{outcome=\"sent\"}", 8.0);
 }
 
-/// The receiver fails, then is down while the node restarts: all events still arrive in order.
 #[test]
 fn missed_events_are_delivered_later_in_order() {
     let (mut receiver, mut server) = WebhookReceiver::with_node(&[]);
@@ -343,7 +341,7 @@ fn format_check_rejects_content_that_does_not_match_its_type() {
     let sent = json!({"dataId": "x.json", "group": "G", "tenant": "", "content": "{",
                       "additionMap": {"type": "json"}});
     assert_eq!(outcome(&call(&client, "ConfigPublishRequest", &sent)).1, 200);
-    // Long content is checked off the core's thread.
+    // The format of long content is validated on a worker thread instead of the core's thread.
     let long = "x".repeat(100_000);
     let form = "content-type: application/x-www-form-urlencoded\r\n";
     let body = format!("type=yaml&content={long}");

@@ -154,7 +154,7 @@ fn console_has_its_own_port() {
     assert!(server.terminate().success());
 }
 
-/// On the main port, the client auth setting applies to these routes instead.
+/// On the main port, the same routes use the client auth setting instead.
 #[test]
 fn console_port_uses_the_console_auth_setting() {
     let clients = ["-D", "nacos.core.auth.enabled=false"];

@@ -24,7 +24,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
-/// A server process, which is killed on drop.
 struct Node {
     child: Child,
     binary: PathBuf,
@@ -127,7 +126,6 @@ fn measure_push_latency() -> Result<()> {
     Ok(())
 }
 
-/// Kills the node `victim` and returns the longest gap between two acknowledged writes.
 fn measure_write_gap(nodes: &mut [Node], victim: usize) -> Result<Duration> {
     let ports: Vec<u16> =
         HTTP_PORTS.iter().copied().filter(|port| *port != HTTP_PORTS[victim]).collect();

@@ -35,7 +35,6 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// The Nacos `errorCode` if the server rejected the request.
     pub fn error_code(&self) -> Option<i32> {
         match self {
             Self::Rejected { error_code, .. } => Some(*error_code),

@@ -13,7 +13,7 @@ const RESTART_ATTEMPTS: usize = 8;
 pub(super) struct RestartScheduler {
     schedule: Schedule,
     clients: u64,
-    /// Spreads consecutive deployments over the services.
+    /// The step between restarted clients, which spreads deployments over the services.
     stride: u64,
     last_client: u64,
     restarting: HashSet<u32>,

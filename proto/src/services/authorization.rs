@@ -2,7 +2,6 @@
 
 pub use crate::generated::external::authorization::*;
 
-/// The gRPC path of the service's only method.
 pub const CHECK: &str = "/envoy.service.auth.v3.Authorization/Check";
 
 impl CheckResponse {
@@ -16,7 +15,7 @@ mod tests {
     use super::*;
     use prost::Message;
 
-    /// The test's responses are encoded as grpc-go encodes them.
+    /// The byte strings are responses as grpc-go encodes them.
     #[test]
     fn only_ok_response_allows_request() {
         for (bytes, allows) in [

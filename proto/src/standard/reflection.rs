@@ -72,7 +72,6 @@ impl Schema {
         }
     }
 
-    /// Removes the services for which `keep` returns false, with their methods.
     pub fn retain_services(&mut self, keep: impl Fn(&str) -> bool) {
         for service in self.services.extract_if(.., |service| !keep(service)) {
             let methods = format!("{service}.");
@@ -80,7 +79,7 @@ impl Schema {
         }
     }
 
-    /// Full names of all services, sorted.
+    /// The full names of all gRPC services, sorted.
     pub fn services(&self) -> &[String] {
         &self.services
     }
@@ -124,7 +123,6 @@ impl Schema {
             .encode_to_vec())
     }
 
-    /// Builds a response with a file followed by its transitive imports.
     fn file_response(&self, index: Option<&usize>, name: &str) -> MessageResponse {
         let Some(first) = index else { return not_found(name) };
         let mut order = vec![*first];

@@ -9,16 +9,15 @@ pub const AI_CLIENTS_NAMESPACE: &str = "nacre-ai-clients";
 /// Group prefix of endpoint leases in [`AI_CLIENTS_NAMESPACE`], followed by their namespace.
 pub const LEASE_GROUP_PREFIX: &str = "mcp-leases:";
 
-/// Returns the name under which a service's ephemeral instances count against a quota. This is its
-/// namespace, except for endpoint leases: those count separately for each endpoint namespace, under
-/// that namespace's quota.
+/// Returns the quota account of a service's ephemeral instances, normally its namespace. MCP
+/// endpoint leases have a separate account per endpoint namespace, with that namespace's limit.
 pub fn quota_account(key: &ServiceKey) -> &str {
     let is_lease =
         key.namespace() == AI_CLIENTS_NAMESPACE && key.group().starts_with(LEASE_GROUP_PREFIX);
     if is_lease { key.group() } else { key.namespace() }
 }
 
-/// The limit of one resource in each namespace.
+/// The limit on one resource (such as instances) for each namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Quota {
     /// Limit for namespaces without an entry; `None` is unlimited.
@@ -31,8 +30,8 @@ impl Quota {
     /// The limit of a namespace or a [`quota_account`], if it has one.
     pub fn limit(&self, account: &str) -> Option<u64> {
         let namespace = account.strip_prefix(LEASE_GROUP_PREFIX).unwrap_or(account);
-        // The AI client namespace is exempt from the default quota: it holds the leases of all
-        // namespaces, which are limited by their own quotas.
+        // The default quota does not apply to the AI client namespace: it holds the endpoint leases
+        // of all namespaces, and those count against each namespace's own quota.
         let default = self.default.filter(|_| account != AI_CLIENTS_NAMESPACE);
         self.by_namespace.get(namespace).copied().unwrap_or(default)
     }
@@ -40,8 +39,8 @@ impl Quota {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Quotas {
-    /// `nacre.quota.instances`.
+    /// The limits from `nacre.quota.instances`.
     pub instances: Quota,
-    /// `nacre.quota.stored-bytes`.
+    /// The limits from `nacre.quota.stored-bytes`.
     pub stored_bytes: Quota,
 }

@@ -2,12 +2,12 @@
 
 use crate::limits::{DISTRO_COMPARE_MS, MEMBER_TIMEOUT_MS};
 
-/// Minimum queue limit of one link (two messages), used if its share of
+/// Minimum queue size of one core link (two messages), used if the link's share of
 /// [`FEED_BYTES_MAX`](crate::limits::FEED_BYTES_MAX) is less. On overflow the link is closed, and
 /// the reopened link repairs the slots that differ.
 pub const LINK_QUEUE_BYTES_MIN: usize = 2 << 20;
 
-/// Maximum changes that a core coalesces while all its links are busy; beyond this they are queued.
+/// Maximum changes that a core coalesces while all its peer links are busy; any more are queued.
 pub const LINK_COALESCED_MAX: usize = 1_024;
 
 /// Maximum concurrent link handshakes of one node: half of the peer port's handshake limit.
@@ -16,52 +16,52 @@ pub const LINK_HANDSHAKES_MAX: usize = 16;
 /// Heartbeat interval of the control connection, which is otherwise idle once core links are used.
 pub const LINK_HEARTBEAT_MS: u64 = 1_000;
 
-/// Time allowed for a member to open its links after announcing them.
+/// Time allowed for a member to open its core links after announcing that it uses them.
 pub const LINKS_OPEN_MS: u64 = 3_000;
 
 /// How long a connected member's core links may be down or failing before this is reported. Longer
 /// than [`SYNC_MS_MAX`](crate::limits::SYNC_MS_MAX), the time that a repair may take.
 pub const LINKS_DOWN_REPORT_MS: u64 = 15_000;
 
-/// Extra retention in milliseconds per publication whose client has yet to reconnect. Assumes that
-/// a cluster accepts at least 1,000 reconnecting clients per second.
+/// Milliseconds of extra retention per instance whose client has yet to reconnect. Assumes that a
+/// cluster accepts at least 1,000 reconnecting clients per second.
 pub const RECONNECT_MS_PER_CLIENT: u64 = 1;
 
-/// Retention is extended for reconnecting clients only if this many publications are retained.
+/// Minimum number of retained publications at which retention is extended for reconnecting clients.
 pub const RECONNECTING_MIN: u32 = 100;
 
-/// Milliseconds after which reconnecting clients no longer extend the retention.
+/// Milliseconds after which reconnecting clients no longer extend their instances' retention.
 pub const RECONNECT_WAIT_MS_MAX: u64 = 900_000;
 
-/// How long a member's instances may be missing before this node reports incomplete lists and gives
-/// up its health checks. Exceeds the maximum age of a peer's report.
+/// How long a member's instances may be missing before this node reports its lists as incomplete
+/// and stops running health checks. Exceeds the maximum age of a peer's status report.
 pub const INCOMPLETE_REPORT_MS: u64 = 3_000;
 
-/// How long a member's instances may be missing before this node becomes unready.
+/// How long a member's instances may be missing here before this node reports itself not ready.
 pub const INCOMPLETE_UNREADY_MS: u64 = 10_000;
 
-/// How long another node must have had complete lists before it takes over this node's clients.
+/// How long a peer must have had complete instance lists before it takes over this node's clients.
 pub const REPLACEMENT_STABLE_MS: u64 = 5_000;
 
-/// Longest interruption (a lost probe or a stall) that does not restart the timers for a missing
-/// member or a complete node.
+/// Longest interruption (a lost probe or a stall) that does not restart the timers of how long a
+/// member has been missing or a node has had complete instance lists.
 pub const INTERRUPTION_MS_MAX: u64 = 3_000;
 
-/// How long a voter must be better connected than the leader before leadership is transferred.
-/// Including a probe timeout, writes resume within 10 s.
+/// How long a voter must be better connected than the leader before leadership is transferred. With
+/// this delay and one probe timeout, writes resume within 10 s.
 pub const LEADER_TRANSFER_MS: u64 = 2_000;
 
-/// Maximum grace period after the quorum returns, during which nothing expires.
+/// Maximum grace period after a node regains the quorum, during which no instance expires.
 pub const RECONNECT_GRACE_MS: u64 = 15_000;
 
 /// The reconnect grace period, as a multiple of the time for which the node was isolated.
 pub const RECONNECT_GRACE_FACTOR: u64 = 10;
 
 /// Time allowed for an HTTP client's instances to be replicated from the node that it has moved to.
-/// If the link from that node is broken, visibility becomes incomplete within this time.
+/// If the link from that node is broken, this node marks its lists incomplete within this time.
 pub const HANDOVER_MS: u64 = MEMBER_TIMEOUT_MS + DISTRO_COMPARE_MS;
 
-/// A peer's revision further ahead of the local clock than this indicates a wrong clock.
+/// If a peer's revision (a timestamp) is this far ahead of the local clock, a clock is wrong.
 pub const REVISION_LEAP_MS: u64 = 5_000;
 
 /// Milliseconds between sweeps for the idle HTTP clients of a departed node.

@@ -3,8 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Never probed, whatever the settings: unspecified, link-local, cloud metadata, multicast and
-/// broadcast addresses.
+/// Unspecified, link-local, cloud metadata, multicast and broadcast addresses are never probed.
 const FORBIDDEN_NETWORKS: &[Network] = &[
     Network::v4([0, 0, 0, 0], 8),
     Network::v4([169, 254, 0, 0], 16),
@@ -20,7 +19,6 @@ const FORBIDDEN_NETWORKS: &[Network] = &[
     Network::v6([0xfd20, 0xce, 0, 0, 0, 0, 0, 0x254], 128),
 ];
 
-/// A CIDR range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {
     address: IpAddr,
@@ -36,7 +34,6 @@ impl Network {
         Self { address: IpAddr::V6(Ipv6Addr::new(a, b, c, d, e, f, g, h)), prefix_len: bits }
     }
 
-    /// Parses a range such as `10.0.0.0/8`, or a single address.
     pub fn parse(text: &str) -> Option<Self> {
         let (address, bits) = match text.trim().split_once('/') {
             Some((address, bits)) => (address, Some(bits)),
@@ -48,7 +45,7 @@ impl Network {
         (bits <= bits_max).then_some(Self { address, prefix_len: bits })
     }
 
-    /// Returns true if `ip` is in the range. An address of the other IP version never is.
+    /// Returns true if `ip` is in the range; false if it is of the other IP version.
     pub fn contains(&self, ip: IpAddr) -> bool {
         match (self.address, ip) {
             (IpAddr::V4(network), IpAddr::V4(ip)) => {

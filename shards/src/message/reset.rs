@@ -16,7 +16,7 @@ pub enum RedirectScope {
     Any(usize),
     /// Subscribers and fuzzy watchers of services, up to the per-request limit.
     Subscribers,
-    /// Any clients, up to the per-request limit. Those that ignore the redirect stay connected.
+    /// Any clients, up to the per-request limit. Clients that ignore the redirect stay connected.
     Optional,
 }
 
@@ -27,7 +27,6 @@ pub struct ServerAddr {
 }
 
 impl ServerAddr {
-    /// Parses a member's address, `HOST:PORT`.
     pub fn from_member(address: &str) -> Option<Self> {
         address.rsplit_once(':').map(|(ip, port)| Self { ip: ip.into(), port: port.into() })
     }

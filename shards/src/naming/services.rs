@@ -31,14 +31,13 @@ impl ServiceId {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceSettings {
     pub protect_threshold: f32,
-    /// JSON object of strings.
+    /// The service's metadata, as a JSON object of strings.
     pub metadata: Box<str>,
-    /// JSON object with its `type`.
+    /// The service's selector, as a JSON object with a `type` field.
     pub selector: Box<str>,
 }
 
-/// Indexes of polling clients' subscriptions (`owner/poller.rs`). Boxed in [`Service`], because
-/// nearly every service has none.
+/// Indexes of the subscriptions of a service's polling clients (see `owner/poller.rs`).
 #[derive(Debug, Default)]
 pub struct PollerIndexes(pub Vec<u32>);
 
@@ -50,12 +49,12 @@ pub struct ReplicatedServiceState {
     /// While a persistent registration awaits its commit, ephemeral registrations are rejected
     /// until this monotonic time. 0 if none is pending.
     pub claimed_until_ms: u64,
-    /// Overrides of unregistered instances, each with the monotonic time when it went missing.
+    /// Operator overrides whose instance is gone, each with the monotonic time when it disappeared.
     pub expired_overrides: Vec<(Arc<Override>, u64)>,
     pub sweep_queued: bool,
-    /// True while the service is queued for the removal of its explicit settings.
+    /// True while the service is queued for the expiry of its [`ServiceSettings`].
     pub expiry_queued: bool,
-    /// The state that the health checker last saw; `check_queued` is set while an update is queued.
+    /// The entry that the health checker last saw; `check_queued` is set while an update is queued.
     pub reported: Option<Arc<Entry>>,
     pub check_queued: bool,
 }
@@ -67,54 +66,51 @@ impl ReplicatedServiceState {
     }
 }
 
-/// The sources of a linked service that clients use (`owner/table/links.rs`).
+/// The state of a service that also serves instances from other namespaces (its linked sources).
 #[derive(Debug, Default)]
 pub struct LinkedState {
     pub selection: SourceSelection,
-    /// The monotonic time until which this state is kept without subscribers.
+    /// The monotonic time until which this state is kept even without subscribers.
     pub used_until_ms: u64,
-    /// True while the metrics count the service as falling back to a source.
+    /// True while the metrics count the service as falling back to another namespace's instances.
     pub is_counted: bool,
-    /// The cached view of the service's own instances, without linked sources.
     own_view: Option<Arc<View>>,
 }
 
-/// One service: its publications, and the home cores to notify of changes.
+/// One service: its registered instances, and the cores to notify of changes.
 #[derive(Debug)]
 pub struct Service {
     pub key: ServiceKey,
     pub publishers: Publishers,
     pub subscribed_cores: CoreSet,
-    /// The subscribed cores that lack the latest state. The service is queued for each of them.
+    /// The subscribed cores that have yet to be sent the latest state; each has the service queued.
     pub dirty: CoreSet,
-    /// Revision of the latest change; `lastRefTime`.
+    /// The revision of the latest change, which clients receive as `lastRefTime`.
     pub revision: u64,
-    /// Monotonic time of the last change of the publishers.
+    /// Monotonic time at which the service's publishers last changed.
     pub changed_ms: u64,
     /// No instance list is built for a push before this time; see [`CHANGE_PACE_INSTANCES`].
     paced_until_ms: u64,
-    /// The cached view; built on demand, and dropped on each change.
+    /// The cached instance list; built on demand, and dropped on each change.
     view: Option<Arc<View>>,
     bodies: Option<Box<BodyCache>>,
-    /// The cached instance counts; computed on demand.
     counts: Cell<Option<InstanceCounts>>,
-    /// True if the service appears in service lists: it had a publisher or was created, and the
-    /// cleaner has not removed it.
+    /// True if service lists include it: from creation or first instance until it is cleaned up.
     pub listed: bool,
     pub name_queued: bool,
     pub clean_queued: bool,
     /// True if the service is for persistent instances; fixed at its creation.
     pub persistent: bool,
     pub pollers_queued: bool,
-    /// The replicated state; `None` for nearly all services.
+    /// The state that Raft replicates for this service; `None` for nearly all services.
     pub replicated: Option<Box<ReplicatedServiceState>>,
-    /// The subscriptions of polling clients; `None` for nearly all services, and never empty.
+    /// The subscriptions of polling clients; `None` if there are none, as for most services.
     pub pollers: Option<Box<PollerIndexes>>,
-    /// The sources in other namespaces; `None` for nearly all services.
+    /// State for serving instances from other namespaces; `None` for nearly all services.
     pub linked: Option<Box<LinkedState>>,
-    /// The epoch of the exports and links that `linked` reflects.
+    /// The version of the sharing rules (exports and links) from which `linked` was computed.
     pub rules_epoch: u32,
-    /// True while the sharing table has a copy of this exported service's instances.
+    /// True while a copy of this service's instances is published for other namespaces to use.
     pub has_copy: bool,
 }
 
@@ -165,18 +161,16 @@ impl Service {
         self.stored_entry().is_some_and(|entry| !entry.instances.is_empty())
     }
 
-    /// Returns true if the service has ephemeral or persistent instances.
     pub fn is_published(&self) -> bool {
         !self.publishers.is_empty() || self.has_persistent()
     }
 
-    /// Whether the service is not persistent and has no persistent registration pending.
     pub fn accepts_ephemeral(&self, now_ms: u64) -> bool {
         let claimed = self.replicated.as_ref().is_some_and(|part| now_ms < part.claimed_until_ms);
         !self.persistent && !claimed
     }
 
-    /// All instances, with administrators' overrides.
+    /// All instances, with operators' overrides applied.
     pub fn hosts(&self) -> impl Iterator<Item = Cow<'_, Host>> {
         let entry = self.stored_entry();
         let stored = entry.into_iter().flat_map(|entry| entry.instances.iter());
@@ -184,7 +178,6 @@ impl Service {
         hosts.map(|host| self.with_override(host))
     }
 
-    /// The instance counts, if they were computed since the last change.
     pub fn cached_counts(&self) -> Option<InstanceCounts> {
         self.counts.get()
     }
@@ -218,15 +211,14 @@ impl Service {
         self.linked.as_ref().is_some_and(|part| part.selection.is_active())
     }
 
-    /// Selects as many linked sources as the service's available instances require. Returns whether
-    /// the selection has changed.
+    /// Adjusts how many other namespaces supplement the service. Returns true if that changed.
     pub fn select_sources(&mut self, now_ms: u64) -> bool {
         let Some(part) = &self.linked else { return false };
         let needed = part.selection.sources_needed(self.hosts());
         self.linked.as_mut().is_some_and(|part| part.selection.update(now_ms, needed))
     }
 
-    /// The view for clients, which includes active sources; built on first use after a change.
+    /// Returns the instance list for clients, with active linked sources; cached until a change.
     pub fn view(&mut self, context: ViewContext<'_>) -> Arc<View> {
         if let Some(view) = &self.view {
             return view.clone();
@@ -239,7 +231,7 @@ impl Service {
         self.view.insert(view).clone()
     }
 
-    /// The view for operators and tools, which never includes sources.
+    /// Returns the service's own instances, without those of linked sources, for operator tools.
     pub fn own_view(&mut self, context: ViewContext<'_>) -> Arc<View> {
         let Some(mut part) = self.linked.take_if(|part| part.selection.is_active()) else {
             return self.view(context);
@@ -301,12 +293,11 @@ impl Service {
         self.bodies.get_or_insert_default()
     }
 
-    /// Records a change of the instance list: sets a new revision and drops the caches.
     pub fn mark_changed(&mut self, unix_ms: u64) {
         let own_view = self.linked.as_mut().and_then(|part| part.own_view.take());
         let has_view = self.view.is_some() || own_view.is_some();
-        // Keep the current revision if no view was built from it, so that a burst of changes does
-        // not push revisions ahead of the clock.
+        // Increment the revision only if an instance list was built with it, so that a burst of
+        // changes does not push revisions ahead of the clock.
         self.revision = unix_ms.max(self.revision + u64::from(has_view));
         self.view = None;
         self.bodies = None;
@@ -317,8 +308,7 @@ impl Service {
         self.counts.set(None);
     }
 
-    /// Whether the service can be removed: it has no publishers, subscribers, replicated state or
-    /// pending notification.
+    /// Whether the service has no publishers, subscribers, replicated state or queued notification.
     pub fn is_idle(&self) -> bool {
         let has_replicated =
             self.replicated.as_ref().is_some_and(|has_replicated| !has_replicated.is_idle());
@@ -332,9 +322,8 @@ pub struct Services {
     by_key: RecordIndex,
     slot_count: Vec<Slot>,
     free: Vec<u32>,
-    /// The highest revision that was served for a missing or since removed service.
+    /// The highest revision served so far for a service that was missing or has been removed.
     revision_floor: u64,
-    /// The highest revision with which a service was created.
     created_revision: u64,
 }
 
@@ -356,7 +345,7 @@ impl Services {
         }
     }
 
-    /// Raises the revision floor. New services start above it, and missing ones are served with it.
+    /// Raises the revision that is reported for missing services. New services start above it.
     pub fn raise_revision_floor(&mut self, revision: u64) {
         self.revision_floor = self.revision_floor.max(revision);
     }
@@ -405,7 +394,6 @@ impl Services {
         ServiceId { slot, generation: self.slot_count[slot as usize].generation }
     }
 
-    /// Returns the service with this ID, or `None` if it has been removed.
     pub fn get_mut(&mut self, id: ServiceId) -> Option<&mut Service> {
         let slot = self.slot_count.get_mut(id.slot as usize)?;
         slot.service.as_deref_mut().filter(|_| slot.generation == id.generation)
@@ -435,7 +423,7 @@ impl Services {
         ServiceId { slot, generation: entry.generation }
     }
 
-    /// Removes a service if it is idle. Its ids in queues become invalid.
+    /// Removes a service if it is idle, which invalidates any copies of its ID in queues.
     pub fn remove_if_idle(&mut self, id: ServiceId) {
         if !self.peek(id).is_some_and(Service::is_idle) {
             return;
@@ -448,12 +436,11 @@ impl Services {
         self.free.push(id.slot);
     }
 
-    /// The revision to serve for a missing service. If created later, it gets a higher one.
+    /// The revision to report for a missing service. If it is created later, it gets a higher one.
     pub fn revision_for_missing_service(&mut self, unix_ms: u64) -> u64 {
         self.revision_floor = self.revision_floor.max(unix_ms);
         self.revision_floor
     }
 }
 
-/// The selector JSON that is reported for a service without a selector.
 pub const NO_SELECTOR: &str = r#"{"type":"none","contextType":"NONE"}"#;

@@ -1,9 +1,9 @@
 //! The journal: an ordered log of recent changes to one core's services and, on the Raft core, to
 //! configs.
 //!
-//! A journal exists only while it has readers, and a minute longer, so that a reader can reconnect
-//! without missing events. A reader long-polls for the events after its position. Nothing is queued
-//! per reader: one that is too slow finds its position overwritten, and gets `is_lost`.
+//! A journal exists only while it has readers, plus a minute so that they can reconnect without
+//! missing events. A reader long-polls for the events after its position. Nothing is queued per
+//! reader: a reader that is too slow finds its position overwritten, and gets `is_lost`.
 
 use crate::key::Core;
 use crate::limits::{
@@ -25,7 +25,7 @@ pub struct Journal {
     pending_reads: Vec<PendingRead>,
     /// True if a pending read may be ready to complete.
     is_due: bool,
-    /// Monotonic time of the last read.
+    /// Monotonic time at which the journal was last read.
     last_read_ms: u64,
 }
 
@@ -34,11 +34,9 @@ struct PendingRead {
     from: Core,
     waiter: Waiter,
     read: EventsRequest,
-    /// Monotonic time at which the read times out.
     until_ms: u64,
 }
 
-/// The journal already has [`JOURNAL_READERS_MAX`] pending reads.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ReaderLimitError;
 
@@ -134,14 +132,14 @@ impl Journal {
         self.is_due
     }
 
-    /// The replies to pending reads that have events or have timed out.
+    /// Removes the pending reads that have new events or have timed out, and returns their replies.
     pub fn take_replies(&mut self, now_ms: u64) -> Vec<(Core, Waiter, EventPage)> {
         self.is_due = false;
         let mut replies = Vec::new();
         for mut pending in std::mem::take(&mut self.pending_reads) {
             let page = self.read_page(&pending.read);
             if page.events.is_empty() && !page.is_lost && now_ms < pending.until_ms {
-                // Events that the filter excluded are not scanned again.
+                // Advance the read's position, so that filtered-out events are not scanned again.
                 self.is_due |= page.next != self.end_position();
                 pending.read.after = Some(page.next);
                 self.pending_reads.push(pending);
@@ -152,7 +150,7 @@ impl Journal {
         replies
     }
 
-    /// Checks for timed-out reads, once a second. Returns false if the idle journal can be dropped.
+    /// Marks timed-out reads as due; call it once a second. Returns false if the journal is unused.
     pub fn tick(&mut self, now_ms: u64) -> bool {
         self.is_due |= self.pending_reads.iter().any(|pending| pending.until_ms <= now_ms);
         !self.pending_reads.is_empty() || now_ms < self.last_read_ms + JOURNAL_RETENTION_MS

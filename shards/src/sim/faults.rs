@@ -10,13 +10,11 @@ pub struct Faults {
     pub cores: u16,
     pub clients: u64,
     pub services: u64,
-    /// How long clients act before all faults end.
+    /// How long clients act while faults are injected; afterwards all faults end.
     pub chaos_ms: u64,
-    /// Maximum pause of a client between two actions.
     pub pause_ms_max: u64,
     /// Maximum delay of a message between two cores.
     pub queue_ms_max: u64,
-    /// Maximum delay of a message between client and server.
     pub wire_ms_max: u64,
     pub turn_inputs_max: u64,
     pub turn_pushes: usize,
@@ -28,10 +26,10 @@ pub struct Faults {
     pub nack_percent: u64,
     pub ack_ms_max: u64,
     pub config_percent: u64,
-    /// Maximum delay from a proposal to its batch, and the probability that it is rejected.
+    /// Maximum delay until a proposal is applied, and the probability that it is rejected.
     pub log_ms_max: u64,
     pub reject_percent: u64,
-    /// Probability that the store is reopened after a batch.
+    /// Probability in percent that the store is reopened after a batch.
     pub reopen_percent: u64,
     /// A connection with more unread messages than this is congested.
     pub unread_max: usize,
@@ -86,7 +84,7 @@ impl Faults {
         faults.settings.config.fuzzy_batch_size = random.pick(&[1, 20]);
         if random.percent(30) {
             faults.settings.push_window = PushWindowLimits {
-                // An empty list has about 200 bytes, so lists grow past 300 during a run.
+                // An empty instance list has about 200 bytes, so lists grow past 300 during a run.
                 large_bytes: random.pick(&[0, 300]),
                 in_flight_bytes: random.pick(&[1, 2_000]),
                 drain_bytes: random.pick(&[1, 100_000]),

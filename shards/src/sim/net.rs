@@ -1,4 +1,4 @@
-//! Simulated messages between cores: bounded FIFO queues with delays, unordered among each other.
+//! Simulated message queues between cores: bounded, delayed, and ordered only within each queue.
 
 use crate::key::{Core, CoreMap};
 use crate::limits::QueueLimits;
@@ -93,12 +93,12 @@ impl SimulatedQueues {
         Ok(queue.last_ms)
     }
 
-    /// How many changes fit into the queue to `to`.
+    /// How many change messages still fit into the queue from `from` to `to`.
     pub fn change_capacity(&self, from: ShardAddr, to: ShardAddr) -> usize {
         self.limits.changes_max - self.queues[self.queue_index(from, to, false)].changes
     }
 
-    /// Takes a message that has arrived at `to`, from a random queue.
+    /// Takes an arrived message from a randomly chosen queue to `to`.
     pub fn receive_random(
         &mut self,
         to: ShardAddr,

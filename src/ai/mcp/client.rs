@@ -1,4 +1,4 @@
-//! The client API: gRPC requests and client HTTP routes.
+//! The MCP API for clients: its gRPC requests and HTTP routes.
 
 use super::spec::Specification;
 use super::write::{self, Mode};
@@ -128,10 +128,10 @@ fn no_service_error(record: &Record) -> Error {
         .with_code(Code::McpEndpointNotFound)
 }
 
-/// Completes the metadata of an endpoint, and returns its service.
+/// Adds the MCP version to an endpoint's metadata, and returns the service to register it in.
 ///
-/// Any existing version accepts endpoints, so that they are ready when it goes online, and so that
-/// a client can register again after a reconnect while its version is offline.
+/// Offline versions accept endpoints too, so that they are ready when the version goes online, and
+/// so that a client can register again after a reconnect.
 pub(super) async fn prepare_registration(
     cx: &Context,
     record: &Record,
@@ -171,7 +171,7 @@ pub(super) async fn registered_services(
             listing.push(service.clone());
         }
     }
-    // A disabled instance is not listed in any service, so fall back to the last one.
+    // Instance lists omit disabled instances, so with no match fall back to the last service.
     if listing.is_empty() {
         listing.extend(services.pop());
     }

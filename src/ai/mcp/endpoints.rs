@@ -8,14 +8,14 @@ use crate::{Action, Context, Error, Result, work};
 use nacre_shards::config::class::MCP_SERVICE_GROUP as GROUP;
 use serde_json::{Value, json};
 
-/// Marks a service that holds a fixed address.
+/// The metadata that marks a service as holding an MCP version's configured address.
 const FIXED_METADATA: &[(&str, &str)] = &[("__nacos.ai.mcp.service__", "true")];
 
 fn dedicated_service(namespace: &str, name: &str, version: &str) -> Service {
     Service::new(namespace, GROUP, format!("{name}::{version}"))
 }
 
-/// Resolves a service reference. Returns `None` if it points outside the server's namespace.
+/// Resolves a service reference. Returns `None` if it points outside the MCP server's namespace.
 fn referenced_service(namespace: &str, reference: &Value) -> Option<Service> {
     let group = text(&reference["groupName"]).unwrap_or("DEFAULT_GROUP");
     let is_inside = text(&reference["namespaceId"]).is_none_or(|named| named == namespace);
@@ -23,7 +23,7 @@ fn referenced_service(namespace: &str, reference: &Value) -> Option<Service> {
     Some(Service::new(namespace, group, name))
 }
 
-/// Applies an endpoint specification. Without one, a remote server gets its own service.
+/// Applies an endpoint specification. Without one, a remote MCP server gets a dedicated service.
 pub(super) fn attach_endpoint(
     namespace: &str,
     name: &str,
@@ -114,7 +114,7 @@ pub(super) fn referenced_services(namespace: &str, content: &Content) -> Vec<Ser
         .collect()
 }
 
-/// Checks the naming permission for a service, unless it belongs to the server `name`.
+/// Checks the naming permission for a service, unless the service belongs to the MCP server `name`.
 pub(super) async fn authorize_service_access(
     cx: &Context,
     action: Action,
@@ -140,8 +140,8 @@ pub(super) async fn authorize_references(
     Ok(())
 }
 
-/// The service in which running MCP servers register. For a REST API behind a gateway, this is the
-/// gateway's service.
+/// Returns the service in which running MCP servers register. For a REST API behind a gateway, this
+/// is the gateway's service.
 pub(super) fn registration_service(namespace: &str, content: &Content) -> Option<Service> {
     match content.server["protocol"] == "http" {
         true => front_services(namespace, content).next(),
@@ -149,8 +149,8 @@ pub(super) fn registration_service(namespace: &str, content: &Content) -> Option
     }
 }
 
-/// The persistent service of a version. It has no instances if the version refers to its own
-/// service without a known address, as versions written by Nacos do.
+/// Returns the persistent service that holds an MCP version's address. It has no instances if the
+/// version refers to that service but stores no address, as versions written by Nacos do.
 pub(super) fn fixed_service(
     record: &Record,
     version: &Version,
@@ -219,7 +219,7 @@ pub(crate) async fn list_endpoints(
             }
             Ok(FrontendSource::Address(host, port)) => describe(vec![(host, port)], common)?,
             Ok(FrontendSource::Backend) => describe(addresses.clone(), defaults.clone())?,
-            // Only content written by another program can be invalid here.
+            // Writes are validated, so only another program can have stored an invalid endpoint.
             Err(_) => Vec::new(),
         });
     }

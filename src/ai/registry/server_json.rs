@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 pub const OFFICIAL_META_KEY: &str = "io.modelcontextprotocol.registry/official";
 
-/// The status of a version that its publisher or a moderator has withdrawn.
+/// The status of an MCP server version that its publisher or a moderator has withdrawn.
 pub const DELETED: &str = "deleted";
 
 const COMMON_MEMBERS: &[&str] =
@@ -22,7 +22,7 @@ fn find_transport(name: &Value) -> Option<(&'static str, &'static str)> {
     TRANSPORTS.into_iter().find(|(nacos, community)| name == nacos || name == community)
 }
 
-/// The last change of the version or its server. A new latest version also changes the server.
+/// When the version or its MCP server last changed. A new latest version changes the server too.
 pub fn updated_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }
@@ -81,7 +81,7 @@ fn default_port(scheme: &str) -> u16 {
     if scheme == "https" { 443 } else { 80 }
 }
 
-/// Converts a `server.json` to a specification. Its first remote becomes the fixed address.
+/// Converts a `server.json` to Nacos' specification. The first remote becomes its direct endpoint.
 pub fn to_specification(namespace: &str, mut server: Value) -> Result<Specification> {
     if !server.is_object() {
         return Err(Error::invalid("the source's entry is not a JSON object"));
@@ -120,7 +120,7 @@ struct Remote<'a> {
 }
 
 impl<'a> Remote<'a> {
-    /// `None` for an unknown transport, and for a URL that is a template.
+    /// Parses a `remotes` entry; `None` if its transport is unknown or its URL is a template.
     fn new(remote: &'a Value) -> Option<Self> {
         let url = text(&remote["url"]).filter(|url| !url.contains('{'))?;
         let url = Endpoint::parse(url).ok().filter(Endpoint::is_http)?;

@@ -47,14 +47,14 @@ impl Service {
     }
 }
 
-/// A persistent service without health checks, for the fixed address of a version.
+/// A persistent service, without health checks, that holds an MCP version's configured address.
 #[derive(Debug, Clone)]
 pub struct FixedAddressService {
     pub service: Service,
-    /// The service's metadata. The first key marks the service as the registry's; unmarked services
-    /// are never removed.
+    /// The service's metadata. Its first key marks the service as created by the AI registry, which
+    /// never removes unmarked services.
     pub metadata: &'static [(&'static str, &'static str)],
-    /// If empty, the service is left unchanged.
+    /// The instances to register. If there are none, the service is left unchanged.
     pub instances: Vec<Instance>,
 }
 
@@ -108,7 +108,7 @@ impl Instance {
 }
 
 impl Store {
-    /// The enabled instances of a service, healthy or not.
+    /// Returns the enabled instances of a service, healthy or not.
     pub async fn instances(&self, service: &Service) -> Result<Vec<Instance>> {
         #[derive(Deserialize)]
         struct InstanceList {
@@ -148,7 +148,7 @@ impl Store {
         entry.is_some_and(|entry| entry.instance(host, port.into()).is_some())
     }
 
-    /// Returns a service's address if it has `marker` in its metadata and one persistent instance.
+    /// Returns the address of a service that has one persistent instance and the metadata `marker`.
     pub fn sole_address(&self, service: &Service, marker: &str) -> Option<(String, u16)> {
         let entry = self.replicated_entry(service).ok()??;
         let host = &entry.instances.first()?.host;
@@ -157,7 +157,7 @@ impl Store {
             .then_some(address)
     }
 
-    /// Whether a service is persistent; `None` if absent. Fails if it has ephemeral instances.
+    /// Whether a service is persistent (`None` if missing). Fails if it has ephemeral instances.
     async fn is_persistent(&self, service: &Service) -> Result<Option<bool>> {
         match self
             .call_shard(Call::Service { name: service.to_name(), with_instances: false })
@@ -170,9 +170,9 @@ impl Store {
                 )))
             }
             Ok(CallResult::Service(detail)) => {
-                // Check the replicated entry too: setting a cluster just after a removal leaves
-                // ephemeral settings, which reject registrations although the owner core reports a
-                // persistent service.
+                // Also check the replicated entry. Updating a cluster just after the service's
+                // removal leaves it marked ephemeral there, which rejects registrations even though
+                // the owner core reports it as persistent.
                 let entry = self.replicated_entry(service)?;
                 let explicit = entry.as_ref().and_then(|entry| entry.explicit.as_ref());
                 Ok(Some(detail.persistent && explicit.is_none_or(|it| !it.ephemeral)))
@@ -183,7 +183,7 @@ impl Store {
         }
     }
 
-    /// Fails if the name of a fixed service is in use by ephemeral instances.
+    /// Fails if ephemeral instances already use the service's name.
     pub async fn validate_service(&self, fixed: &FixedAddressService) -> Result<()> {
         if !fixed.instances.is_empty() {
             self.is_persistent(&fixed.service).await?;
@@ -191,7 +191,7 @@ impl Store {
         Ok(())
     }
 
-    /// Adds the addresses of a fixed service, and keeps its other instances. Idempotent.
+    /// Registers the configured addresses in their service, keeping other instances. Idempotent.
     pub async fn put_service(&self, fixed: &FixedAddressService) -> Result<()> {
         for attempt in 1..PUT_ATTEMPTS_MAX {
             match self.try_put_service(fixed).await {
@@ -208,7 +208,7 @@ impl Store {
         let FixedAddressService { service, metadata, instances } = fixed;
         let is_persistent = self.is_persistent(service).await?;
         if is_persistent == Some(false) {
-            // An ephemeral service outlives its last instance, and accepts no persistent one.
+            // Delete the empty ephemeral service, because it would reject persistent instances.
             self.commit(Call::Delete { name: service.to_name() }).await?;
         }
         if is_persistent != Some(true) {
@@ -244,7 +244,7 @@ impl Store {
             && self.is_marked_persistent(service, marker)
     }
 
-    /// Removes a service. Succeeds without effect if it is absent or has instances again.
+    /// Removes a service. Succeeds without effect if it is missing or has instances again.
     pub async fn remove_service(&self, service: &Service) -> Result<()> {
         let is_superseded =
             |code| matches!(code, Code::ServiceNotExist | Code::ServiceDeleteFailure);

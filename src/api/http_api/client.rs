@@ -232,7 +232,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
             });
             polled.collect()
         }
-        // Persistent instances belong to no client that could subscribe.
+        // The holder of persistent instances is not a real client, so it has no subscriptions.
         ClientData::Persistent(_) => Vec::new(),
     };
     let version = input.version;

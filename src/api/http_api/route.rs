@@ -25,7 +25,7 @@ pub enum Verb {
 }
 
 impl Verb {
-    /// HEAD counts as GET; the body is not sent.
+    /// Maps HEAD to GET; the response body is not sent for HEAD.
     fn from_method(method: &Method) -> Option<Self> {
         Some(match *method {
             Method::GET | Method::HEAD => Verb::Get,
@@ -49,7 +49,7 @@ impl Verb {
     }
 }
 
-/// The compatibility label of a route (`http-api.md` 1.7): the switch that turns it off.
+/// The Nacos compatibility setting that can turn a route off (`http-api.md` 1.7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CompatibilityLabel {
     /// Controlled by `nacos.core.api.compatibility.client.enabled`.
@@ -84,7 +84,7 @@ pub type Access = Option<(Action, Scope)>;
 /// The version of the API that a path belongs to. It decides the format of responses and errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Version {
-    /// Plain text and JSON without an envelope.
+    /// Responses are plain text, or JSON without an envelope.
     V1,
     /// JSON in the envelope `{"code","message","data"}`.
     V2,
@@ -141,7 +141,7 @@ impl Route {
             return Vec::new();
         }
         let path = path.strip_suffix('/').unwrap_or(path);
-        // Compared from the end, because the path begins with the context path.
+        // Match segments from the end, because only the request path includes the context path.
         let parts = self.path.rsplit('/').zip(path.rsplit('/'));
         parts.filter_map(|(pattern, text)| Some((param_name(pattern)?, text))).collect()
     }
@@ -161,8 +161,7 @@ impl Route {
     }
 
     /// Whether the route is also served without the context path. This applies to the routes of
-    /// Nacos 3's console port, whose context path is empty, and to the usual health and metrics
-    /// paths.
+    /// Nacos 3's console port, which has none, and to the usual health and metrics paths.
     fn is_served_without_prefix(&self) -> bool {
         const UNPREFIXED_PATHS: [&str; 7] = [
             "/v1/console/",
@@ -207,7 +206,7 @@ fn matches_pattern(row: &'static str, path: &str) -> bool {
 #[derive(Debug)]
 pub enum RouteMatch {
     Route(&'static Route),
-    /// The path exists only for other methods. Holds the table and the indexes of those routes.
+    /// The path matches only routes of other methods. Holds the route table and their indexes.
     OtherMethods(&'static [Route], Vec<usize>),
     NotFound,
 }

@@ -5,8 +5,8 @@ use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::config::sharing::rules::Rules;
 use nacre_shards::key::PUBLIC;
 
-/// The linked resources that a read may return. Includes inactive sources, which may be activated
-/// after the check. A wildcard read covers each source's whole namespace.
+/// The other namespaces' resources that a read may return through links. Includes inactive sources,
+/// which may be activated after the check. A wildcard read covers each source's whole namespace.
 pub fn linked_resources<'a>(
     rules: &'a Rules,
     action: Action,

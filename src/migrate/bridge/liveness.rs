@@ -13,11 +13,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Age at which a connection is replaced. Servers close one that is idle for 10 s or longer.
 const CONNECTION_AGE_MAX_MS: u64 = 4_000;
 
-/// The longest pause between two checks of a [`LivenessMonitor`].
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs a [`LivenessProbe`] on its own thread. Otherwise a round that waits for the other server
-/// would leave the connection idle until the server closes it, which looks like a restart.
+/// Runs a [`LivenessProbe`] on its own thread. Otherwise a slow sync round would leave the probe's
+/// connection idle until the server closes it, which looks like a restart.
 pub struct LivenessMonitor(SyncSender<SyncSender<bool>>);
 
 impl LivenessMonitor {
@@ -42,14 +41,12 @@ impl LivenessMonitor {
         Self(sender)
     }
 
-    /// Whether the server has been up continuously from the last call until now.
     pub fn stayed_up(&self) -> bool {
         let (reply, result) = sync_channel(1);
         self.0.send(reply).is_ok() && result.recv() == Ok(true)
     }
 }
 
-/// An idle TCP connection to one server, used to detect restarts.
 struct LivenessProbe {
     resolver: PinnedResolver,
     stream: Option<TcpStream>,
@@ -61,12 +58,11 @@ impl LivenessProbe {
         Self { resolver, stream: None, opened_ms: 0 }
     }
 
-    /// Whether the server has been up continuously since the last call. The first call only
-    /// connects.
+    /// Whether the server has stayed up since the previous call. The first call only connects.
     fn stayed_up(&mut self, now_ms: u64) -> bool {
         let is_first = self.stream.is_none() && self.opened_ms == 0;
         let is_old = now_ms >= self.opened_ms + CONNECTION_AGE_MAX_MS;
-        // Open the next connection before the last check of this one, so no restart is missed.
+        // Open the next connection before the old one's last check, so that no restart is missed.
         let next = match self.stream.is_none() || is_old {
             true => Some(self.connect()),
             false => None,
@@ -118,7 +114,7 @@ mod tests {
         let (first, _) = listener.accept().unwrap();
         assert!(alive.stayed_up(100));
         drop(first);
-        // The connection close is observed with a short delay.
+        // The probe sees the closed connection only after a short delay.
         while alive.stayed_up(200) {
             std::thread::yield_now();
         }

@@ -100,7 +100,7 @@ impl Distro {
         self.run_actions();
     }
 
-    /// The state of replication from a member. `incarnation` is from its last response.
+    /// The state of replication from a member. `incarnation` comes from its last probe response.
     pub fn inbound_state(&self, node: u64, incarnation: Option<u64>) -> Inbound {
         self.peers.borrow().inbound(node, incarnation)
     }
@@ -119,7 +119,7 @@ impl Distro {
         self.peers.borrow_mut().finish_startup(instances);
     }
 
-    /// Number of services that had a sudden loss of instances after a node departed.
+    /// Number of services that suddenly lost many instances after a node departed.
     pub fn sudden_losses(&self) -> u64 {
         self.sudden_losses.get()
     }
@@ -142,7 +142,8 @@ impl Distro {
         self.peers.borrow().down_peers()
     }
 
-    /// Applies a peer's message and returns the slots that differ. `connection` IDs only increase.
+    /// Handles a peer's message and returns the encoded reply, which lists the slots whose digests
+    /// differ. A newer connection always has a higher `connection` ID.
     pub async fn receive(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
         let Some(run) = from.run_id() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
@@ -153,8 +154,7 @@ impl Distro {
         reply.await.unwrap_or_default()
     }
 
-    /// Handles a peer's request for a core link, even if this node has not yet applied the cluster
-    /// version that enables core links.
+    /// Handles a peer's core link request, even before the cluster version enables links here.
     pub fn handle_link_request(
         self: &Rc<Self>,
         from: &Hello,
@@ -223,7 +223,7 @@ impl Distro {
                 PeerAction::Overflowed { to } => self.report_overflow(&to),
                 PeerAction::Respond { number, response } => {
                     let sender = self.pending_replies.borrow_mut().remove(&number);
-                    // The connection may have ended.
+                    // The peer's connection may have closed, so a failed send is ignored.
                     let _ = sender.map(|sender| sender.try_send(response));
                 }
                 PeerAction::Returning { node, outstanding } => {
@@ -308,7 +308,7 @@ impl Distro {
         }
     }
 
-    /// Passes the connection of a link to its core. Returns whether the link is open.
+    /// Hands a peer link's socket to the core that serves it. Returns whether that succeeded.
     fn send_to_core(
         &self,
         core: Core,
@@ -344,7 +344,6 @@ impl Distro {
         self.run_actions();
     }
 
-    /// Forwards a call to another node and relays its response.
     async fn forward_call(self: &Rc<Self>, to: &str, core: Core, call: &ForwardedCall) {
         let (channel, service) = (PeerChannel::Control, Service::Call);
         let response = self.links.request(to, channel, service, &call.encode(), CALL_TIMEOUT).await;

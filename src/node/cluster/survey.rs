@@ -1,5 +1,5 @@
-//! Compares this node's Raft status with what the other nodes report: identities, histories, and
-//! the inputs of the [assessment](nacre_shards::distro::assessment).
+//! Compares this node's Raft status with its peers' reports, to detect identity and history
+//! conflicts and to feed the cluster health [assessment](nacre_shards::distro::assessment).
 
 use super::hello::{Hello, LocalNode};
 use super::limits::STARTUP_GRACE;
@@ -13,12 +13,11 @@ use std::time::Instant;
 pub struct ClusterSurvey<'a> {
     pub status: &'a GroupStatus,
     pub observations: &'a Observations,
-    /// The configured member list.
     pub listed: &'a [String],
 }
 
-/// A conflict between a single voter's data and the nodes in its member list. The voter must not
-/// serve, because it would accept writes on its own.
+/// A conflict between a sole voter's Raft history and that of the nodes in its member list. The
+/// voter must not serve, because it would accept writes on its own.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HistoryConflict {
     /// The node at this address runs another cluster.
@@ -51,7 +50,6 @@ impl fmt::Display for HistoryConflict {
 impl std::error::Error for HistoryConflict {}
 
 impl<'a> ClusterSurvey<'a> {
-    /// The responding members of this cluster.
     pub fn peers(&self) -> impl Iterator<Item = &'a Hello> {
         let status = self.status;
         self.same_cluster_nodes().filter(move |hello| {
@@ -60,7 +58,7 @@ impl<'a> ClusterSurvey<'a> {
         })
     }
 
-    /// The responding nodes with this cluster's id. This node may not know them as members yet.
+    /// The responding nodes with this cluster's ID, including any not yet known as members.
     pub fn same_cluster_nodes(&self) -> impl Iterator<Item = &'a Hello> {
         let cluster = self.status.cluster;
         let hellos = self.observations.values().filter_map(|seen| seen.hello());
@@ -82,8 +80,7 @@ impl<'a> ClusterSurvey<'a> {
             .collect()
     }
 
-    /// The members that do not respond, as address and id, because another node may use the
-    /// address.
+    /// Describes each unresponsive member by address and ID, as another node may use its address.
     pub fn unreachable_members(&self) -> Vec<String> {
         let is_missing = |node: u64, address: &String| {
             node != self.status.node
@@ -109,14 +106,14 @@ impl<'a> ClusterSurvey<'a> {
         unready.map(|hello| hello.address.as_str()).collect()
     }
 
-    /// Whether a member's address times out, so that a quorum may exist across a network partition.
+    /// Whether some member is unreachable, so that a quorum may exist across a network partition.
     pub fn may_be_partitioned(&self) -> bool {
         self.status.members.iter().filter_map(|(_, at, _)| self.observations.get(at)).any(|seen| {
             matches!(seen.outcome, PeerProbeOutcome::Pending | PeerProbeOutcome::Unreachable)
         })
     }
 
-    /// The leader, unless it reports a lost quorum, which its heartbeats would not reveal.
+    /// Returns the leader's ID, unless it reports a lost quorum (Raft heartbeats do not show that).
     pub fn leader(&self) -> Option<u64> {
         let has_lost_quorum = |hello: &Hello| hello.view.is_quorum_lost;
         self.status.leader.filter(|leader| !self.peer(*leader).is_some_and(has_lost_quorum))
@@ -126,7 +123,7 @@ impl<'a> ClusterSurvey<'a> {
         self.peers().find(|hello| hello.identity.is_some_and(|id| id.node == node))
     }
 
-    /// The other voters. `inbound` is called with each one's ID and last reported incarnation.
+    /// Returns the other voters. `inbound` gives the replication state for an ID and incarnation.
     pub fn other_voters(&self, inbound: impl Fn(u64, Option<u64>) -> Inbound) -> Vec<Voter<'a>> {
         let voter = |node: u64| {
             let hello = self.peer(node);
@@ -146,8 +143,8 @@ impl<'a> ClusterSurvey<'a> {
         member.map(|(_, address, _)| address.as_str())
     }
 
-    /// The cluster's commit index: the leader's, or without a leader the highest that a responding
-    /// member has applied. Followers are otherwise ignored, so that none can make others unready.
+    /// Returns the leader's commit index or, without a leader, the highest index that a responding
+    /// member has applied. Ignoring followers otherwise keeps one from making other nodes unready.
     pub fn commit_index(&self) -> u64 {
         let is_source = |hello: &&Hello| {
             self.status
@@ -158,7 +155,7 @@ impl<'a> ClusterSurvey<'a> {
         applied.chain(self.status.leader_committed).max().unwrap_or(0)
     }
 
-    /// This member's recorded address, if another process with its id is running there.
+    /// Returns this node's recorded member address if another process with its ID responds there.
     pub fn duplicate_node_address(&self, local: &LocalNode) -> Option<&'a str> {
         let (_, recorded, _) =
             self.status.members.iter().find(|(id, ..)| *id == self.status.node)?;
@@ -169,8 +166,8 @@ impl<'a> ClusterSurvey<'a> {
             .then_some(recorded)
     }
 
-    /// Returns whether another cluster has replaced this node's peers, so that clients with this
-    /// member list may be using it. `None` means unknown: keep the previous result.
+    /// Whether the peers' addresses now belong to another cluster, which clients with this member
+    /// list may be using. `None` means unknown: keep the previous result.
     pub fn is_superseded(&self) -> Option<bool> {
         let foreign = self.foreign_nodes();
         if self.status.voter_count() == 1 {
@@ -182,8 +179,8 @@ impl<'a> ClusterSurvey<'a> {
         }
     }
 
-    /// Detects a history conflict, which only a single voter can have. A learner whose log ends
-    /// while the cluster had one voter is merely behind.
+    /// Detects a Raft history conflict, which only a sole voter can have. A learner whose log ends
+    /// at a time when the cluster had one voter is merely behind.
     pub fn history_conflict(&self) -> Option<HistoryConflict> {
         let voters = self.status.members.iter().filter(|(.., is_voter)| *is_voter);
         if !voters.map(|(node, ..)| *node).eq([self.status.node]) {
@@ -211,8 +208,8 @@ mod tests {
     use std::collections::BTreeMap;
     use std::time::Duration;
 
-    /// Returns the conflict of `node`, whose log ends with voter 1 and learner 2, when another node
-    /// reports a later membership with two voters.
+    /// Returns the history conflict that `node` detects when its log ends with voter 1 and learner
+    /// 2, but another node reports a later membership with two voters.
     fn conflict_seen_by(node: u64) -> Option<HistoryConflict> {
         let status = GroupStatus {
             state: State::Ok,

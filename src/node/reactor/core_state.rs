@@ -39,7 +39,7 @@ use std::sync::Arc;
 pub struct OutgoingMessages {
     pub requests: Vec<(Core, CoreRequest)>,
     pub replies: Vec<(Core, CoreReply)>,
-    /// Commands for the Raft group; only on its core.
+    /// Commands to propose to the Raft group; used only on the Raft core.
     pub proposals: Vec<Proposal>,
     /// Queries of the replicated state; only on the Raft core.
     pub state_reads: Vec<StateReadRequest>,
@@ -48,7 +48,7 @@ pub struct OutgoingMessages {
 }
 
 impl OutgoingMessages {
-    /// Releases the capacity that a burst needed. Call it when everything has been sent.
+    /// Frees the capacity left over from a burst. Call it once all messages have been sent.
     pub fn shrink(&mut self) {
         self.requests.shrink_to(RETAINED_CAPACITY);
         self.replies.shrink_to(RETAINED_CAPACITY);
@@ -139,14 +139,13 @@ impl CoreState {
         }
     }
 
-    /// Passes one message to the shard and executes the resulting effects.
     pub fn dispatch(&mut self, sends: &mut SendQueues, message: Message<'_>) {
         self.shard_client.audit().on_message(self.home.0, &message);
         self.shard.handle(self.now, message, &mut self.effects);
         self.run_effects(sends);
     }
 
-    /// Resumes deferred calls that have a decision. Returns their number.
+    /// Resumes deferred calls whose authentication or read has finished. Returns their number.
     pub fn resume_deferred(&mut self, sends: &mut SendQueues) -> usize {
         let mut resumed = self.authenticator.wake_tasks();
         while let Some((call, decision)) = self.deferred.pop_ready() {
@@ -201,7 +200,7 @@ impl CoreState {
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
                 }
-                // The cached password check is gone by now. Clients retry on 503.
+                // The cached password check has expired. Deny with 503, which clients retry.
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
             let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
@@ -222,12 +221,10 @@ impl CoreState {
         self.run_effects(sends);
     }
 
-    /// Whether [`CoreState::run_shard_timers`] left timers that are already due.
     pub fn has_overdue_timers(&self) -> bool {
         self.shard.has_overdue_timers(self.now)
     }
 
-    /// Sends delayed responses that are due and checks the protocol deadlines.
     pub fn run_protocol_timers(&mut self, sends: &mut SendQueues) {
         for delayed in self.delayed.take_due(self.now.tick_ms) {
             self.reply(sends, delayed.conn, delayed.stream, &delayed.body);
@@ -255,7 +252,6 @@ impl CoreState {
         .min()
     }
 
-    /// Closes all remaining connections when the node stops.
     pub fn close_all_connections(&mut self, sends: &mut SendQueues) {
         let conns: Vec<ConnKey> =
             self.conns.iter_mut().map(|link| conn_key(self.home, link.socket)).collect();
@@ -319,7 +315,7 @@ impl CoreState {
         }
     }
 
-    /// Moves calls that await another core to the connection's record, with their arrival times.
+    /// Records new calls that await another core, and their arrival times, on their connection.
     fn track_pending_calls(&mut self, socket: Socket) {
         match self.conns.get(socket.slot, socket.generation) {
             Some(link) => link.calls.append(&mut self.new_calls),
@@ -341,7 +337,7 @@ impl CoreState {
         }
     }
 
-    /// Disconnects a client that ended its bidirectional stream. Like Nacos, ends our side first.
+    /// Disconnects a client that ended its push stream. Like Nacos, first ends the server's side.
     fn on_push_stream_ended(&mut self, sends: &mut SendQueues, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         link.closed_by_client |= !link.closing;
@@ -368,7 +364,6 @@ impl CoreState {
         self.deadlines.schedule(&mut self.conns, socket, due_ms);
     }
 
-    /// Closes a connection after a protocol error, once the queued error frames are sent.
     pub(super) fn close_on_error(
         &mut self,
         sends: &mut SendQueues,
@@ -434,7 +429,7 @@ impl Handler for CoreState {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         if grpc.pending_bytes() > 0 || link.has_backlog {
-            // Query the backlog again: more may have been queued since this send.
+            // Query the socket's backlog again: more may have been queued since this send.
             let (backlog, has_backlog) = (sends.backlog(socket), &mut link.has_backlog);
             secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
                 let flushed = backlog - out.len();

@@ -46,7 +46,7 @@ const CHANGES_UNSUPPORTED: &str = "changes and approval policies require the emb
 
 #[derive(Debug)]
 pub struct Proposal {
-    /// The requesting core; returned with the reply.
+    /// The core that sent the proposal and gets the reply.
     pub from: Core,
     pub waiter: Waiter,
     pub purpose: Purpose,
@@ -55,14 +55,14 @@ pub struct Proposal {
 
 #[derive(Debug)]
 pub struct StateReadRequest {
-    /// The requesting core; returned with the reply.
+    /// The core that sent the query and gets the reply.
     pub from: Core,
     pub waiter: Waiter,
     pub query: StateQuery,
 }
 
-/// Messages that wait for the reactor. Bounded by what the group accepts: one reply per proposal,
-/// and at most one batch of changes per reply.
+/// Messages from the Raft group that wait for the reactor. The group's proposal limit bounds them:
+/// each proposal adds one reply and at most one batch of changes.
 struct Outbox {
     messages: RefCell<VecDeque<Message<'static>>>,
     core_waker: Arc<CoreWaker>,
@@ -85,7 +85,6 @@ impl Outbox {
     }
 }
 
-/// The cluster version as of the last applied batch.
 struct ClusterVersion {
     current: Cell<u16>,
     listener: OnceCell<Box<dyn Fn(u16)>>,
@@ -104,10 +103,8 @@ impl ClusterVersion {
     }
 }
 
-/// Called with the locks and their events after each applied batch.
 type LockListener = OnceCell<Box<dyn Fn(&Locks, Vec<locks::LockEvent>)>>;
 
-/// The Raft state machine, which holds the replicated state.
 pub struct Replica {
     state: ReplicatedState,
     outbox: Rc<Outbox>,
@@ -193,7 +190,7 @@ pub enum SubmitError {
     Group(ProposeError),
 }
 
-/// The handle to the Raft group, on its core. The group is available once the log is replayed.
+/// The Raft core's handle to the Raft group, which is available once the log has been replayed.
 pub struct ReplicaHandle {
     pub tables: Arc<Tables>,
     outbox: Rc<Outbox>,
@@ -205,7 +202,7 @@ pub struct ReplicaHandle {
     admission: Rc<RefCell<AdmissionControl>>,
     /// Number of queries that wait for the disk.
     state_reads: Rc<Cell<usize>>,
-    /// Receives the config changes that this node has accepted.
+    /// The webhook queue for config changes that this node has accepted.
     webhook: OnceCell<Arc<Queue>>,
 }
 
@@ -236,7 +233,6 @@ impl ReplicaHandle {
         let _ = self.webhook.set(webhook);
     }
 
-    /// The cluster version as of the last log entry that this node applied.
     pub fn cluster_version(&self) -> u16 {
         self.version.current.get()
     }
@@ -284,7 +280,6 @@ impl ReplicaHandle {
         self.database.borrow().clone()
     }
 
-    /// Returns the external database if it stores the data that this command changes.
     fn database_for(&self, command: &[u8]) -> Option<Rc<Database>> {
         let database = self.database()?;
         Command::decode(command).is_ok_and(|command| command.is_in_database()).then_some(database)
@@ -340,7 +335,7 @@ impl ReplicaHandle {
         let webhook =
             self.webhook.get().filter(|_| !event::is_internal_or_private(&command, &self.tables));
         let (webhook, tables, proposed) = (webhook.cloned(), self.tables.clone(), command.clone());
-        // Audit only maintenance commands here; the home core audits the others with their request.
+        // Audit only maintenance commands; the core that got the request audits the others.
         let submission =
             (purpose == Purpose::Maintenance).then(|| CommandSubmission::new(None, &command));
         let respond = move |outcome: Result<Decision, CommitError>| {
@@ -400,8 +395,8 @@ impl ReplicaHandle {
         };
         let version = match Command::decode(&command) {
             Ok(command) if command.keeps_history() => command.required_version(),
-            // A command without history is valid in every cluster version. A sole member still
-            // raises the version now, so that omitting history takes effect immediately.
+            // A command that skips config history is valid in every cluster version. A sole member
+            // still raises the version now, so that skipping takes effect immediately.
             Ok(command) => {
                 let (roster, target) = (group.member_list(), version::NO_HISTORY);
                 let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
@@ -411,7 +406,7 @@ impl ReplicaHandle {
                     command.required_version()
                 }
             }
-            // Reject an undecodable command here: in the log it could halt every member.
+            // Reject an undecodable command now: once in the Raft log, it could halt every member.
             Err(reason) => {
                 let rejection =
                     answer::CommandRejection { code: Code::ServerError, text: reason.into() };
@@ -424,7 +419,7 @@ impl ReplicaHandle {
         if !can_raise_version(&group, version) {
             return respond(Err(SubmitError::Uncommitted(CommitError::ClusterVersion)));
         }
-        // The only member raises the version when a command first needs it.
+        // In a single-node cluster, raise the cluster version when a command first needs it.
         group.clone().propose(
             Command::RaiseVersion { version }.encode(),
             move |raised| match raised {
@@ -495,7 +490,7 @@ impl ReplicaHandle {
         if self.database().is_some() {
             return Some(BaselinesUnsupported::Database);
         }
-        // Until the log is replayed, the cluster version may be outdated.
+        // Without a group, the log has not been replayed, so the cluster version may be outdated.
         let group = self.group()?;
         (self.cluster_version() < version::BATCHES && !can_raise_version(&group, version::BATCHES))
             .then_some(BaselinesUnsupported::ClusterVersion)
@@ -524,7 +519,7 @@ fn can_raise_version(group: &Group<Replica>, version: u16) -> bool {
     version <= group.max_version() && !roster.voters.is_empty() && roster.peers.is_empty()
 }
 
-/// Notifies the webhook of a write, unless it is certain not to have been committed.
+/// Notifies the webhook of a write, unless the write definitely was not committed.
 fn notify_webhook(
     webhook: &Queue,
     command: &[u8],

@@ -17,7 +17,7 @@ const SAMPLES_MAX: usize = 360;
 
 #[derive(Debug, Clone, Copy)]
 struct Sample {
-    /// The end of the interval.
+    /// The end of the sampling interval.
     unix_ms: u64,
     connections: u64,
     requests_per_second: f64,
@@ -57,7 +57,6 @@ impl MetricsHistory {
     }
 }
 
-/// Computes samples from the change of the totals since the previous sample.
 #[derive(Debug, Default)]
 struct Sampler {
     at_ms: u64,
@@ -93,7 +92,7 @@ fn replication_lag(metrics: &Metrics) -> Option<u64> {
     Some(followers.max(metrics.gauge(Gauge::RaftLag)))
 }
 
-/// Takes a sample every ten seconds. Runs once per node, from its start.
+/// Samples the metrics every ten seconds. Runs once per node, from startup.
 pub async fn sample_periodically(metrics: Arc<Metrics>, epoch: Epoch) {
     let mut sampler = Sampler { at_ms: epoch.elapsed_ms(), ..Sampler::default() };
     loop {

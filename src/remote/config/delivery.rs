@@ -16,19 +16,19 @@ const INTERVAL_MAX: Duration = Duration::from_secs(1);
 
 pub struct ExpectedVersion {
     pub key: Key,
-    /// Empty for a deletion.
+    /// The config's expected MD5; empty if it was deleted.
     pub md5: String,
     pub pollers: LongPollSnapshot,
 }
 
-/// A config's long-polling clients before a change. Older servers forget such a client once they
-/// have responded to it, so `--wait` waits until as many clients poll again.
+/// A config's long-polling clients before a change. Older servers forget such a client after
+/// responding to it, so `--wait` waits until the same number of clients poll again.
 #[derive(Default)]
 pub struct LongPollSnapshot {
     /// True if the server does not report outdated long polls, so this command must count them.
     is_counted_locally: bool,
     count: u64,
-    /// The clients' addresses, including gRPC listeners, which the route does not distinguish.
+    /// The clients' addresses. Includes gRPC listeners, as the API does not distinguish them.
     addresses: Vec<String>,
     replaced_md5: String,
 }
@@ -41,10 +41,9 @@ struct DeliveryReport {
     long_polls: u64,
     /// Up to 100 listeners, outdated ones first.
     rows: Vec<Listener>,
-    /// The nodes that did not respond.
     silent: Vec<String>,
     versions: Option<Vec<NodeVersion>>,
-    /// `None` if a node runs an earlier release.
+    /// Clients still polling with the old content; `None` if a node is too old to report them.
     outdated_polls: Option<OutdatedPolls>,
 }
 
@@ -69,12 +68,12 @@ struct Listener {
 #[derive(Deserialize)]
 struct NodeVersion {
     node: String,
-    /// `None` on a node of an older release.
+    /// The MD5 that the node serves; `None` if the node is too old to report it.
     md5: Option<String>,
 }
 
 impl LongPollSnapshot {
-    /// Takes the snapshot. Call this before the config with `replaced_md5` is changed.
+    /// Counts the long polls on a config. Call this before its content (`replaced_md5`) is changed.
     pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
         let report = fetch_report(session, key)?;
         if report.versions.is_none() {
@@ -108,7 +107,6 @@ fn fetch_listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, 
     Ok(session.client.get::<Response>(path, &key.query_params(session))?.listeners_status)
 }
 
-/// Describes each node and listener in `report` that is not known to have the content `md5`.
 fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
     let mut lagging = Vec::new();
     for node in &report.silent {
@@ -147,7 +145,7 @@ fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
     lagging
 }
 
-/// Returns the nodes and listeners that still lack the version, and the visible listener count.
+/// Describes the nodes and listeners that lack the expected version, and counts the listeners seen.
 fn find_undelivered(
     session: &Session,
     expected: &ExpectedVersion,
@@ -180,7 +178,7 @@ fn find_undelivered(
     Ok((lagging, listeners))
 }
 
-/// Waits until all versions are delivered. Returns the nodes and listeners outdated at the timeout.
+/// Waits until all versions are delivered. On timeout, returns the outdated nodes and listeners.
 pub fn wait_for_delivery(
     session: &Session,
     expected: Vec<ExpectedVersion>,
@@ -220,7 +218,6 @@ pub fn wait_for_delivery(
     lines
 }
 
-/// Fails with `Error::Undelivered` unless `pending` is empty.
 pub fn check_delivered(pending: &[String]) -> Result<(), Error> {
     let heading = "the change is stored, but --wait timed out for";
     if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(format_list(heading, pending))) }

@@ -4,22 +4,21 @@ use super::revision::{Checkout, Revision};
 use serde::Deserialize;
 use std::cmp::Ordering;
 
-/// An entry in the apply log that the server keeps for each source.
 #[derive(Debug, Deserialize)]
 pub struct ApplyLogEntry {
     pub number: u64,
-    /// The group that was applied; empty for all groups.
+    /// The config group that was applied; empty for all groups.
     pub group: String,
     pub digest: String,
     pub revision: String,
 }
 
-/// Why applying a directory would revert a later apply.
+/// Why a directory is outdated, so that applying it would revert a more recent apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutdatedReason {
     OlderCommit,
     OtherBranch,
-    /// The files match an earlier apply, and without a commit a revert looks the same as a rerun.
+    /// The files match an earlier apply. Without a commit ID, a revert looks like a stale rerun.
     RepeatedFiles,
 }
 
@@ -33,20 +32,18 @@ impl OutdatedReason {
     }
 }
 
-/// The version of a directory that is about to be applied.
 #[derive(Debug, Default)]
 pub struct ApplyCandidate {
-    /// The selected group; empty for all groups.
+    /// The config group that is being applied; empty for all groups.
     pub group: String,
-    /// A digest of the files' names and contents.
     pub digest: String,
     pub checkout: Checkout,
 }
 
 impl ApplyCandidate {
-    /// Why this version is outdated, if it is. `log` lists the applies that overlap the group,
-    /// oldest first. `has_seen` says if this working copy had an apply's result, so that edits are
-    /// deliberate.
+    /// Returns why this directory is outdated, if it is. `log` lists earlier applies that overlap
+    /// the group, oldest first. `has_seen` says whether this working copy contained an apply's
+    /// result, in which case differences from that apply are deliberate edits.
     pub fn outdated_reason(
         &self,
         log: &[ApplyLogEntry],
@@ -83,7 +80,7 @@ impl ApplyCandidate {
             if was_applied || applied.parent == current.id || by_time == Some(Ordering::Less) {
                 return Some(OutdatedReason::OlderCommit);
             }
-            // An ID without a commit time may come from `--revision` and be unknown to Git.
+            // Only an ID with a commit time is surely from Git; others may come from `--revision`.
             if *is_complete && applied.time.is_some() {
                 return Some(OutdatedReason::OtherBranch);
             }

@@ -1,4 +1,4 @@
-//! The output of `pull` and `apply`.
+//! Prints the results of `config pull` and `config apply`.
 
 use super::plan::{Action, Owner, UNMANAGED};
 use super::workspace::Item;

@@ -1,4 +1,4 @@
-//! One core's end of the mesh: its queue, and its channels to every other core.
+//! One core's end of the inter-core channels: its inbox, and its channels to every other core.
 
 use super::capacity::{self, SendWindow};
 use super::wake::CoreWaker;
@@ -15,15 +15,14 @@ pub struct ChannelSizes {
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum MeshMessage<A, T> {
-    /// A request. The sender limits their number; once queued it is never lost.
+    /// A request. Senders limit how many are outstanding, so a queued one is never dropped.
     CoreRequest(A),
-    /// A reply or a change. Always delivered, because its capacity was reserved.
+    /// A reply or a change notification. Always delivered, because its capacity was reserved.
     CoreReply(T),
 }
 
-/// The part of a core that other cores access.
 struct Inbox<A, T> {
-    /// The messages of all senders. Bounded by their channels, and allocated as they arrive.
+    /// The messages from all senders. Each sender's channel capacity bounds the queue's length.
     queue: SegQueue<(Core, MeshMessage<A, T>)>,
     /// Counts of consumed messages, indexed by sending core.
     received: Box<[ReceivedCounts]>,
@@ -36,7 +35,6 @@ struct ReceivedCounts {
     replies: AtomicU32,
 }
 
-/// The channels from this core to one other.
 #[derive(Clone, Default)]
 struct OutboundChannels {
     requests: SendWindow,
@@ -54,7 +52,7 @@ pub struct Port<A, T> {
     peers: Vec<OutboundChannels>,
     /// Cores that were sent messages since they were last woken.
     to_wake: Vec<Core>,
-    /// Cores whose reply capacity must be reported, until their reply channel is empty again.
+    /// Cores for which free reply-channel capacity is reported, until that channel is empty again.
     to_report: Vec<Core>,
 }
 
@@ -139,7 +137,6 @@ impl<A, T> Port<A, T> {
         });
     }
 
-    /// Takes up to `budget` messages, in the order of their arrival. Returns the number taken.
     pub fn drain(
         &mut self,
         budget: usize,
@@ -180,7 +177,6 @@ impl<A, T> Port<A, T> {
         &self.inboxes[usize::from(self.core.0)]
     }
 
-    /// Returns the sender's and the receiver's counters of the channels to `to`.
     fn channel_counters(&mut self, to: Core) -> (&mut OutboundChannels, &ReceivedCounts) {
         assert_ne!(to, self.core, "a core does not write to itself");
         let to = usize::from(to.0);

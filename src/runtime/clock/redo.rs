@@ -11,20 +11,19 @@ use std::time::Duration;
 pub struct ReregistrationPeriod {
     epoch: Epoch,
     duration: Duration,
-    /// When the node started serving, in µs since process start. Log replay may take longer than
-    /// the period itself.
+    /// When the node began serving, in µs since process start. Log replay thus does not count.
     started_us: Arc<AtomicU64>,
 }
 
 const NOT_STARTED: u64 = u64::MAX;
 
 impl ReregistrationPeriod {
-    /// A period that has not started yet.
+    /// Creates a period that starts only when [`Self::begin`] is called.
     pub fn new(epoch: Epoch, duration: Duration) -> Self {
         Self { epoch, duration, started_us: Arc::new(AtomicU64::new(NOT_STARTED)) }
     }
 
-    /// Starts the period, when the node begins to accept clients.
+    /// Starts the period. Call it when the node begins to accept clients.
     pub fn begin(&self) {
         self.started_us.store(self.epoch.elapsed_us(), Ordering::Relaxed);
     }

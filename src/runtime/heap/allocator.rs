@@ -1,8 +1,7 @@
 //! The allocator: mimalloc, configured so that an rlimit counts only memory that is in use.
 //!
-//! `RLIMIT_DATA` and `RLIMIT_AS` count mapped memory. mimalloc maps it in advance, and keeps freed
-//! memory mapped for the thread that allocated it. So under such a limit, nothing is mapped in
-//! advance, and each large block has its own mapping.
+//! `RLIMIT_DATA` and `RLIMIT_AS` count mapped memory, which mimalloc maps in advance and keeps
+//! after a free. Under such a limit, premapping is off and each large block has its own mapping.
 
 use libmimalloc_sys::{mi_option_set, mi_option_t};
 use mimalloc::MiMalloc;

@@ -1,4 +1,4 @@
-//! The stored data key: its ciphertext, and the metadata that the key service needs to decrypt it.
+//! The encrypted data key, and the metadata that the KMS needs to decrypt it.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -33,12 +33,11 @@ impl<'de> Deserialize<'de> for Base64Bytes {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
     pub format: u32,
-    /// The socket of the key service.
+    /// The Unix socket of the KMS plugin.
     pub kms: PathBuf,
-    /// The id of the KMS key that encrypted the data key.
     pub key_id: String,
     pub ciphertext: Base64Bytes,
-    /// Metadata that must be passed back to the service for decryption.
+    /// Metadata that must be passed back to the KMS for decryption.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, Base64Bytes>,
 }
@@ -55,8 +54,7 @@ impl Envelope {
         Self { format: FORMAT, kms, key_id, ciphertext, annotations }
     }
 
-    /// Reads the envelope of a directory; `None` if there is none. Fails if the file cannot be
-    /// read, or was written by a newer version.
+    /// Reads a directory's envelope, if any. Fails if it is unreadable or has a newer format.
     pub fn read(dir: &Path) -> io::Result<Option<Self>> {
         let path = dir.join(FILE);
         let invalid = |reason: String| io::Error::other(format!("{}: {reason}", path.display()));

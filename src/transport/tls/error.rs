@@ -67,7 +67,7 @@ pub enum ConfigError {
     Tls(#[from] rustls::Error),
 }
 
-/// Why PEM text is invalid. The parser's own error quotes its input, which may be a private key.
+/// Why PEM text is invalid. Replaces the parser's error, which could quote a private key.
 #[derive(Debug, thiserror::Error)]
 pub enum PemError {
     #[error("text follows the BEGIN marker on the same line; restore the line breaks")]

@@ -48,7 +48,6 @@ pub struct Header {
     pub len: usize,
     pub kind: u8,
     pub flags: u8,
-    /// Stream id, without the reserved bit.
     pub stream: u32,
 }
 
@@ -84,13 +83,11 @@ pub fn put_settings(settings: &[(u16, u32)], out: &mut Vec<u8>) {
     }
 }
 
-/// Appends a WINDOW_UPDATE for a stream, or for the connection (stream 0).
 pub fn put_window_update(stream: u32, increment: u32, out: &mut Vec<u8>) {
     put_frame(kind::WINDOW_UPDATE, 0, stream, &increment.to_be_bytes(), out);
 }
 
-/// Removes padding and priority from a DATA or HEADERS payload. `None` when the padding is longer
-/// than the frame (RFC 9113, 6.1).
+/// Strips a DATA or HEADERS payload's padding and priority; `None` if the padding is too long.
 pub fn strip_padding<'a>(head: &Header, payload: &'a [u8]) -> Option<&'a [u8]> {
     let mut rest = payload;
     let mut padding = 0;
@@ -105,7 +102,6 @@ pub fn strip_padding<'a>(head: &Header, payload: &'a [u8]) -> Option<&'a [u8]> {
     rest.get(..rest.len().checked_sub(padding)?)
 }
 
-/// Parses a SETTINGS payload into (identifier, value) pairs.
 pub fn parse_settings(payload: &[u8]) -> impl Iterator<Item = (u16, u32)> {
     payload.chunks_exact(6).map(|pair| {
         let id = u16::from_be_bytes([pair[0], pair[1]]);

@@ -16,12 +16,12 @@ pub struct NameRanges<'a> {
     data_id: NameRange<'a>,
     filter: &'a Filter,
     ranges: Vec<Range<usize>>,
-    /// The index range of the namespace's groups that have not been checked yet.
+    /// The part of the namespace's name index that has not been searched yet.
     rest: Range<usize>,
 }
 
 impl<'a> NameRanges<'a> {
-    /// Returns `None` if the filter compares more than names or its matches are not contiguous.
+    /// Returns `None` if the filter tests more than names, or its matches have gaps in the index.
     pub fn new(filter: &'a Filter, tables: &Tables) -> Option<Self> {
         let Filter { namespace, data_id, group, .. } = filter;
         let has_gaps = filter.hidden.as_ref().is_some_and(|hidden| match group.name_range() {
@@ -75,7 +75,7 @@ impl<'a> NameRanges<'a> {
         }
     }
 
-    /// Checks up to `groups_max` groups (about 5 µs each at a million names). Returns true if done.
+    /// Searches up to `groups_max` groups (5 µs each at a million names). Returns true when done.
     pub fn search_groups(&mut self, groups_max: usize) -> bool {
         for _ in 0..groups_max {
             if self.rest.is_empty() {

@@ -12,37 +12,37 @@ use crate::limits::{MEMBER_TIMEOUT_MS, SYNC_MS_MAX};
 #[derive(Debug)]
 pub struct Sender {
     pub run: RunId,
-    /// The node's listening address; empty if its publications were only relayed by others.
+    /// The peer's listening address; empty if its instances were only relayed by other nodes.
     pub address: String,
-    /// The expiry schedule of the node's publications while it is departed.
+    /// When the peer's replicated instances expire while it is disconnected.
     pub departure: Departure,
     pub running_purges: u32,
-    /// How long the node had already been departed when a peer relayed its publications.
+    /// How long the node had been gone when another peer relayed the node's instances here.
     relayed_ms: u64,
     last_seen_ms: u64,
     pub contact_since_ms: u64,
-    /// The connection on which the node's latest message arrived.
+    /// The connection on which the peer's latest message arrived.
     connection: u64,
-    /// For each slot, whether the digests of both nodes are equal.
+    /// For each slot, whether this node's digest equals the peer's.
     is_slot_synced: Vec<bool>,
     /// For each slot, when its digest last arrived; `None` once its publications have expired.
     compared_ms: Vec<Option<u64>>,
-    /// All slots have matched at least once since `contact_since_ms`.
+    /// Whether all slots' digests have matched at least once since `contact_since_ms`.
     was_synced: bool,
-    /// The node has sent the publications that it retains for departed nodes.
+    /// The peer has sent the instances that it retains on behalf of departed nodes.
     pub has_sent_retained: bool,
-    /// The node's end marker of the retained publications; `None` if it runs an older release.
+    /// The marker that ended the peer's retained instances; `None` if it runs an older release.
     pub retained_end: Option<RetainedEnd>,
     /// The node has disconnected, timed out, or is shutting down.
     pub is_departed: bool,
-    /// The node has announced its shutdown, so it stays departed although its messages arrive.
+    /// The peer has announced its shutdown, so it counts as departed even while it sends messages.
     pub is_stopping: bool,
-    /// The node's publications are being purged. Any further message creates a new `Sender`.
+    /// The peer's instances are being purged. A further message from it starts with new state.
     pub is_dropped: bool,
     pub links_since_ms: Option<u64>,
-    /// Start of the period in which the node has been connected without working links.
+    /// Since when the peer has been connected without working core links.
     pub links_down_ms: Option<u64>,
-    /// The node's admitted links as (connection, slots). The ranges do not overlap.
+    /// The peer's accepted core links, as (connection ID, slots). The slot ranges do not overlap.
     core_links: Vec<(u64, SlotRange)>,
 }
 
@@ -71,7 +71,7 @@ impl Sender {
         }
     }
 
-    /// Creates the state of a departed node whose publications are relayed by another peer.
+    /// Creates the state of a departed node whose instances another peer has relayed.
     pub fn departed(run: RunId, now_ms: u64, expiry: ExpirySchedule) -> Self {
         Self {
             departure: Departure::from_relayed(expiry),
@@ -90,9 +90,9 @@ impl Sender {
         (self.connection, self.last_seen_ms, self.relayed_ms) = (connection, now_ms, 0);
     }
 
-    /// Records that these slots were polled, which postpones their expiry like a comparison.
+    /// Records that these slots were fetched by polling, which postpones their instances' expiry.
     pub fn on_polled(&mut self, slots: SlotRange) {
-        // Polling is no substitute for core links, so keep assessing the node as lacking them.
+        // Polling is no substitute for core links, so the peer still counts as lacking them.
         self.links_since_ms.get_or_insert(0);
         self.compared_ms[usize::from(slots.first)..usize::from(slots.end)]
             .fill(Some(self.last_seen_ms));
@@ -102,7 +102,7 @@ impl Sender {
         self.connection
     }
 
-    /// Returns true if `connection` is the sender's latest one, or newer.
+    /// Returns true if `connection` is at least as new as the peer's latest known connection.
     pub fn is_current_connection(&self, connection: u64) -> bool {
         connection >= self.connection
     }
@@ -115,7 +115,7 @@ impl Sender {
         self.links_since_ms.is_some() && !self.is_dropped && (!self.is_departed || self.is_stopping)
     }
 
-    /// Records an admitted link. Its slots count as unsynced, because changes may have been lost.
+    /// Records an accepted core link and marks its slots unsynced, as changes may have been lost.
     pub fn add_link(&mut self, now_ms: u64, connection: u64, slots: SlotRange) {
         self.core_links.retain(|(_, other)| !other.overlaps(slots));
         self.core_links.push((connection, slots));
@@ -131,23 +131,22 @@ impl Sender {
         self.core_links.iter().any(|(_, slots)| slots.contains(slot))
     }
 
-    /// Removes all links. Returns true if there were any.
+    /// Removes all of the peer's core links. Returns true if there were any.
     pub fn clear_links(&mut self) -> bool {
         !std::mem::take(&mut self.core_links).is_empty()
     }
 
-    /// Returns true if the sender uses core links but they do not cover all slots.
     pub fn lacks_core_links(&self) -> bool {
         let covered = || self.core_links.iter().map(|(_, slots)| slots.count()).sum::<usize>();
         self.links_since_ms.is_some() && covered() < SLOTS as usize
     }
 
-    /// Whether the node is connected, but its links have been down or failing for a while.
+    /// Whether the peer is connected, but its core links have been down or failing for a while.
     pub fn has_links_down(&self, now_ms: u64) -> bool {
         self.links_down_ms.is_some_and(|since_ms| now_ms >= since_ms + LINKS_DOWN_REPORT_MS)
     }
 
-    /// Takes the next range of slots whose publications have expired because their link is down.
+    /// Takes the next range of slots whose replicated instances expired while their link was down.
     pub fn take_expired_slots(&mut self, now_ms: u64, conditions: Conditions) -> Option<SlotRange> {
         if !self.has_links_down(now_ms) {
             return None;
@@ -162,7 +161,7 @@ impl Sender {
         Some(SlotRange { first: first as u16, end: end as u16 })
     }
 
-    /// Records a digest comparison on a core link. Ignored if the link belongs to another sender.
+    /// Records a digest comparison made on a core link. Ignored if the link is not this peer's.
     pub fn on_link_compared(&mut self, connection: u64, mismatched: &[u16]) {
         if let Some(&(_, slots)) = self.core_links.iter().find(|(other, _)| *other == connection) {
             self.record_comparison(slots.first, slots.count(), mismatched);
@@ -175,12 +174,12 @@ impl Sender {
         self.compared_ms.iter_mut().flatten().for_each(|at_ms| *at_ms += gap_ms);
     }
 
-    /// Whether the node has neither timed out nor begun to stop, so it still owns its HTTP clients.
+    /// Whether the peer has neither timed out nor begun to stop, so it still owns its HTTP clients.
     pub fn is_responsive(&self, now_ms: u64) -> bool {
         now_ms < self.last_seen_ms + MEMBER_TIMEOUT_MS && !self.is_stopping
     }
 
-    /// Returns true if the node is connected and has either resynced or had enough time to.
+    /// Whether the peer is connected and has either resynced or had enough time to resync.
     pub fn is_in_contact(&self, now_ms: u64) -> bool {
         !self.is_departed && (self.was_synced || now_ms >= self.contact_since_ms + SYNC_MS_MAX)
     }
@@ -207,7 +206,7 @@ impl Sender {
         self.was_synced = self.was_synced || self.is_synced();
     }
 
-    /// Returns true if all slots matched the sender's latest digests.
+    /// Returns true if every slot's digest matched the peer's at the last comparison.
     pub fn is_synced(&self) -> bool {
         !self.is_slot_synced.contains(&false)
     }

@@ -1,4 +1,4 @@
-//! Exports and links for tests.
+//! Example sharing rules (exports and links between namespaces) for tests.
 
 use crate::config::sharing::record::{
     DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode, Side,

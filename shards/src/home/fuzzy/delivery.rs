@@ -1,4 +1,4 @@
-//! The unacknowledged fuzzy watch messages of one connection, and when to send each next.
+//! Queues one connection's unacknowledged fuzzy watch messages and schedules their retries.
 //!
 //! There is one message per name and per batch of a pattern. A newer change replaces an older one,
 //! also within unacknowledged batches, so a retry never sends an old state after a newer one.
@@ -10,7 +10,7 @@ use crate::wheel::{NO_TICK, Tick};
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
 
-/// Limits and delays of a module's messages, as in Nacos.
+/// The limits and delays of fuzzy watch messages for one module (config or naming), as in Nacos.
 #[derive(Debug, Clone, Copy)]
 pub struct FuzzyTiming {
     pub batch_size: usize,
@@ -18,7 +18,7 @@ pub struct FuzzyTiming {
     pub first_delay_ms: u64,
     /// Delay between the ack of the last batch and the final message.
     pub finish_delay_ms: u64,
-    /// `totalBatch` and `currentBatch` of the final message.
+    /// The value of both `totalBatch` and `currentBatch` in a sync's final message.
     pub finish_batches: usize,
     pub ack_timeout_ms: u64,
     /// Delay between a negative ack and the retry.
@@ -37,9 +37,9 @@ pub struct ConnWatches<N> {
     /// Names that the client has and this node lacks. Their deletion is withheld until this node
     /// has verified that its configs are current.
     unverified: Vec<N>,
-    /// The matching names that could be private, and whether each was disclosed to the client.
+    /// The watched names that could be private, and whether each was disclosed to the client.
     pub(super) disclosed_by_name: BTreeMap<N, bool>,
-    /// Users or AI resource visibility have changed since `disclosed_by_name` was checked.
+    /// True if users or AI resource visibility changed after `disclosed_by_name` was last checked.
     pub(super) needs_recheck: bool,
     pub(super) timer: Tick,
     /// True while the connection is in the ready queue of `WatchedPatterns`.
@@ -72,7 +72,7 @@ pub(super) struct PatternWatch {
 #[derive(Debug)]
 pub(super) struct PendingMessage<N> {
     pub payload: Payload<N>,
-    /// The time to send the message or, once sent, its ack deadline.
+    /// When to send the message or, once it is sent, the deadline for its ack.
     pub due_ms: u64,
     /// The request number of the message in flight; `None` if it is not in flight.
     pub number: Option<NonZeroU64>,
@@ -103,7 +103,6 @@ impl<N> PendingMessage<N> {
         matches!(&self.payload, Payload::Sync(it) if it.kind == kind && *it.pattern == *pattern)
     }
 
-    /// Records a negative ack or a timeout, and schedules the retry.
     pub fn record_failure(&mut self, timing: &FuzzyTiming, now: u64) {
         self.failures = self.failures.saturating_add(1);
         self.number = None;
@@ -143,7 +142,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         removed.active
     }
 
-    /// Queues a sync in batches, which replace pending ones of the same kind and pattern.
+    /// Queues a sync in batches. They replace pending batches of the same kind and pattern.
     pub(super) fn queue_sync(
         &mut self,
         watch: &Watch,
@@ -190,7 +189,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         self.queue_batch(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);
     }
 
-    /// Adds or replaces the message about a name, and updates the name in pending batches.
+    /// Queues a change event for `name`, replacing an older one, and updates pending sync batches.
     pub(super) fn queue_change(&mut self, name: &N, change: NameChange, now: u64) {
         let mut is_queued = false;
         for delivery in &mut self.deliveries {
@@ -218,7 +217,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         }
     }
 
-    /// Replaces a pattern's deletions that await verification. Returns false if not all fit.
+    /// Holds back deletion events for `pattern` until verified. Returns false if not all names fit.
     pub(crate) fn withhold_deletions(&mut self, pattern: &Pattern, names: Vec<N>) -> bool {
         self.unverified.retain(|name| !pattern.matches(name));
         let capacity = UNVERIFIED_NAMES_PER_CONNECTION_MAX - self.unverified.len();
@@ -227,7 +226,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         fits
     }
 
-    /// Queues the deletions that awaited verification, if still watched and still missing.
+    /// Queues the withheld deletion events for names that are still watched and still missing.
     pub(crate) fn release_deletions(&mut self, exists: impl Fn(&N) -> bool, now: u64) {
         let patterns: Vec<_> = self.patterns().filter_map(Pattern::parse).collect();
         for name in std::mem::take(&mut self.unverified) {
@@ -237,8 +236,8 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         }
     }
 
-    /// Updates all pending changes to the current state and sends them again, after the response to
-    /// a watch request. `current` returns `None` for names that the watch does not match.
+    /// Refreshes and resends pending changes after a watch response. `current` returns a name's
+    /// present state, or `None` if the watch does not match the name.
     pub(super) fn resync(&mut self, current: impl Fn(&N) -> Option<NameChange>, now: u64) {
         for delivery in &mut self.deliveries {
             if let Payload::Change { name, change } = &mut delivery.payload

@@ -1,7 +1,7 @@
 //! Keeps the names of private AI resources out of other users' fuzzy watches.
 //!
-//! A connection remembers each matching name that could be private, and whether its client has it.
-//! A resource that becomes private or public then reaches the client as a deletion or an addition.
+//! A connection tracks each watched name that could be private, and whether its client knows it. A
+//! resource that becomes private or public then reaches the client as a deletion or an addition.
 
 use crate::auth::private::may_be_private;
 use crate::home::conns::Close;
@@ -11,14 +11,14 @@ use crate::key::{ConnKey, ServiceKey};
 use crate::naming::fuzzy::{NameChange, Watch};
 use std::collections::BTreeSet;
 
-/// Maximum names tracked per connection. Further hidden names are not tracked: if one becomes
-/// public, the client receives it with its next watch request.
+/// Maximum possibly private names tracked per connection. If an untracked name becomes public, the
+/// client receives it only with its next watch request.
 pub(crate) const TRACKED_NAMES_MAX: usize = 4_096;
 
 /// Checking this many names costs about as much as one push.
 const NAMES_PER_PUSH: usize = 16;
 
-/// Records a change of a watched name. Returns true if it may be sent to the connection.
+/// Returns whether a fuzzy watcher may be told of this change, and tracks which names it has seen.
 pub(crate) fn may_disclose<M: FuzzyModule>(
     cx: &mut Context,
     slot: u32,
@@ -41,8 +41,8 @@ pub(crate) fn may_disclose<M: FuzzyModule>(
     is_visible
 }
 
-/// Removes hidden services from the reply to a watch request. The reply lists every name that could
-/// be private, even if the client has it. A hidden name is reported like a missing one.
+/// Removes services hidden from the user from a watch request's reply, as if they did not exist.
+/// The reply lists every name that could be private, even if the client already knows it.
 pub(crate) fn remove_hidden_services(
     cx: &mut Context,
     conn: ConnKey,
@@ -83,7 +83,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         }
     }
 
-    /// Queues a message for each name that has become hidden or visible.
+    /// Notifies a fuzzy watcher of each name that has become hidden from it or visible to it.
     pub(super) fn update_visibility(
         &mut self,
         cx: &mut Context,

@@ -22,12 +22,12 @@ use crate::response;
 use crate::settings::PlantedBug;
 
 impl<M: PushModule> Subscriptions<M> {
-    /// Returns whether the subscriber may get a push; if not, marks the subscription withheld.
+    /// Whether the subscriber is authorized for a push. If not, marks the subscription as withheld.
     pub(crate) fn authorize_or_withhold(&mut self, cx: &mut Context, index: u32) -> bool {
         let key = &self.topic_of(index).key;
         let (slot, resource) = (self.records[index].conn, M::resource(key));
         let is_allowed = match resource {
-            // A notification has no content, and the query that follows it is authorized.
+            // A config notification has no content; the client's next query gets the full check.
             Resource::Item { kind: ResourceKind::Config, .. } => {
                 cx.conns.may_read(cx.conns.at(slot), &cx.env.tables, &resource)
             }
@@ -58,7 +58,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Starts pushing a topic's latest state to all subscribers, after any round in progress.
+    /// Starts pushing a topic's latest state to all subscribers, after any fan-out in progress.
     pub(crate) fn start_fan_out(&mut self, cx: &mut Context, topic: u32) {
         self.update_pacing(cx, topic);
         let record = &mut self.topics[topic];
@@ -71,14 +71,13 @@ impl<M: PushModule> Subscriptions<M> {
         self.queue_topic(topic);
     }
 
-    /// Decides whether the window paces a topic's latest state.
+    /// Marks a topic as rate-limited by the push window if its latest payload is large.
     pub(crate) fn update_pacing(&mut self, cx: &mut Context, topic: u32) {
         let bytes = M::payload_bytes(self, cx, topic);
         let paced = if bytes > cx.env.settings.push_window.large_bytes { bytes } else { 0 };
         self.topics[topic].paced_bytes = paced.try_into().unwrap_or(u32::MAX);
     }
 
-    /// Sends pushes of large topics while the window is open.
     fn push_paced(&mut self, cx: &mut Context, budget: usize, turn: &mut Turn<'_>) -> usize {
         let (mut left, mut visits) = (budget, VISITS_PER_TURN_MAX);
         self.window.begin_drain();
@@ -102,7 +101,7 @@ impl<M: PushModule> Subscriptions<M> {
         budget - left
     }
 
-    /// Serves the `ready` queue. Uses at most half of the budget while other work is waiting.
+    /// Pushes to the subscriptions in `ready`. Uses at most half the budget if other work waits.
     fn push_unpaced(
         &mut self,
         cx: &mut Context,
@@ -130,7 +129,6 @@ impl<M: PushModule> Subscriptions<M> {
         PushBudget { left, visits }
     }
 
-    /// Calls [`Self::try_push`] for a dequeued subscription, unless it has been removed.
     fn push_queued_if_due(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         let Some(subscription) = self.records.get_mut(index) else {
             return false;
@@ -152,9 +150,9 @@ impl<M: PushModule> Subscriptions<M> {
         waiting
     }
 
-    /// Pushes the state to the next subscribers of a topic. Returns true if there are more. While
-    /// other topics wait, at most half of the remaining budget is used, so that topics with few
-    /// subscribers do not wait for one with many.
+    /// Pushes a topic's state to its next subscribers. Returns true if more remain. While other
+    /// topics wait, uses at most half of the remaining budget, so that small topics are not
+    /// starved.
     ///
     /// The cursor counts down. A removed subscriber is replaced by the last one in the list, so
     /// none is missed, though some are visited twice. New subscribers are appended and need no
@@ -199,14 +197,14 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Ends the drain when bodies built for single subscribers use too much memory.
+    /// Ends this round of pushes if the bodies built for single subscribers use too much memory.
     fn end_drain_if_over_copy_limit(&self, visits: &mut usize) {
         if self.copied_bytes > crate::limits::FILTERED_BYTES_MAX {
             *visits = 0;
         }
     }
 
-    /// Pushes the latest state if the subscriber lacks it and can take it. Returns true if sent.
+    /// Pushes the latest state if the subscriber needs it and is ready. Returns true if sent.
     pub(crate) fn try_push(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
         if !self.is_behind(index) {
             return false;
@@ -292,7 +290,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.expire_charges(cx, now_ms);
     }
 
-    /// Releases expired window charges. Called on every subscription timer, so it has no own timer.
+    /// Frees the push window capacity of overdue pushes. Called on every subscription timer.
     pub(crate) fn expire_charges(&mut self, cx: &mut Context, now_ms: u64) {
         let limits = cx.env.settings.push_window;
         if let Some((due_ms, index)) = self.window.expire(now_ms, &limits) {
@@ -300,7 +298,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Records that a client received its payload. `late_ms` is the latency if the charge expired.
+    /// Frees a delivered push's window capacity. `late_ms` is its latency, used if it was overdue.
     pub(crate) fn confirm(&mut self, cx: &mut Context, index: u32, late_ms: u64, now_ms: u64) {
         if self.is_paced(index) {
             let limits = cx.env.settings.push_window;
@@ -324,8 +322,8 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// The first part of a drain: large topics, then single subscriptions. `others_wait` is true if
-    /// fuzzy watches need a part of the budget.
+    /// First phase of a push round: large topics, then individually queued subscriptions.
+    /// `others_wait` is true if fuzzy watches need a share of the budget.
     pub(crate) fn push_paced_and_ready(
         &mut self,
         cx: &mut Context,
@@ -339,7 +337,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.push_unpaced(cx, budget - paced, others_wait, turn)
     }
 
-    /// The last part of a drain: serves the small topics round-robin. Returns the unused budget.
+    /// Last phase of a push round: serves the small topics round-robin. Returns the unused budget.
     pub(crate) fn push_topics(
         &mut self,
         cx: &mut Context,
@@ -359,7 +357,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 }
 
-/// Appends to a list of withheld subscriptions, and compacts it once it far exceeds `records`.
+/// Adds `index` to a list of withheld subscriptions; compacts the list if it far exceeds `records`.
 pub(crate) fn add_withheld(
     list: &mut Vec<u32>,
     index: u32,
@@ -374,9 +372,9 @@ pub(crate) fn add_withheld(
     }
 }
 
-/// A withheld list is compacted once it is longer than this multiple of the number of records.
+/// Withheld subscriptions are compacted when their list exceeds this multiple of all subscriptions.
 const WITHHELD_LIST_FACTOR_MAX: usize = 2;
-/// Withheld lists up to this length are never compacted.
+/// A list of withheld (unauthorized) subscriptions is never compacted up to this length.
 pub(crate) const WITHHELD_LIST_MIN: usize = 64;
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! Request IDs of pushes: unique and increasing per connection, and encoding the ack's target.
+//! Request IDs of pushes. They increase per connection and identify what an ack confirms.
 //!
-//! The high bits count the connection's requests. The low bits are the number of the subscription
-//! or listener, so that an ack finds it without a table of unacknowledged pushes. Clients return
-//! ids unchanged, as text.
+//! The high bits count the connection's requests. The low bits are the index of the subscription or
+//! listener, so that an ack finds it without a table of unacknowledged pushes. Clients return IDs
+//! unchanged, as text.
 
 use crate::limits::{LISTENERS_PER_CORE_MAX, PUSH_INDEX_BITS, SUBSCRIPTIONS_PER_CORE_MAX};
 
@@ -34,7 +34,6 @@ pub fn for_connection(number: u64) -> u64 {
     number << PUSH_INDEX_BITS | INDEX_MASK
 }
 
-/// Splits a push ID into the connection's request number and the target of the ack.
 pub fn parse(id: u64) -> (u64, AckTarget) {
     let index = id & INDEX_MASK;
     let target = match index {

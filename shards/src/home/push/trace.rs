@@ -1,29 +1,27 @@
 //! A trace of this core's recent pushes and their outcomes, for operators.
 //!
-//! An event is a few words written into a ring buffer: no lookups, and no allocation once a ring is
-//! full. An acknowledgement is an event of its own; it is matched with its push only when the trace
-//! is read. Topics share rings by their hash. So the events of a service with 100,000 subscribers
-//! can overwrite those of the few topics in the same ring, but of no others. Such losses are
-//! visible: a ring counts the events it has overwritten, and the *last* push to a subscriber is
-//! read from its own record.
+//! Recording writes a few words to a ring buffer, with no lookups and no allocation once the ring
+//! is full. Acks are separate events, matched with their pushes when the trace is read. Topics are
+//! hashed to rings, so a busy topic can overwrite only the events of the few others in its ring.
+//! Each ring counts overwritten events; a subscriber's *last* push is read from its subscription.
 
 use crate::limits::{TRACE_RING_EVENTS, TRACE_RINGS};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum TraceEvent {
-    /// The response to a subscribe request carried this revision.
+    /// This revision was sent in the response to a subscribe request.
     Responded,
     Sent,
     Acknowledged,
-    /// The client responded with an error.
+    /// The client responded to the push with an error.
     Rejected,
     TimedOut,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Event {
-    /// Hash of the service or config.
+    /// The hash of the service's or config's name.
     pub topic: u64,
     /// Revision that was pushed; 0 for configs, whose notifications contain none.
     pub revision: u64,
@@ -37,12 +35,11 @@ pub struct Event {
 
 const _: () = assert!(size_of::<Event>() == 40, "rings are sized by it");
 
-/// Bytes of all rings of one core when full.
+/// Total size of one core's trace ring buffers when they are full.
 pub const TRACE_BYTES_MAX: usize = TRACE_RINGS * TRACE_RING_EVENTS * size_of::<Event>();
 
 const _: () = assert!(TRACE_BYTES_MAX <= 704 * 1_024, "the budget of a core");
 
-/// Bits of [`Event::number`] that contain the kind of event.
 const KIND_BITS: u32 = 3;
 
 impl Event {
@@ -62,7 +59,6 @@ impl Event {
     }
 }
 
-/// The input of [`Trace::record`]: an event's fields other than its topic.
 #[derive(Debug, Clone, Copy)]
 pub struct EventData {
     pub kind: TraceEvent,
@@ -79,11 +75,11 @@ struct Ring {
     written: u64,
 }
 
-/// The events of one home core. A ring allocates its memory with its first event.
+/// The push events of one core. Each ring buffer allocates its memory on its first event.
 #[derive(Debug)]
 pub struct Trace {
     rings: Box<[Ring]>,
-    /// Number of events overwritten since the start, in all rings.
+    /// Number of events that have been overwritten in all ring buffers since startup.
     pub lost: u64,
 }
 
@@ -110,7 +106,6 @@ impl Trace {
         ring.written += 1;
     }
 
-    /// Returns the events of a topic that have not been overwritten, oldest first.
     pub fn events(&self, topic: u64) -> impl Iterator<Item = &Event> {
         let ring = &self.rings[ring_index(topic)];
         let oldest = (ring.written % TRACE_RING_EVENTS as u64) as usize;

@@ -90,7 +90,7 @@ impl HomeState {
     ) -> Result<(), CallError> {
         let to = self.cx.env.map.raft_core();
         if let LockCall::Cancelled { release } = &mut *call {
-            // On shutdown the client stays in the wait queue, to retry on another node.
+            // On shutdown, keep the client queued for the lock so it can retry on another node.
             *release &= self.cx.env.phase != Phase::Stopping;
             self.cx.env.queues.send_mandatory(to, CoreRequest::Lock { waiter, call }, turn);
         } else if self.cx.env.queues.has_capacity(to, turn) {

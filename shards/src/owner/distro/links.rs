@@ -54,7 +54,7 @@ impl Distro {
     }
 
     /// Applies a peer's message and returns the response. Returns `None` and applies nothing if the
-    /// connection is not admitted, or the message is truncated or covers slots outside its range.
+    /// link was not accepted, or the message is truncated or covers slots outside the link's range.
     fn apply_link_message(
         &mut self,
         cx: &mut Context<'_>,
@@ -80,7 +80,7 @@ impl Distro {
         Some(SyncResponse { has_compared: true, slots: differ }.encode())
     }
 
-    /// Queues changes and repairs on the links, and hands messages to the waiting link tasks.
+    /// Queues changes and repairs on the peer links, and hands messages to the links' I/O tasks.
     pub(super) fn drain_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
         let Some(exchange) = cx.services.exchange_mut() else { return };
         self.links.close_if_stalled(cx.env.stalled_ms);

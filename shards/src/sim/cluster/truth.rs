@@ -4,19 +4,18 @@ use crate::key::{ConnKey, ServiceKey};
 use crate::sim::reading::List;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How long a client may be without a node before its instances may vanish, ms.
+/// Milliseconds that a client may be disconnected before its instances may disappear.
 const LOSS_GRACE_MS: u64 = 12_000;
 
-/// An instance of a client with a connection. Its address is unique in the run.
+/// The expected state over time of one connected client's instance, whose address is unique.
 #[derive(Debug, Default)]
 struct InstanceHistory {
     /// The time from which every node must list the instance.
     since_ms: Option<u64>,
     /// The time at which the instance's client lost its node.
     lost_ms: Option<u64>,
-    /// True if the client no longer publishes the instance.
     is_withdrawn: bool,
-    /// The time after which no message from before the removal can still be in flight.
+    /// When the last message sent before the instance's deregistration must have arrived.
     removed_ms: Option<u64>,
 }
 
@@ -29,14 +28,14 @@ impl InstanceHistory {
     }
 }
 
-/// Every instance's history by `ip:port:cluster`, and the last list served per host and service.
+/// Records each instance's history (keyed by `ip:port:cluster`) and checks served lists against it.
 #[derive(Debug, Default)]
 pub struct Oracle {
     /// If set, a listed instance must stay listed and healthy while its client publishes it.
     pub is_strict: bool,
     histories: BTreeMap<String, InstanceHistory>,
     served: BTreeMap<(usize, ServiceKey), BTreeSet<String>>,
-    /// The last list of each service on each connection.
+    /// The last instance list that each connection received for each service.
     received: BTreeMap<(ConnectionId, ServiceKey), BTreeSet<String>>,
     /// Instances that disappeared from a connection's lists after their clients removed them.
     delisted: BTreeSet<(ConnectionId, String)>,
@@ -56,7 +55,7 @@ impl Oracle {
         }
     }
 
-    /// Records that the instance's client lost its node, including any unreplicated registration.
+    /// Records that the instance's client lost its node, so an unreplicated registration is lost.
     pub fn mark_lost(&mut self, text: &str, now_ms: u64) {
         if let Some(history) = self.histories.get_mut(text) {
             history.lost_ms = history.lost_ms.or(Some(now_ms));
@@ -71,19 +70,19 @@ impl Oracle {
         }
     }
 
-    /// Records that the client no longer publishes the instance, confirmed by a node or not.
+    /// Records that the client has stopped publishing the instance, even if no node confirmed that.
     pub fn record_withdrawal(&mut self, text: &str) {
         self.histories.entry(text.to_owned()).or_default().is_withdrawn = true;
     }
 
-    /// Records a confirmed removal. Messages in flight arrive within `lag_ms`.
+    /// Records a confirmed deregistration. Older messages may still arrive for `lag_ms`.
     pub fn record_removal(&mut self, text: &str, now_ms: u64, lag_ms: u64) {
         if let Some(history) = self.histories.get_mut(text) {
             (history.is_withdrawn, history.removed_ms) = (true, Some(now_ms + lag_ms));
         }
     }
 
-    /// Checks a served list. With `allows_reconnect_time`, it must have all live instances.
+    /// Checks a served list. If `allows_reconnect_time` is set, it must contain all live instances.
     pub fn verify_list(
         &mut self,
         (host, conn): (usize, ConnectionId),

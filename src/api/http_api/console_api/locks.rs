@@ -17,7 +17,7 @@ const PAGE_SIZE_MAX: i64 = 500;
 /// Maximum waiters listed per lock. The count includes all waiters.
 const WAITERS_MAX: usize = 20;
 
-/// One page of the locks that the caller may read.
+/// Returns one page of the locks that the caller may read.
 pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (page_no, page_size) = input.paging(PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX)?;
     let LockReply::Keys(all) =

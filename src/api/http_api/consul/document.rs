@@ -1,4 +1,4 @@
-//! The encoded rows of a response, built in slices and shared by all clients that receive them.
+//! Builds a Consul response's encoded rows incrementally, to be shared by all clients that get it.
 
 use super::instance::truncate_digest;
 use super::pace::wait_for_budget;
@@ -10,10 +10,9 @@ use std::collections::BTreeSet;
 
 pub const CHUNK_BYTES: usize = 128 << 10;
 
-/// Maximum size of a document: about 200,000 checks, or a million names.
+/// Maximum size of a Consul response: about 200,000 health checks, or a million service names.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;
 
-/// Memory overhead of a row in [`Rows`], in addition to its text.
 const ROW_OVERHEAD_BYTES: usize = 32;
 
 /// A response body without its enclosing brackets: comma-separated JSON values or object members.

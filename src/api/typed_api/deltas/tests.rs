@@ -25,8 +25,7 @@ fn instance_at_port(port: i64) -> NacosInstance {
     NacosInstance { ip: Some("10.0.0.1".into()), port, ..NacosInstance::default() }
 }
 
-/// A random instance. Addresses come from a small set, so duplicates are common, and some strings
-/// look like JSON.
+/// A random instance. Duplicate addresses are common, and some strings look like JSON.
 fn random_instance(random: &mut StdRng) -> NacosInstance {
     let ips = [None, Some(""), Some("10.0.0.1"), Some("é😀"), Some(r#"a","ip":"b,"#)];
     let ids = [None, None, Some(r#"x","ip":"y"#), Some(",")];

@@ -19,7 +19,7 @@ fn mirror(hold: Option<Hold>) -> Instance {
     mirrors::to_mirror(&client(false, hold), "new", MirrorForm::Full)
 }
 
-/// The lists of both servers after the client has switched to nacre, if Nacos has no override.
+/// Both servers' instance lists after the client has moved to nacre, if Nacos has no override.
 fn switched() -> [Vec<Instance>; 2] {
     let probe = Instance { weight: PROBE_WEIGHT, ..mirror(None) };
     [vec![probe], vec![client(false, Some(Hold::LeftNacos))]]

@@ -12,14 +12,12 @@ use io_uring::opcode::{Close, FixedFdInstall, SetSockOpt};
 use io_uring::types::Fixed;
 use std::mem::size_of;
 
-/// The `SO_LINGER` value that makes a close send a reset.
 static LINGER_RESET: libc::linger = libc::linger { l_onoff: 1, l_linger: 0 };
 
-/// No `IORING_FIXED_FD_NO_CLOEXEC`, so the temporary descriptor for sending FIN is close-on-exec.
+/// Omits `IORING_FIXED_FD_NO_CLOEXEC`, so the temporary descriptor for FIN is close-on-exec.
 const INSTALL_FLAGS: u32 = 0;
 
 impl Engine {
-    /// Advances each closing socket by one step, unless an io_uring request still uses it.
     pub(super) fn advance_closing(&mut self) {
         let mut steps = std::mem::take(&mut self.sends.closing);
         for socket in steps.drain(..) {
@@ -83,7 +81,7 @@ impl Engine {
         }
     }
 
-    /// Retries a cancel that found no request, unless the request has finished meanwhile.
+    /// Retries an io_uring cancel that found no request, unless the request has since finished.
     pub(super) fn on_cancel_failed(&mut self, ring: usize, tag: Tag) {
         let socket = self.socket_for_tag(ring, tag);
         if let Some(entry) = self.sends.table.get(socket)
@@ -106,7 +104,7 @@ impl Engine {
                 sys::send_fin(fd);
                 entry.state = State::Finished;
             }
-            // The peer closed first, or no descriptor is free. Closing the slot sends FIN.
+            // The peer closed first, or no descriptor is free. Closing the io_uring slot sends FIN.
             _ => self.sends.set_state(socket, State::Cancelling),
         }
     }

@@ -14,11 +14,10 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::time::Duration;
 
-/// A descriptor that wakes the core when it is readable.
 #[derive(Debug)]
 pub(super) struct WakeSource {
     fd: OwnedFd,
-    /// The poll request is pending.
+    /// True while a poll request for `fd` is pending.
     armed: bool,
     /// If true, a multishot poll reports each write, so the descriptor need not be read. If false,
     /// a one-shot poll is re-armed after each event and fires while the descriptor is readable.
@@ -67,8 +66,7 @@ impl Engine {
         [self.sends.next_timeout(), retry].into_iter().flatten().min()
     }
 
-    /// Arms a poll for each descriptor without one. Busy cores need this too, or tasks would
-    /// starve.
+    /// Arms a poll for each wake source that has none. Busy cores must too, or tasks would starve.
     pub(super) fn arm_watches(&mut self) {
         for (number, watch) in self.watches.iter_mut().enumerate() {
             let Some(watch) = watch.as_mut().filter(|watch| !watch.armed) else { continue };
@@ -89,7 +87,7 @@ impl Engine {
         number
     }
 
-    /// Adds a ring to the epoll instance through which the first ring polls all others.
+    /// Adds an io_uring to the epoll instance through which the core's first ring polls the others.
     pub(super) fn watch_ring(&mut self, ring: &Ring) -> Result<(), EngineError> {
         let failed = |source: rustix::io::Errno| EngineError::Kernel {
             what: "wait for several rings",

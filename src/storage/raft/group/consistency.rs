@@ -35,7 +35,7 @@ impl<M: Machine> Group<M> {
         self.0.store.first_error().filter(|error| matches!(error, StoreError::Unsupported(_)))
     }
 
-    /// Like [`Group::with_machine`], but `None` while a snapshot is being loaded into the machine.
+    /// Like [`Group::with_machine`], but returns `None` while a snapshot is being loaded.
     pub fn try_with_machine<T>(&self, read: impl FnOnce(&mut M) -> T) -> Option<T> {
         self.0.applied.try_with_machine(read)
     }
@@ -65,7 +65,7 @@ impl<M: Machine> Group<M> {
         let responses = self.query_peers(peers, || Request::MaxVersion).await.into_iter();
         let version = |(node, response)| match response {
             Response::MaxVersion(version) => Some((node, version)),
-            // Releases at the initial version reject this request as unknown.
+            // Releases that only support the initial cluster version do not know this request.
             Response::Failed(_) => Some((node, version::INITIAL)),
             _ => None,
         };

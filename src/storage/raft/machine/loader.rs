@@ -1,4 +1,4 @@
-//! Loads the checkpoint into memory, at the start and after a snapshot was installed.
+//! Loads the checkpoint into memory, at startup and after a snapshot was installed.
 
 use super::{AppliedState, Machine, MachineError};
 use crate::raft::encoding::{Totals, table};
@@ -44,7 +44,7 @@ pub async fn open_and_preload<M: Machine>(
     let (verified, waiter) = PagesVerifiedSignal::new();
     let opening = store.run_state_job(move |file| file.open(fresh, may_create, Some(verified)));
     let (opened, read) = zip(opening, load_early(store, machine, waiter)).await;
-    // The concurrent read must end before anything is written to the file.
+    // The concurrent checkpoint read must end before anything is written to the state file.
     store.close_early_reader().await;
     let (identity, head) = opened?;
     let is_loaded = read.is_ok_and(|early| early == head);
@@ -56,7 +56,7 @@ pub async fn open_and_preload<M: Machine>(
     Ok(OpenedStateFile { identity, head, is_loaded })
 }
 
-/// Loads the state while the file is being opened. Returns the checkpoint metadata that it read.
+/// Loads the state while the state file is still being opened. Returns the checkpoint's metadata.
 async fn load_early<M: Machine>(
     store: &Store,
     machine: &mut M,
@@ -75,7 +75,7 @@ pub fn finish_load(machine: &mut impl Machine) {
     memory::release_free_pages();
 }
 
-/// Loads all records chunk by chunk; the next chunk is read while the current one is loaded.
+/// Loads all records in batches, reading the next batch while the current one is loaded.
 async fn load_all<F: Future<Output = Result<RecordBatch, StoreError>>>(
     read: impl Fn(Option<RecordCursor>, Totals) -> F,
     mut load: impl FnMut(Record) -> Result<(), MachineError>,
@@ -111,9 +111,9 @@ fn load_records(
 }
 
 impl<M: Machine> AppliedState<M> {
-    /// Replaces the state by a snapshot, first on disk in one transaction, then in memory. Vote and
-    /// log are not changed. After a disk error or an invalid chunk, the old state is kept. After an
-    /// unsupported record the snapshot stays on disk, where a newer binary finds it.
+    /// Replaces the state with a snapshot, first on disk in one transaction, then in memory. The
+    /// vote and the log are unchanged. A disk error or an invalid chunk keeps the old state. If a
+    /// record is unsupported, the snapshot stays on disk for a newer binary to load.
     pub(super) async fn install_snapshot(
         &self,
         meta: &SnapshotMeta,

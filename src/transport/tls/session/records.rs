@@ -21,11 +21,10 @@ use rustls::{
 const HEADER_BYTES: usize = 5;
 const CIPHERTEXT_BYTES_MAX: usize = RECORD_BYTES_MAX + 256;
 
-/// Maximum consecutive records without application data. They cost CPU, but are invisible to
-/// HTTP/2's rate limits.
+/// Maximum consecutive records without application data, which HTTP/2's rate limits cannot see.
 pub(super) const CONTROL_RECORDS_MAX: u8 = 32;
 
-/// A KeyUpdate, the only handshake message allowed now. A last byte of 1 requests a response.
+/// KeyUpdate, the only post-handshake message allowed. A last byte of 1 requests a response.
 const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
 
 const WARNING: u8 = 1;
@@ -35,7 +34,6 @@ const FATAL: u8 = 2;
 pub(super) struct RecordLayer {
     encrypter: Box<dyn MessageEncrypter>,
     decrypter: Box<dyn MessageDecrypter>,
-    /// The sequence number of the next record to send.
     sent: u64,
     received: u64,
     /// The maximum number of records that one key may encrypt.
@@ -122,7 +120,7 @@ impl RecordLayer {
             (ContentType::Handshake, part @ [_, ..]) => self.on_key_update(part, out)?,
             (ContentType::Alert, &[_, alert]) => match AlertDescription::from(alert) {
                 AlertDescription::CloseNotify => return Ok(true),
-                // Java sends this before `close_notify`.
+                // Java sends this alert before `close_notify`.
                 AlertDescription::UserCanceled => {}
                 alert => return Err(Error::AlertReceived(alert)),
             },
@@ -159,9 +157,9 @@ impl RecordLayer {
         Ok(())
     }
 
-    /// Replaces `out[start..]` with its records. No plaintext remains, even after an error.
+    /// Encrypts `out[start..]` in place into TLS records. No plaintext remains, even on error.
     pub fn encrypt_output(&mut self, out: &mut Vec<u8>, start: usize) -> Result<(), Error> {
-        // Nearly every message fits one record, and needs no copy of the plaintext.
+        // Fast path: nearly every message fits in one record, so the plaintext need not be copied.
         if out.len() - start <= RECORD_BYTES_MAX && !self.needs_new_key() {
             let record = self.encrypt(ContentType::ApplicationData, &out[start..]);
             out.truncate(start);
@@ -178,7 +176,7 @@ impl RecordLayer {
         })
     }
 
-    /// Whether the key must be updated. Its last record is reserved for the update or an alert.
+    /// Whether the send key must be updated: it may encrypt only one more record (update or alert).
     fn needs_new_key(&self) -> bool {
         self.sent >= self.sent_max - 1
     }

@@ -87,13 +87,12 @@ fn exchange(
     }
 }
 
-/// Feeds the server's output to the client and returns the decrypted data.
 fn client_read(client: &mut ClientConnection, mut out: &[u8]) -> Result<Vec<u8>, String> {
     let mut plain = Vec::new();
     while !out.is_empty() {
         client.read_tls(&mut out).expect("from memory");
         client.process_new_packets().map_err(|error| format!("by the client: {error}"))?;
-        // An error only means that no more data is available yet.
+        // A read error only means that no more data is available yet.
         let _ = client.reader().read_to_end(&mut plain);
     }
     Ok(plain)
@@ -189,7 +188,6 @@ fn sends_no_plaintext_and_alerts_on_invalid_records() {
     assert_eq!(out.first(), Some(&21), "an alert");
 }
 
-/// Corrupt input must not cause a panic, which would abort the process.
 #[test]
 fn corrupt_input_is_rejected_without_panic() {
     let [ca, server_cert, client_cert] = generate_certs();

@@ -28,11 +28,10 @@ const METHODS: [(&str, Method); 5] = [
     ("FullDuplexCall", Method { id: DUPLEX, kind: CallKind::Bidi }),
 ];
 
-/// Metadata that a response echoes, in its headers and in its trailers.
+/// Request metadata keys that the response echoes in its headers and trailers, respectively.
 const ECHOED_INITIAL: &[u8] = b"x-grpc-test-echo-initial";
 const ECHOED_TRAILING: &[u8] = b"x-grpc-test-echo-trailing-bin";
 
-/// A queued message, end of stream or error of a response.
 enum Reply {
     Message { bytes: Vec<u8>, compressed: bool, is_last: bool },
     End,
@@ -46,7 +45,6 @@ struct Call {
     payload_bytes: usize,
 }
 
-/// The calls of one connection.
 #[derive(Default)]
 pub struct TestService {
     calls: HashMap<u32, Call>,
@@ -78,7 +76,7 @@ impl Service for TestService {
                 _ => {}
             }
         }
-        // A streaming request selects compression after the headers are sent, so announce gzip.
+        // A streaming call requests compression only after our headers are sent, so announce gzip.
         let is_custom = common != (head.len(), trailers.len()) || method.id == OUTPUT;
         let custom_blocks = is_custom.then_some((head, trailers));
         self.calls.insert(stream, Call { custom_blocks, payload_bytes: 0 });
@@ -122,7 +120,7 @@ impl Service for TestService {
     }
 }
 
-/// Head and trailers of a response whose messages may be compressed.
+/// Returns the headers and trailers of a response whose messages may be gzipped.
 fn gzip_header_blocks() -> (Vec<u8>, Vec<u8>) {
     let (mut head, mut trailers) = (Vec::new(), Vec::new());
     encode::write_status(&mut head, "200");
@@ -234,7 +232,6 @@ impl TestService {
     }
 }
 
-/// Returns the gRPC length prefix and the message, gzipped if `compressed`.
 fn frame_message(bytes: Vec<u8>, compressed: bool) -> ([u8; 5], Vec<u8>) {
     if !compressed {
         return (Prefix::encode(bytes.len()), bytes);

@@ -56,7 +56,7 @@ pub struct Replicas {
 }
 
 impl Replicas {
-    /// Creates each config with the content `0`, and then sets the policy.
+    /// Creates each config with the content `0`, and then sets the approval policy.
     pub fn new(data_ids: &[&str], policy: Policy) -> Self {
         let states = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
         let mut replicas = Self { states, records: BTreeMap::new() };

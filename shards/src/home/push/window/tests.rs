@@ -59,8 +59,7 @@ fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
     assert_eq!(retries.iter().map(|push| push.2).collect::<Vec<_>>(), [3, 3]);
 }
 
-/// All clients share a network link that delivers one list per second, half the window's minimum
-/// rate.
+/// The shared link delivers one instance list per second, half the push window's minimum rate.
 #[test]
 fn window_adapts_to_a_slow_link_without_retries() {
     let mut bench = fixture(1);

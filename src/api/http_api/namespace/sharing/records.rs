@@ -1,4 +1,4 @@
-//! Lists, writes and deletes exports and links.
+//! Lists, writes and deletes exports and links, the rules for sharing between namespaces.
 
 use super::namespace_param;
 use crate::http_api::input::Input;
@@ -116,8 +116,8 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
         kind: ResourceKind::Config,
         name: "",
     };
-    // Only links are checked with the policy service, because they change what a namespace serves.
-    // Exports need no check: each read is authorized against its sources too.
+    // Only links are checked with the external policy service, because they change what a namespace
+    // serves. Exports need no check: each read is also authorized against the source namespace.
     if edit.target().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) {
         return Err(identity::denial_to_error(Denial::PolicyDenied));
     }

@@ -1,4 +1,4 @@
-//! Clients of a simulated group. Each writes through a random member and reads back from it.
+//! Clients of a simulated Raft group. Each writes through a random member and reads back from it.
 
 use super::history::{ClientOutcome, History};
 use super::members::SimCluster;
@@ -13,7 +13,6 @@ use std::time::Duration;
 
 const KEYS: u8 = 4;
 
-/// Every write must complete within this time.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(25);
 
 /// Writes until the fault period has ended. At least one write must succeed afterwards.
