@@ -70,6 +70,7 @@ pub struct ImportPlan {
     deleted_on_target: BTreeSet<Item>,
     /// The subset of `deleted_on_target` that the conflict policy excludes from being copied again.
     excluded: BTreeSet<Item>,
+    /// Items that the source has and the target lacks.
     absent: BTreeSet<Item>,
 }
 
@@ -154,6 +155,7 @@ impl Import<'_> {
         Ok(())
     }
 
+    /// Compares a namespace's configs and services. Also returns the comparison failures.
     fn compare_namespace(
         &self,
         id: &str,

@@ -84,6 +84,7 @@ fn read_webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
     })
 }
 
+/// The directory of the rate limit rules; `None` if they are disabled.
 fn read_rules_directory(reader: &mut Reader<'_>, data: &Path) -> Option<PathBuf> {
     if !reader.text(&keys::CONTROL).0.eq_ignore_ascii_case(BUILT_IN) {
         return None;

@@ -52,6 +52,7 @@ pub enum Report {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DatabaseProblems {
     pub count: usize,
+    /// The first [`PROBLEMS_LISTED_MAX`] problems.
     pub listed: Vec<String>,
 }
 

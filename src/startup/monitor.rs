@@ -45,6 +45,7 @@ pub struct ClusterMonitor {
     lag: LagDetector,
     started_at: Instant,
     transfer_at: Instant,
+    /// When the cluster last had a quorum.
     quorum_at: Option<Instant>,
     /// Members that were up earlier and are now down.
     lost: BTreeSet<u64>,

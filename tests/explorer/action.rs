@@ -49,6 +49,7 @@ pub enum Action {
     Begin(&'static str),
 
     /// Creates the next node, stopped and empty.
+    // Operator actions.
     Provision,
     /// Starts a node with a member list.
     Start(usize, Vec<usize>),
@@ -75,6 +76,7 @@ pub enum Action {
     Redirect(usize),
     PublishLarge(usize),
 
+    // Faults.
     Inject(Fault),
     /// Ends all faults, and restarts the nodes that a fault has stopped or whose store has failed.
     Heal,
@@ -87,6 +89,7 @@ pub enum Action {
     SleepMs(u64),
 
     /// The node counts as a non-member until wiped: it must never be ready or acknowledge a write.
+    // Hints for the checks.
     Outsider(usize),
     /// The node may exit by itself until it is wiped.
     MayExit(usize),
@@ -96,6 +99,7 @@ pub enum Action {
     NewCluster,
 
     /// Waits until each node acknowledges a write and serves all earlier acknowledged writes.
+    // Expectations.
     AwaitWrites(Vec<usize>),
     AwaitReady(usize),
     AwaitUnready(usize),

@@ -19,6 +19,7 @@ pub struct Plan {
     pub fleet: fleet::Plan,
     /// A shell command that restarts the server. Without one, the run awaits an external restart.
     pub restart: Option<String>,
+    /// How long to wait for the server to stop.
     pub wait: Duration,
     /// Interval at which clients re-register and resubscribe (3 s in the Java SDK).
     pub redo: Duration,

@@ -41,6 +41,7 @@ pub struct PrivateClaim {
 /// The private configs and services of one namespace, by group.
 type Claims = BTreeMap<Arc<str>, Vec<Arc<PrivateClaim>>>;
 
+/// The configs and services of all private AI resources, by namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PrivateConfigs(BTreeMap<Box<str>, Arc<Claims>>);
 

@@ -37,6 +37,7 @@ pub struct NameIndex {
 struct Block {
     names: PackedList,
     items: usize,
+    /// Number of names in the blocks before this one.
     start_index: usize,
 }
 

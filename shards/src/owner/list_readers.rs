@@ -24,6 +24,7 @@ pub struct ListReaders {
 struct PendingRead {
     from: Core,
     waiter: Waiter,
+    /// Monotonic time at which the read times out.
     until_ms: u64,
 }
 

@@ -67,6 +67,7 @@ pub struct ClusterView {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hello {
+    /// The highest cluster version that the node supports.
     pub version: u16,
     pub address: String,
     pub incarnation: u64,

@@ -32,6 +32,7 @@ impl CoreQuery {
         self.map
     }
 
+    /// Queries one core; `None` on timeout.
     pub async fn inspect(&self, core: Core, inspection: Inspection) -> Option<InspectionReply> {
         let call = Call::Inspection { core, query: Box::new(inspection) };
         let response = async { Some(self.shard_client.call(call).await) };

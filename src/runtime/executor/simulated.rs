@@ -39,6 +39,7 @@ pub fn run<T>(seed: u64, work: impl Future<Output = T>) -> io::Result<T> {
     super::run(work)
 }
 
+/// The simulated time; `None` on a thread without a simulation.
 pub fn now() -> Option<Instant> {
     // `try_with` fails during thread teardown.
     CURRENT.try_with(|it| it.borrow().as_ref().map(|it| it.now)).ok().flatten()

@@ -54,6 +54,7 @@ impl FrameKind {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Frame {
+    /// The payload length.
     pub bytes: usize,
     pub kind: FrameKind,
     pub flags: u8,

@@ -100,6 +100,7 @@ impl<'a> Request<'a> {
         self.query.get(name).is_some_and(|value| !matches!(value, "false" | "0"))
     }
 
+    /// The key of a service in the default group.
     pub fn service_key(&self, service: &str) -> Result<ServiceKey, CallError> {
         self.key_in_group(DEFAULT_GROUP, service)
     }
