@@ -114,7 +114,6 @@ fn grpcurl_uses_tls_and_is_rejected_without_a_certificate() {
     assert!(log.contains("port=grpc error=peer sent no certificates"), "{log}");
 }
 
-/// Asserts from the summary of `h2load` that every request got a 2xx response.
 fn assert_h2load_succeeds(arguments: &[&str]) {
     let (is_ok, output) = run("h2load", arguments);
     let all = format!("{REQUESTS} succeeded, 0 failed, 0 errored, 0 timeout");
@@ -170,7 +169,7 @@ fn grpcurl_calls_succeed_with_the_proto_file() {
     assert!(output.contains(r#"\"resultCode\":200"#), "{output}");
     assert!(output.contains("connectionId"), "{output}");
 
-    // For an unknown type the call succeeds, and the error is inside the envelope.
+    // A call with an unknown request type succeeds in gRPC; the error is in the Nacos payload.
     let unknown = r#"metadata { type: "NoSuchRequest" } body { value: "{}" }"#;
     let (is_ok, output) = grpcurl_call(&server, "Request/request", unknown);
     assert!(is_ok, "{output}");

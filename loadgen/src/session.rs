@@ -41,11 +41,9 @@ const STREAM_MAX: u32 = 0x7fff_ffff;
 
 #[derive(Debug)]
 pub enum Event<'a> {
-    /// Setup is complete: calls may begin.
     Ready,
     /// A call ended with a gRPC success. The `Payload` is not checked yet.
     Response { tag: u32, intended_ns: u64, message: &'a [u8] },
-    /// A call ended without a response.
     Failed { tag: u32, intended_ns: u64, error: SessionError },
     /// A message on the bidirectional stream; acknowledge it with [`Session::acknowledge`].
     Push(Envelope<'a>),
@@ -55,13 +53,10 @@ pub enum Event<'a> {
 pub enum SessionError {
     /// `grpc-status` other than 0, or -1 if it is missing.
     Grpc(i32),
-    /// The server sent RST_STREAM with this code.
     Reset(u32),
-    /// The server sent GOAWAY with this code.
     GoAway(u32),
     /// The bytes are not valid HTTP/2, gRPC or `Payload`.
     Malformed(&'static str),
-    /// The server rejected the setup.
     Rejected(i32),
 }
 
@@ -83,7 +78,7 @@ enum SetupPhase {
     Checking,
     /// ConnectionSetup is sent; waiting for SetupAck.
     Negotiating,
-    /// ConnectionSetup is sent; HealthChecks test whether the server has registered the connection.
+    /// ConnectionSetup was sent; HealthChecks poll until the server has registered the connection.
     Probing,
     Ready,
 }
@@ -108,9 +103,9 @@ struct PartialHeaderBlock {
 #[derive(Debug)]
 pub struct Session {
     phase: SetupPhase,
-    /// Whether the first unary header block, which has the literals, was sent.
+    /// Whether the first unary call has sent its headers as HPACK literals; later calls index them.
     sent_literals: bool,
-    /// Whether header blocks avoid the dynamic table, because the peer has none.
+    /// True if header blocks must avoid the HPACK dynamic table, because the server has none.
     no_dynamic_table: bool,
     /// The HPACK dynamic table size to announce in the next header block.
     table_update: Option<u32>,
@@ -259,7 +254,7 @@ impl Session {
         self.out.extend_from_slice(block);
     }
 
-    /// Appends DATA frames. Only the small setup message may skip the window check: it always fits.
+    /// Appends DATA frames. Callers check the send window, except for the small setup message.
     fn put_data(&mut self, stream: u32, flags: u8, message: &[u8]) {
         self.window -= message.len() as i64;
         let mut chunks = message.chunks(frame::FRAME_BYTES_MAX).peekable();

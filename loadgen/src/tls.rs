@@ -21,7 +21,7 @@ pub struct TlsConfig {
 }
 
 impl TlsConfig {
-    /// Requires a server certificate that is valid for `server` and signed by a CA in `ca_file`.
+    /// Creates a config that accepts only certificates for `server` signed by a CA in `ca_file`.
     pub fn from_ca_file(ca_file: &Path, server: IpAddr) -> io::Result<Self> {
         let invalid = |reason: String| io::Error::other(format!("{}: {reason}", ca_file.display()));
         let mut roots = RootCertStore::empty();

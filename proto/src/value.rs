@@ -21,7 +21,6 @@ use crate::text::{Flags, Pairs, Text};
 /// hundred times its own size in memory.
 pub const LIST_ITEMS_MAX: usize = 65_536;
 
-/// A type that can be read from a JSON field of a request.
 pub(crate) trait Value<'a>: Sized {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError>;
 }
@@ -197,7 +196,7 @@ fn parse_double(text: &str) -> Option<f64> {
         "NaN" => Some(f64::NAN),
         "Infinity" | "+Infinity" | "INF" | "+INF" => Some(f64::INFINITY),
         "-Infinity" | "-INF" => Some(f64::NEG_INFINITY),
-        // Rust would also accept "inf" and "nan" in any case.
+        // Reject other letters, because Rust's parser accepts "inf" and "nan" in any letter case.
         _ if text
             .bytes()
             .any(|byte| byte.is_ascii_alphabetic() && !matches!(byte, b'e' | b'E')) =>

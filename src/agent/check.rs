@@ -139,7 +139,7 @@ async fn check_http(
     let status = match serde_json::from_slice(body) {
         Ok(Value::Object(members)) => {
             let member = members.iter().find(|(name, _)| name.eq_ignore_ascii_case("status"));
-            // Spring Boot's `Status` is an object if Jackson does not unwrap it.
+            // Spring Boot may serialize the status as an object: `{"status": {"code": "UP"}}`.
             let status = member.map(|(_, value)| value.get("code").unwrap_or(value));
             status.and_then(Value::as_str).unwrap_or_default().to_owned()
         }

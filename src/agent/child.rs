@@ -65,7 +65,6 @@ pub async fn supervise(
     }
 }
 
-/// Waits until all files exist and the environment is available.
 async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environment {
     until(&context.files, |states| !states.contains(&FileState::Pending)).await;
     let mut changes = context.store.changes.subscribe();
@@ -75,8 +74,7 @@ async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environmen
             () = until(&context.may_fall_back, |may| *may) => {}
         }
     }
-    // Fall back to the last accepted config: a deleted or invalid one must not be worse than an
-    // unreachable server.
+    // If the config is deleted or invalid, use the last accepted one, as when the server is down.
     let accepted =
         || environment_from(&context.store.accepted.borrow(), child.env.as_ref()?, child).ok();
     loop {
@@ -190,7 +188,7 @@ async fn stop_child(child: &ChildSettings, process: &Process) -> ExitStatus {
     if timeout(child.stop_timeout, ended).await.is_err() {
         tracing::warn!(target: LOG, timeout = ?child.stop_timeout, "killing the child");
         process.signal_group(Signal::KILL);
-        // The child may have left its process group.
+        // Also kill the child directly, because it may have left its process group.
         process.signal(Signal::KILL);
     }
     process.wait().await

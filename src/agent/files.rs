@@ -20,7 +20,6 @@ use tokio::task::spawn_local;
 use tokio::time::{sleep, timeout};
 use writer::FileUpdater;
 
-/// Starts a task for each file and for each distinct reload command.
 pub fn spawn_file_tasks(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
     let mut reloaders: Vec<Rc<Reloader>> = Vec::new();
     for (index, file) in context.settings.files.iter().enumerate() {
@@ -40,7 +39,7 @@ pub fn spawn_file_tasks(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
             reloader.request_reload(&file.path);
         }
         let changes = Rc::new(Notify::new());
-        // The first update compares the file with the cache, before a server has responded.
+        // Trigger an initial update from the local cache, without waiting for a server's response.
         changes.notify_one();
         notify_on_change(context.may_fall_back.subscribe(), &changes);
         for (_, key) in &file.configs {
@@ -93,7 +92,7 @@ async fn keep_updated(
                     retry_delay = backoff.next_delay();
                 }
                 context.report.fail(Component::File, &subject, &error);
-                // If the current data is deleted or invalid, fall back to the last accepted data.
+                // If an input is deleted or invalid, fall back to the last accepted inputs.
                 let is_starting = matches!(previous, FileState::Pending | FileState::Cached);
                 let falls_back =
                     !matches!(error, FileError::Io(_)) && (is_starting || !file.path.exists());

@@ -10,7 +10,7 @@ use nacre_transport::outbound::http::{RequestError, read_body, single_use_agent}
 use std::time::Duration;
 
 /// Sends a POST request if there is a form, otherwise a GET request. `timeout` applies to each
-/// phase, so that the thread ends; the caller limits the total time.
+/// phase of the request, so that the blocking thread ends; the caller limits the total time.
 pub async fn request(
     url: String,
     trust: Option<&TrustRoots>,

@@ -28,7 +28,7 @@ const RANDOM_LENGTH: usize = 8;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PasswordError {
-    /// The message matches Nacos'.
+    /// The error message is the same as in Nacos.
     #[error("password is blank")]
     Blank,
     #[error("password is longer than {PASSWORD_BYTES_MAX} bytes")]
@@ -57,8 +57,7 @@ pub fn hash(password: &str) -> Option<String> {
     Some(parts.format_for_version(bcrypt::Version::TwoA))
 }
 
-/// Whether a password matches a hash. `hash` is `None` for an unknown user, which takes equally
-/// long.
+/// Checks a password against a hash. `None` (an unknown user) never matches, but takes as long.
 pub fn matches(password: &str, hash: Option<&str>) -> bool {
     let usable_hash =
         hash.filter(|hash| bcrypt_cost(hash).is_some_and(|cost| cost <= BCRYPT_COST_MAX));

@@ -10,7 +10,7 @@ use nacre_runtime::process::failure::FatalError;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
-/// Builds the report. `all` adds the defaults to the text; JSON always includes them. Fails if the
+/// Builds the report. With `all`, the text includes default values; JSON always does. Fails if the
 /// settings are invalid; with `as_json`, the errors are also printed to standard output.
 pub fn run(
     command: &Command,

@@ -38,7 +38,7 @@ fn respond_deferred(
     (query, from): (&[u8], SocketAddr),
     step: QueryAction,
 ) {
-    // Drops the query if too many are deferred: clients retry.
+    // Drop the query if too many others are already waiting; DNS clients retry.
     let Some(permit) = dns.try_defer() else { return };
     let (dns, socket, query) = (Rc::clone(dns), Rc::clone(socket), query.to_vec());
     spawn(async move {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Services or instances on one page.
+/// The page size for listing services or instances.
 const PAGE_ROWS: usize = 500;
 
 const SERVICES: Paths<'_> =
@@ -21,7 +21,7 @@ const INSTANCES: Paths<'_> =
 const SERVICE: Paths<'_> = Paths { v1: "/v1/ns/service", v3: "/v3/admin/ns/service" };
 const CLUSTER: Paths<'_> = Paths { v1: "/v1/ns/cluster", v3: "/v3/admin/ns/cluster" };
 
-/// The endpoint that HTTP clients use.
+/// The instance endpoint that Nacos' HTTP clients use.
 const INSTANCE: Paths<'_> = Paths { v1: "/v1/ns/instance", v3: "/v3/client/ns/instance" };
 
 /// Lists all instances of a service; available in Nacos 2.x since 2.3.
@@ -57,7 +57,6 @@ impl fmt::Display for ServiceName {
     }
 }
 
-/// An instance as a server lists it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 pub struct Instance {
     pub ip: String,
@@ -75,10 +74,10 @@ pub struct Instance {
     /// The operator's override. Empty unless it was read from a server that reports overrides.
     #[serde(skip)]
     pub overridden: Override,
-    /// The bridge's hold at this address, if any. Its metadata key is removed from `metadata`.
+    /// The bridge's [`Hold`] that disables this address. Its marker is removed from `metadata`.
     #[serde(skip)]
     pub hold: Option<Hold>,
-    /// On Nacos 1.x, the time of the registration of a persistent instance.
+    /// On Nacos 1.x, the time at which a persistent instance was registered.
     #[serde(skip)]
     pub last_beat: Option<u64>,
 }
@@ -109,24 +108,23 @@ impl Instance {
         (self.ip.clone(), self.port, self.cluster.clone())
     }
 
-    /// Compares all copied values. Ignores probed health, because each server runs its own checks.
+    /// Compares the migrated values, except probed health: each server runs its own probes.
     pub fn has_same_values(&self, other: &Self) -> bool {
         (self.weight, self.enabled, &self.metadata, self.is_marked_down)
             == (other.weight, other.enabled, &other.metadata, other.is_marked_down)
     }
 
-    /// Whether a hold disables the instance. An operator's `enabled` takes precedence over it.
+    /// Whether a [`Hold`] set by the bridge disables the instance, with no operator override.
     pub fn is_held(&self) -> bool {
         self.hold.is_some() && !self.enabled && self.overridden.enabled.is_none()
     }
 
-    /// True if disabled or of non-default weight. Listings do not show who set these values.
+    /// Whether an operator may have set `enabled` or `weight`: true if either is not the default.
     pub fn may_be_overridden(&self) -> bool {
         !self.enabled || self.weight != 1.0
     }
 }
 
-/// A cluster of a service and its health check settings.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cluster {
     pub name: String,
@@ -155,31 +153,28 @@ pub struct Service {
     pub metadata: Metadata,
     pub selector: Value,
     pub clusters: Vec<Cluster>,
-    /// Both persistent and ephemeral instances.
     pub instances: Vec<Instance>,
 }
 
 impl Service {
-    /// The settings of a cluster, or the defaults if it does not exist.
     pub fn cluster(&self, name: &str) -> Cluster {
         let found = self.clusters.iter().find(|cluster| cluster.name == name);
         found.cloned().unwrap_or_else(|| Cluster::new(name))
     }
 
-    /// Whether the settings are equal, apart from those of clusters.
+    /// Whether two services have equal service-level settings. Cluster settings are not compared.
     pub fn has_same_settings(&self, other: &Self) -> bool {
         (self.protect_threshold, &self.metadata, &self.selector)
             == (other.protect_threshold, &other.metadata, &other.selector)
     }
 
-    /// Sets [`Instance::is_marked_down`].
+    /// Sets [`Instance::is_marked_down`] according to the health check of the instance's cluster.
     fn with_manual_health(&self, instance: Instance) -> Instance {
         let is_down = !instance.ephemeral && !instance.healthy;
         let is_marked_down = is_down && self.cluster(&instance.cluster).checker["type"] == "NONE";
         Instance { is_marked_down, ..instance }
     }
 
-    /// Whether any setting differs from its default.
     pub fn has_settings(&self) -> bool {
         let is_set = |cluster: &Cluster| *cluster != Cluster::new(&cluster.name);
         self.protect_threshold != 0.0
@@ -199,7 +194,7 @@ fn metadata(value: &Value) -> Metadata {
     value.as_object().into_iter().flatten().map(pair).collect()
 }
 
-/// Drops empty members and `contextType`, which vary between versions.
+/// Removes the JSON members that vary between Nacos versions: empty ones and `contextType`.
 fn normalize_object(value: &Value) -> Value {
     let Value::Object(members) = value else { return Value::Null };
     let is_set = |value: &Value| !value.is_null() && value != "" && *value != json!({});
@@ -245,7 +240,6 @@ impl Server {
         }
     }
 
-    /// Reads a service with its settings and all instances, or `None` if it does not exist.
     pub fn get_service(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         // On nacre, read the instances from the service detail: below the protection threshold, the
         // instance list reports all of them as healthy.
@@ -259,7 +253,6 @@ impl Server {
         Ok(Some(Service { instances, ..service }))
     }
 
-    /// Reads a service without its instances, or `None` if it does not exist.
     pub fn get_settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         self.service_detail(name, false)
     }
@@ -293,7 +286,7 @@ impl Server {
         }))
     }
 
-    /// All instances of a cluster or of the service, including disabled ones.
+    /// Lists all instances of one cluster or of the whole service, including disabled ones.
     fn list_instances(
         &self,
         name: &ServiceName,
@@ -323,7 +316,6 @@ impl Server {
         Ok(found)
     }
 
-    /// Creates a service, or updates the settings of an existing one.
     pub fn set_service(&self, service: &Service, exists: bool) -> Result<(), HttpError> {
         let grouped = service.name.grouped_name();
         let (threshold, metadata) =
@@ -364,8 +356,8 @@ impl Server {
         Ok(self.get_service(name)?.map(|service| service.instances).unwrap_or_default())
     }
 
-    /// The instances of all services of a namespace; only 3.x can list them in bulk. A service that
-    /// is added or removed during paging may cause another one to be skipped.
+    /// Lists the instances of all services of a namespace in bulk, which requires a 3.x server. If
+    /// a service is added or removed during paging, another service may be skipped.
     pub fn list_namespace_instances(
         &self,
         namespace: &str,
@@ -416,9 +408,9 @@ impl Server {
         self.send_instance_request(Method::Post, &pairs)
     }
 
-    /// Creates a mirror through a heartbeat, which registers it only if the address is free.
-    /// Returns false if that is impossible: a heartbeat cannot carry the health or the `enabled`
-    /// flag, and Nacos 3.2 lacks the route.
+    /// Creates a mirror (a copy of an ephemeral instance) with a heartbeat, which registers it only
+    /// if its address is free. Returns false if the mirror is unhealthy or disabled, which a
+    /// heartbeat cannot express, or if the server lacks the route, as Nacos 3.2 does.
     pub fn create_mirror(&self, name: &ServiceName, mirror: &Instance) -> Result<bool, HttpError> {
         if !mirror.healthy || !mirror.enabled {
             return Ok(false);
@@ -434,8 +426,8 @@ impl Server {
         Ok(self.v1_heartbeat(&pairs)?.is_some())
     }
 
-    /// Sends a heartbeat, and returns the interval of the HTTP registration at an address.
-    /// `None` if there is none, or the server does not report it. Unlike a list, this does not lag.
+    /// Sends a heartbeat and returns the heartbeat interval of the HTTP instance at `key`. `None`
+    /// if it is unregistered or no interval is reported. Unlike instance lists, this never lags.
     pub fn heartbeat_interval(
         &self,
         name: &ServiceName,
@@ -456,15 +448,14 @@ impl Server {
         }
     }
 
-    /// Deregisters a persistent instance.
     pub fn deregister(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped_name(), key.1.to_string());
         let pairs = self.instance_params(name, &grouped, key, &port, false);
         self.send_instance_request(Method::Delete, &pairs)
     }
 
-    /// Deregisters a mirror. A server without [`Server::has_conditional_mirrors`] ignores the
-    /// condition, and would remove an HTTP client that has registered the address since.
+    /// Deregisters an instance only if it is a mirror (the bridge's copy). A server without
+    /// [`Server::has_conditional_mirrors`] would also remove a real HTTP client at that address.
     pub fn remove_mirror(&self, name: &ServiceName, key: &InstanceKey) -> Result<(), HttpError> {
         let (grouped, port) = (name.grouped_name(), key.1.to_string());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);
@@ -490,7 +481,7 @@ impl Server {
     fn send_instance_request(&self, method: Method, pairs: &[Pair<'_>]) -> Result<(), HttpError> {
         let path = INSTANCE.select(self.generation);
         match self.generation {
-            // The response is `ok`, without an envelope.
+            // The v1 response is the plain text `ok`, not JSON.
             ApiVersion::V1 => self.http.bytes(method, path, pairs, &[]).map(drop),
             ApiVersion::V3 => self.http.json(method, path, pairs, &[]).map(drop),
         }

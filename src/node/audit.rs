@@ -1,9 +1,8 @@
 //! The audit log (`audit.md`): one record for each command that is submitted to a store, and one
 //! for each write request that is denied or submits no command.
 //!
-//! An API creates an [`AuditRequest`] and runs its handler in [`scope`]. The reactor looks the
-//! request up when a command is submitted to a store (`reactor::audit`), so handlers need no audit
-//! code.
+//! An API creates a [`Request`] and runs its handler in [`scope`]. The reactor looks the request up
+//! when a command is submitted to a store (`reactor::audit`), so handlers need no audit code.
 
 mod command;
 mod rate_limit;
@@ -81,7 +80,7 @@ pub struct RequestSource {
     /// The HTTP method and route, or the request type.
     pub route: String,
     pub peer: String,
-    /// The peer, or the address that a trusted proxy forwarded.
+    /// The client's address: the TCP peer, or the address that a trusted proxy forwarded.
     pub from: String,
     /// The address that the client claims. Not verified.
     pub client_ip: String,
@@ -97,13 +96,13 @@ pub struct Request {
     denial: Cell<Option<Denial>>,
     /// True if the response reports a failure, regardless of its HTTP status.
     has_failed: Cell<bool>,
-    /// True for a login: only its commands are recorded, even if it is denied.
+    /// True for a login. A login is audited only through the commands it submits, even if denied.
     is_login: Cell<bool>,
 }
 
 impl Request {
-    /// Creates a request. If `is_durable`, it is recorded even if it submits no command. Otherwise,
-    /// as for ephemeral registrations, it is recorded only if it submits a command or is denied.
+    /// Creates the audit state of a request. With `is_durable` the request is always logged;
+    /// without it (as for ephemeral registrations), only if it submits a command or is denied.
     pub fn new(source: RequestSource, is_durable: bool) -> Rc<Self> {
         Rc::new(Self {
             source,
@@ -129,7 +128,7 @@ impl Request {
         Self::new(RequestSource { api, route: api.to_owned(), ..RequestSource::default() }, false)
     }
 
-    /// Records a transition of a config change. Returns the request for the writes that it made.
+    /// Audits a state transition of a config change. Returns the audit request for its writes.
     pub fn record_transition(change: &change::Change, event: &ChangeEvent) -> Rc<Self> {
         let request = Self::from_component("change");
         request.user.replace(event.user.clone());
@@ -154,7 +153,7 @@ impl Request {
         self.denial.set(denial);
     }
 
-    /// Records the request with its HTTP status, unless its commands have been recorded.
+    /// Audits the request with its HTTP status, unless the commands it submitted were audited.
     pub fn finish(&self, status: u16) {
         self.finish_with_reason(status, "");
     }
@@ -233,7 +232,7 @@ pub fn mark_failed() {
     current().inspect(|request| request.has_failed.set(true));
 }
 
-/// Records that the current request was denied a resource, although it may respond with success.
+/// Audits that the current request was denied `resource`, even if its response will be a success.
 pub fn record_denial(resource: &Resource<'_>, denial: Denial) {
     let Some(request) = current() else { return };
     request.needs_record.set(false);
@@ -244,7 +243,7 @@ pub fn record_denial(resource: &Resource<'_>, denial: Denial) {
     }
 }
 
-/// Records the current request before it takes effect, because it may disable the audit log.
+/// Audits the current request before it takes effect, for requests that may disable the audit log.
 pub fn record_in_advance() {
     if let Some(request) = current() {
         let outcome = Outcome { status: 202, result: "accepted", reason: "" };
@@ -284,7 +283,6 @@ impl CommandSubmission {
         });
     }
 
-    /// Records an error after which the command may or may not have been committed.
     pub fn finish_unknown(mut self, reason: &str) {
         self.record(&Outcome::unknown(reason));
     }

@@ -90,7 +90,7 @@ impl Deadline {
     }
 }
 
-/// Runs a job that needs no deadline, as its input is bounded. `component` labels panic reports.
+/// Runs a job without a deadline, so its input must be bounded. `component` labels panic reports.
 pub async fn run<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce() -> T + Send + 'static,
@@ -98,7 +98,7 @@ pub async fn run<T: Send + 'static>(
     run_with_deadline(component, move |_| Some(job())).await
 }
 
-/// Runs a job that returns `None` once its deadline has passed.
+/// Runs a job with a time limit. The job must check its deadline and return `None` once it passes.
 pub async fn run_with_deadline<T: Send + 'static>(
     component: &'static str,
     job: impl FnOnce(Deadline) -> Option<T> + Send + 'static,
@@ -169,7 +169,7 @@ impl Drop for QueueEntry {
             if !was_running {
                 return None;
             }
-            // A stable sort: this tenant's other jobs move behind those of all other tenants.
+            // Move this tenant's other jobs behind those of all other tenants; the sort is stable.
             queue.make_contiguous().sort_by_key(|job| job.tenant == self.0.tenant);
             queue.front()?.waker.take()
         });

@@ -8,7 +8,6 @@ use std::path::Path;
 /// The permissions of files that hold the node's state: only the owner has access.
 pub const FILE_MODE: u32 = 0o600;
 
-/// The permissions of directories that hold the node's state.
 pub const DIRECTORY_MODE: u32 = 0o700;
 
 /// Replaces a file atomically and durably. The new file is created with [`FILE_MODE`]. After a disk

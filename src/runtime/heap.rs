@@ -23,7 +23,7 @@ pub const RESPONSE_REJECTED: &str = "not enough memory for the response; retry l
 pub enum RequestMemoryError {
     #[error("not enough memory for the request; retry later")]
     Busy,
-    /// The request exceeds the memory budget even of an idle node.
+    /// The request would exceed the memory budget even on an idle node.
     #[error(
         "the request is too large for the server's memory limit; send a smaller one, or raise \
          nacre.memory.limit"
@@ -31,7 +31,7 @@ pub enum RequestMemoryError {
     TooLarge,
 }
 
-/// How many copies of a request exist while it is decoded and turned into a command.
+/// The number of copies of a request that exist while it is decoded and turned into a command.
 const REQUEST_COPIES: usize = 3;
 
 static ALLOCATED: AtomicIsize = AtomicIsize::new(0);
@@ -106,12 +106,11 @@ pub fn allocated() -> u64 {
     live_bytes() + RESERVED.load(Relaxed)
 }
 
-/// Sets the heap size above which large buffers are rejected.
 pub fn set_limit(bytes: u64) {
     LIMIT.store(bytes, Relaxed);
 }
 
-/// Returns true if `bytes` more fit below the limit. Otherwise counts a rejection.
+/// Returns true if `bytes` more fit under the memory limit. Otherwise counts a rejection.
 pub fn admit(bytes: usize) -> bool {
     record_admission(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
 }
@@ -143,7 +142,7 @@ pub fn reserve(bytes: usize) -> Option<Reservation> {
     record_admission(is_reserved).then(|| Reservation(bytes))
 }
 
-/// Reserves memory for `copies` copies of a stored value. A small value is always admitted.
+/// Reserves memory for `copies` copies of a value of `bytes` bytes. Small values always succeed.
 pub fn reserve_copies(bytes: usize, copies: usize) -> Option<Reservation> {
     reserve(if bytes > UNCHECKED_BYTES { bytes.saturating_mul(copies) } else { 0 })
 }
@@ -166,9 +165,9 @@ pub fn admit_request(buffered: usize, request: usize) -> bool {
     buffered <= UNCHECKED_BYTES || admit(request * REQUEST_COPIES)
 }
 
-/// Whether a connection may keep a send backlog of `bytes`. A rejection closes the connection, so
-/// the threshold is 1/16 above the limit. Reservations are not counted, because one in use is
-/// already part of the live bytes.
+/// Whether a connection may keep `bytes` of unsent data. A rejection closes the connection, so it
+/// happens only 1/16 above the memory limit. Reservations are not counted, because the memory of a
+/// reservation in use is already counted as allocated.
 pub fn admit_backlog(bytes: usize) -> bool {
     let limit = || LIMIT.load(Relaxed).saturating_add(LIMIT.load(Relaxed) / 16);
     bytes <= UNCHECKED_BYTES || record_admission(live_bytes() <= limit())

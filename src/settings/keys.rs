@@ -18,7 +18,7 @@ use reference::{IGNORED_PREFIXES, TOLERATED, UNSUPPORTED};
 #[derive(Debug, PartialEq, Eq)]
 pub struct Key {
     pub name: &'static str,
-    /// Older names and those of container images. Within one source, `name` takes precedence.
+    /// Legacy names and container image variables. Within one source, `name` overrides them.
     pub aliases: &'static [&'static str],
     pub value_type: ValueType,
     /// The default as it would be written in a file; empty means "not set".
@@ -643,7 +643,7 @@ pub enum KeyLookup {
         key: &'static Key,
         rank: isize,
     },
-    /// A key of Nacos that has no effect here, with the type of its value if that is checked.
+    /// A Nacos key that has no effect in nacre. If a type is given, the value is still validated.
     Tolerated(Option<ValueType>),
     /// A key that enables an unsupported feature if its value is `true` or non-empty text.
     Unsupported(&'static str, ValueType),
@@ -690,7 +690,7 @@ pub fn lookup(name: &str) -> KeyLookup {
     KeyLookup::Unknown
 }
 
-/// The name under which an ignored key is listed: `PREFIX*` for libraries such as Tomcat.
+/// The name to report for an ignored key. A library's keys (e.g. Tomcat's) share one: `PREFIX*`.
 pub fn summary_name(name: &str) -> String {
     let mut libraries = IGNORED_PREFIXES.iter().filter(|library| !library.starts_with("nacos."));
     let prefix = libraries.find(|library| name.starts_with(**library));

@@ -58,7 +58,7 @@ fn read_login_attribute(reader: &mut Reader<'_>) -> String {
 /// template applies only if no search is configured.
 fn read_dn_template(reader: &mut Reader<'_>) -> Option<String> {
     let account = reader.valid_value(&keys::LDAP_BIND_DN);
-    // An environment variable cannot distinguish `userdn` from `userDn`.
+    // Environment variables cannot distinguish `userdn` from `userDn`, so this may be the template.
     if let Some((dn, _)) = account.as_ref().filter(|(dn, _)| dn.contains(NAME)) {
         return Some(dn.clone());
     }

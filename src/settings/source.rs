@@ -38,10 +38,9 @@ impl fmt::Display for Origin {
     }
 }
 
-/// An error in the settings: the key, its value, where it was set, and what is allowed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SettingError {
-    /// Empty if the whole file is invalid.
+    /// The name of the invalid key; empty if the whole file is invalid.
     pub key: String,
     pub value: String,
     pub origin: Origin,
@@ -70,7 +69,7 @@ pub const NOT_SHOWN: &str = "(not shown)";
 pub struct RawValue {
     pub raw: String,
     pub origin: Origin,
-    /// (source, name rank). A later source wins; within one, the canonical name beats aliases.
+    /// (source, name rank). A later source wins; within a source, the canonical name beats aliases.
     precedence: (u8, isize),
 }
 
@@ -107,14 +106,14 @@ const FILE_LAYER: u8 = 1;
 const ENV_LAYER: u8 = 2;
 const FLAG_LAYER: u8 = 3;
 
-/// All values of all sources, before they are checked.
+/// The values from the settings file, the environment and the command line, before validation.
 #[derive(Debug, Default)]
 pub struct SettingLayers {
     values: HashMap<&'static str, RawValue>,
     assignments: Vec<Assignment>,
-    /// Keys whose value a feature has read.
+    /// The keys whose values the server has read, and which therefore have an effect.
     active: RefCell<HashSet<&'static str>>,
-    /// The source and raw value of every name, including unknown ones, for placeholders.
+    /// The source and raw value of every name, even an unknown one, used to resolve placeholders.
     names: HashMap<String, (u8, String)>,
     unknown: BTreeMap<String, RawValue>,
     /// Keys of unsupported features. They matter only if their value enables the feature.
@@ -125,7 +124,7 @@ pub struct SettingLayers {
     pub latin1_lines: BTreeSet<usize>,
     /// Lines of the file that look like an entry, but continue the value of the previous line.
     pub continuation_lines: Vec<usize>,
-    /// The first line of each entry that continues on one of `continuation_lines`.
+    /// The line numbers of entries whose value continues on one of `continuation_lines`.
     joined_lines: Vec<usize>,
 }
 
@@ -183,7 +182,7 @@ impl SettingLayers {
         }
     }
 
-    /// Whether a trailing backslash has joined another setting, perhaps a secret, to this value.
+    /// Whether a trailing backslash joined the next line, perhaps a secret, to this value.
     pub fn has_joined_line(&self, origin: &Origin) -> bool {
         matches!(origin, Origin::File { line, .. } if self.joined_lines.binary_search(line).is_ok())
     }
@@ -201,7 +200,7 @@ impl SettingLayers {
             KeyLookup::Unknown => {
                 self.unknown.insert(name.to_owned(), value_set.clone());
             }
-            // A value with a placeholder is not checked, because nothing uses it yet.
+            // Validate the value of a key without effect, unless it has a placeholder to resolve.
             KeyLookup::Tolerated(Some(value_type)) => {
                 let value = raw.trim();
                 if !value.is_empty() && !value.contains("${") && !value_type.accepts(value) {
@@ -215,7 +214,7 @@ impl SettingLayers {
                 self.unsupported.insert(name, (value_type, value_set.clone()));
             }
             KeyLookup::Used { key, rank } => {
-                // An image's empty variable, such as `MEMBER_LIST`, must not hide another alias.
+                // A container image's empty variable (`MEMBER_LIST`) must not hide another alias.
                 let is_unset = source == ENV_LAYER && ["", "\"\""].contains(&raw.trim());
                 value_set.precedence = (source, if is_unset { isize::MIN } else { -rank });
                 match self.values.get(key.name) {
@@ -233,7 +232,6 @@ impl SettingLayers {
         }
     }
 
-    /// The names that placeholders in the values of known keys refer to.
     fn referenced_names(&self) -> HashSet<String> {
         let referenced = RefCell::new(HashSet::new());
         let find = |name: &str| {
@@ -248,13 +246,12 @@ impl SettingLayers {
         referenced.into_inner()
     }
 
-    /// All assignments, except those that have an effect through a placeholder.
+    /// Returns all assignments, except those whose name a placeholder in another value refers to.
     pub fn assignments(&self) -> Vec<&Assignment> {
         let referenced = self.referenced_names();
         self.assignments.iter().filter(|it| !referenced.contains(&it.name)).collect()
     }
 
-    /// The value that takes precedence over `value`, if there is one.
     pub fn overriding_value(&self, key: &Key, value: &RawValue) -> Option<&RawValue> {
         self.values.get(key.name).filter(|winner| *winner != value)
     }
@@ -268,7 +265,7 @@ impl SettingLayers {
         self.active.borrow_mut().retain(|name| keys.iter().all(|key| key.name != *name));
     }
 
-    /// Unknown names, except those that a placeholder of a used value refers to.
+    /// Returns the unknown setting names, except those that a placeholder refers to.
     pub fn unknown_names(&self) -> Vec<(&str, &RawValue)> {
         let referenced = self.referenced_names();
         let unknown = self.unknown.iter().filter(|(name, _)| !referenced.contains(*name));
@@ -327,7 +324,7 @@ impl SettingLayers {
         Ok(if value == "\"\"" { String::new() } else { value.to_owned() })
     }
 
-    /// The name and value that a placeholder refers to, as written or as an environment variable.
+    /// Looks up a placeholder's name and value, as written or in environment variable spelling.
     fn find_placeholder_value(&self, name: &str) -> Option<(&str, &str)> {
         let upper = || {
             let form: String = name

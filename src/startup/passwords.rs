@@ -19,7 +19,7 @@ use std::time::Duration;
 
 const READY_POLL: Duration = Duration::from_millis(50);
 
-/// Starts the threads, unpinned. They exit when all [`JobSender`]s and the policy are dropped.
+/// Starts the unpinned auth threads. They exit once all [`JobSender`]s and the policy are dropped.
 pub fn start(
     mut files: TokenKeyFiles,
     policy: &Arc<AuthPolicy>,
@@ -52,7 +52,7 @@ pub fn start(
     Ok(sender)
 }
 
-/// Maintains the credential baselines if authentication is on. Only the Raft core has `replica`.
+/// Starts the task that records credentials for token revocation. Only the Raft core has `replica`.
 pub fn spawn_baseline_task(authenticator: &Authenticator, replica: Option<&Rc<ReplicaHandle>>) {
     let Some(replica) = replica.filter(|_| authenticator.policy().is_enabled()) else { return };
     let (authenticator, replica) = (authenticator.clone(), replica.clone());

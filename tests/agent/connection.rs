@@ -27,7 +27,6 @@ fn run_nacre(home: &AgentEnv, arguments: &[&str], input: &str) -> Option<String>
     output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
 }
 
-/// Creates the admin user, and returns an environment with that user's credentials.
 pub fn create_admin(server: &Server) -> AgentEnv {
     let mut home = AgentEnv::new(&server.address());
     home.write("password", PASSWORD);

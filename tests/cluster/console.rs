@@ -127,7 +127,7 @@ fn rule_update_reaches_every_reachable_node() {
     until("all nodes report their rules", || rules(&nodes.nodes[0]).len() == 3);
     let response = put(&nodes.nodes[0], 7);
     assert_eq!((&response["silent"], &response["refused"]), (&json!([]), &json!([])), "{response}");
-    // This also waits until the links between all nodes are up.
+    // Every node can report all three rules only once all links between the nodes are up.
     until("all have the rule", || nodes.nodes.iter().all(|node| rules(node) == [7, 7, 7]));
     nodes.nodes[0].kill();
     let response = put(&nodes.nodes[1], 8);

@@ -18,9 +18,9 @@ pub const SETTINGS: [&str; 2] = [
     "nacos.naming.clean.expired-metadata.expired-time=3000",
     "nacos.naming.clean.expired-metadata.interval=500",
 ];
-/// Duration of each fault. Exceeds every bound below and a departed node's 15 s of retention.
+/// Duration of each fault. Exceeds every time limit below and the 15 s retention of instances.
 pub const FAULT_DURATION: Duration = Duration::from_secs(26);
-/// Added to each documented bound, for a busy machine.
+/// Added to each documented time limit, so that the checks also pass on a busy machine.
 const SLACK: Duration = Duration::from_secs(5);
 const WRITE_OUTAGE_MAX: Duration = Duration::from_secs(10);
 /// How long a node with incomplete lists may stay ready: 10 s plus link failure detection.
@@ -48,7 +48,7 @@ impl NodeView {
         &self.lists[service as usize]
     }
 
-    /// Whether the node lists the providers' first port change, or a later one.
+    /// Whether this node's list shows that every provider has changed its port at least once.
     fn has_first_move(&self, providers: &[usize]) -> bool {
         let lists = |port| self.list(Service::Moved).contains(&port);
         providers
@@ -65,7 +65,7 @@ impl NodeView {
 }
 
 pub struct Observer {
-    /// The testbed's index of each member.
+    /// The node index in the testbed of each cluster member.
     nodes: Vec<usize>,
     workload: Workload,
     listeners: Vec<Option<Client>>,
@@ -109,7 +109,7 @@ impl Observer {
         }
         let views: Vec<NodeView> =
             (0..self.nodes.len()).filter_map(|at| self.read_view(at)).collect();
-        // Read the providers after the lists, because an unready node disconnects its clients.
+        // Read the connected providers last: a node that became unready has disconnected its own.
         let providers = self.workload.connected_providers();
         for view in &views {
             self.check_instances(view, &providers);
@@ -139,7 +139,7 @@ impl Observer {
         Ok(())
     }
 
-    /// Reads a member's instance lists. `None` unless it is ready both before and after.
+    /// Reads a member's instance lists. `None` unless it is ready both before and after the reads.
     fn read_view(&self, member: usize) -> Option<NodeView> {
         let server = &self.workload.requests.servers[member];
         let acknowledged_at = self.workload.requests.progress().acknowledged_at[member];
@@ -166,7 +166,7 @@ impl Observer {
     }
 
     fn has_lost_override(&self, view: &NodeView, provider: usize) -> bool {
-        // Only the provider's node is known to have applied an override made during the fault.
+        // If a provider was disabled during the fault, only its own node is sure to know that.
         let disabled_at = self.workload.requests.progress().disabled_at[provider];
         let is_applied =
             view.member == provider && disabled_at.is_some_and(|at| at.elapsed() > SLACK);
@@ -192,7 +192,7 @@ impl Observer {
         if !views.iter().any(|view| view.has_first_move(providers)) {
             return;
         }
-        // The first port change races with the link failure, so it does not prove a complete view.
+        // Only the final port change proves a complete view: the first may precede the fault.
         let complete = views.iter().find(|view| view.is_complete(providers));
         let is_behind = |view: &NodeView| match complete {
             Some(_) => !view.is_complete(providers),
@@ -244,7 +244,7 @@ impl Observer {
         }
     }
 
-    /// Checks that a listener with the latest content is not rolled back when it moves to `member`.
+    /// Checks that `member` does not roll an up-to-date config listener back to older content.
     fn check_listener(&mut self, member: usize) {
         let update = self.workload.requests.progress().update.clone();
         let Some((_, md5)) = update.filter(|(at, _)| at.elapsed() > LISTEN_DELAY) else { return };

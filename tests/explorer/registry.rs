@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 pub const PROVIDERS: usize = 3;
 const SUBSCRIBERS: usize = 3;
 const REDO_DELAY: Duration = Duration::from_secs(3);
-/// A provider that could not register cluster-wide for this long may disappear. Shorter than the
-/// 15 s for which nodes keep the instances of a lost connection.
+/// A provider's instance may disappear if its registration could not reach all nodes for this long.
+/// The period is shorter than the 15 s for which nodes keep the instances of a lost connection.
 const GRACE_PERIOD: Duration = Duration::from_secs(12);
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -29,13 +29,12 @@ pub fn service(provider: usize) -> String {
 
 #[derive(Default)]
 pub struct RegistryState {
-    /// The server list of the clients.
     pub servers: Vec<Endpoint>,
-    /// Whether lists are checked. Set once all instances have reached all nodes of the cluster.
+    /// Whether subscribers check their instance lists. Set once all nodes have all instances.
     pub is_checked: bool,
-    /// Whether a fault may keep a new registration from reaching all nodes.
+    /// Whether an injected fault may keep a new registration from reaching all nodes.
     pub has_fault: bool,
-    /// Per provider, the last time it was known to be registered while there was no fault.
+    /// For each provider, the last time that it was known to be registered with no fault active.
     registered_at: [Option<Instant>; PROVIDERS],
     pub checked_lists: u64,
     pub violation: Option<Violation>,
@@ -94,7 +93,7 @@ impl SharedRegistry {
         self.0.lock().expect("no client has panicked")
     }
 
-    /// Reconnects in a loop and runs `session`, which returns its redirect push, if any.
+    /// Connects and runs `session` in a loop. `session` returns the redirect that ended it, if any.
     fn run_sessions(
         &self,
         index: usize,
@@ -151,8 +150,8 @@ impl SharedRegistry {
 
     fn run_subscriber(&self, index: usize) {
         self.run_sessions(index, |client, server| {
-            // A list may have been sent before the instance existed, and be read only after the
-            // checks have begun. So a service is checked once it is known to have had an instance.
+            // An empty list sent before the registration may be read after the checks have begun.
+            // So check a service only once this session knows that it has had an instance.
             let mut existing = HashSet::new();
             if self.lock().is_checked {
                 existing.extend((0..PROVIDERS).map(service));
@@ -185,7 +184,7 @@ impl SharedRegistry {
 }
 
 fn connect(server: &Endpoint) -> Option<Client> {
-    // Probe the port first, because a `Client` allocates megabytes even if it is refused.
+    // Probe the port first: a `Client` allocates megabytes even if its connection is refused.
     TcpStream::connect(server.grpc()).ok()?;
     Client::connect(server.grpc(), Profile::default()).ok()
 }

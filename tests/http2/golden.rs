@@ -54,7 +54,6 @@ fn split_messages(mut payload: &[u8]) -> Vec<&[u8]> {
     messages
 }
 
-/// Replays a capture; the client's bytes arrive in chunks of `chunk_size` bytes.
 fn assert_replay_matches(capture: &str, chunk_size: usize) {
     let lines: Vec<(&str, Vec<u8>)> =
         capture.lines().map(|line| (&line[..1], from_hex(&line[2..]))).collect();

@@ -19,16 +19,15 @@ use nacre_testkit::server::{Directory, Server};
 
 pub use config::GROUP;
 
-/// The timeout for any response or push. Recovery after a restart is slowest: Java checks every 3
-/// s, Python every 30 s, and clients back off while the server is down. On a busy machine a JVM
-/// takes seconds to start.
+/// The timeout for any response or push. It covers slow JVM starts and recovery after a server
+/// restart: Java checks every 3 s, Python every 30 s, and clients back off while the server is
+/// down.
 const TIMEOUT: Duration = Duration::from_secs(100);
 /// Polling interval for conditions that trigger no push.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of lines buffered from a driver; beyond it the driver blocks, as on a full pipe.
 const LINES_MAX: usize = 4096;
 
-/// An instance as a test registers it and a client sees it: `ip:port` and the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Instance {
     ip: String,
@@ -239,12 +238,11 @@ impl SdkDriver {
         parse_instances(&self.call_ok("query", service_request(service)))
     }
 
-    /// The instances that the SDK would choose from: healthy, enabled, weighted.
+    /// Returns the instances that the SDK would call: healthy, enabled and of positive weight.
     pub fn select(&mut self, service: &str) -> Instances {
         parse_instances(&self.call_ok("select", service_request(service)))
     }
 
-    /// Queries until the SDK finds exactly `expected`. A failed query is retried.
     pub fn query_until(&mut self, service: &str, expected: &Instances) {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -291,7 +289,6 @@ impl SdkDriver {
         );
     }
 
-    /// Waits until the SDK's listener of `service` gets this health for the instance at a port.
     pub fn wait_port_health(&mut self, service: &str, port: u16, healthy: bool) {
         let what = format!("{port} {healthy} of {service}");
         let read = |push: &Value| {
@@ -302,7 +299,7 @@ impl SdkDriver {
         self.wait_event(&what, read, &Some(healthy));
     }
 
-    /// Waits until a push, as parsed by `read` (`None`: another kind of push), equals `expected`.
+    /// Waits for a push that `read` parses as `expected`. `read` returns `None` for other pushes.
     fn wait_event<T: PartialEq + Debug>(
         &mut self,
         what: &str,
@@ -358,7 +355,6 @@ impl SdkDriver {
     }
 }
 
-/// Forwards a driver's lines until it exits or the receiver is dropped.
 fn forward_lines(stdout: impl BufRead, sender: &SyncSender<Value>) {
     for line in stdout.lines().map_while(Result::ok) {
         let value = serde_json::from_str(&line).unwrap_or_else(|_| json!({"noise": line}));

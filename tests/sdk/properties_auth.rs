@@ -13,7 +13,7 @@ const SHORT_TTL_S: u32 = 2;
 /// Lifetime of tokens that an SDK renews during the test, in seconds.
 const RENEWED_TTL_S: u32 = 20;
 const LONG_TTL_S: u32 = 18_000;
-/// More frequent logins would be throttled as password guessing.
+/// Pause between attempts. More frequent logins would be throttled as password guessing.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// Java retries its login every 5 s, or 60 s after a rejected request; Rust every 30 s.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(100);
@@ -22,9 +22,8 @@ const NAME: &str = "judge";
 const PASSWORD: &str = "the-judges-own";
 const PERMISSION: &str = "role=worker&resource=public:*:*&action=rw";
 
-/// The SDK logs in, is denied without the permission, and works as soon as it has it. Then, on a
-/// server with short-lived tokens, its password is changed and its token expires. Once the password
-/// is valid again, the SDK recovers by itself.
+/// Checks that the SDK is denied until it gets the permission. Then its password is changed and its
+/// token expires; once the password is valid again, the SDK must recover by itself.
 pub fn logs_in_is_denied_and_recovers(sdk: &str) {
     let auth = AuthServer::start(LONG_TTL_S);
     let mut driver = SdkDriver::connect_as(sdk, &auth.server, NAME, PASSWORD);
@@ -43,7 +42,7 @@ pub fn logs_in_is_denied_and_recovers(sdk: &str) {
     auth.set_password("another-one");
     let wrong = r#"nacre_passwords_total{outcome="wrong"}"#;
     if sdk.starts_with("java") {
-        // Java waits a minute after a rejection, so send no request until it has tried to log in.
+        // The Java SDK delays its next login by a minute if a request is denied, so send none now.
         until(sdk, "logs in again", || auth.metric(wrong) > 0.0);
         auth.set_password(PASSWORD);
         let right = r#"nacre_passwords_total{outcome="right"}"#;
@@ -82,7 +81,6 @@ pub fn until(sdk: &str, what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// A server that requires a login. The administrator logs in for each request.
 struct AuthServer {
     server: Server,
 }
@@ -100,7 +98,7 @@ impl AuthServer {
         auth
     }
 
-    /// The value of a series, named with its labels; 0 if absent.
+    /// Returns the value of `series` (a metric name with its labels), or 0 if it is absent.
     fn metric(&self, series: &str) -> f64 {
         metric(&self.server, series).unwrap_or_default()
     }

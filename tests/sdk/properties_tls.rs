@@ -47,7 +47,7 @@ pub fn works_over_tls(sdk: &str) {
     server.kill();
     server.start_again();
     consumer.query_until("orders", &instance_set(&[&first]));
-    // The consumer's list may be a stale cache, so the provider may not have reconnected yet.
+    // Retry: the consumer's list may be cached, so it does not prove that the provider reconnected.
     let deadline = Instant::now() + RECONNECT_TIMEOUT;
     while let Err(error) = provider.try_register("orders", &first) {
         assert!(Instant::now() < deadline, "{sdk} does not reconnect: {error}");

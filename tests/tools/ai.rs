@@ -20,7 +20,6 @@ fn run_json_tool(tool: &str, arguments: &[&str]) -> Value {
     text.lines().next().and_then(|line| line.parse().ok()).expect(&text)
 }
 
-/// Creates a local and a remote MCP server, with few optional fields.
 fn create_mcp_servers(server: &Server) {
     let secret = json!({"isSecret": true, "value": "hidden"});
     let local = json!({

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 const RULES: &str = include_str!("../../tuning/prometheus/alerts.yml");
 const RULES_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tuning/prometheus");
 
-/// The name of the alert or metric at the start of `text`.
 fn leading_identifier(text: &str) -> &str {
     text.split(|next: char| !next.is_ascii_alphanumeric() && next != '_').next().unwrap_or_default()
 }

@@ -18,7 +18,7 @@ use std::thread;
 const RECENT_RESPONSES: usize = 50;
 /// The sample size for checking weights. The standard deviation of a 3/4 share is 0.02.
 const WEIGHT_SAMPLES: u32 = 400;
-/// The number of buffered lines. The client blocks when the buffer is full.
+/// Maximum number of buffered output lines of the client, which blocks when the buffer is full.
 const LINES_MAX: usize = 1_024;
 
 struct ProxylessClient {
@@ -88,7 +88,7 @@ impl ProxylessClient {
         }
     }
 
-    /// Returns the fraction of the next `WEIGHT_SAMPLES` responses that come from this server.
+    /// Returns the fraction of the next `WEIGHT_SAMPLES` responses sent by the server on `port`.
     fn response_share(&mut self, port: u16) -> f64 {
         let mut hits = 0;
         for _ in 0..WEIGHT_SAMPLES {

@@ -153,7 +153,6 @@ fn result_codes(response: &serde_json::Value) -> (i64, i64) {
     (response["resultCode"].as_i64().unwrap(), response["errorCode"].as_i64().unwrap())
 }
 
-/// A connection that makes many calls, in concurrent batches.
 struct BatchCaller {
     peer: RawPeer,
     next_stream: u32,
@@ -267,7 +266,7 @@ fn oversized_http_head_is_rejected() {
     let mut stream = TcpStream::connect(("127.0.0.1", server.http_port())).unwrap();
     stream.set_read_timeout(Some(WAIT)).unwrap();
     let head = format!("GET / HTTP/1.1\r\nhost: x\r\nx: {}\r\n\r\n", "v".repeat(600 * 1_024));
-    // The server may close the connection before it has read everything.
+    // Ignore write errors: the server may close the connection before it has read the whole head.
     let _ = stream.write_all(head.as_bytes());
     let mut response = Vec::new();
     let _ = stream.read_to_end(&mut response);

@@ -104,7 +104,7 @@ fn small_requests_that_copy_a_large_config_fit_in_memory() {
 #[test]
 fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let mut server = Server::start();
-    // Each control character is stored as a six-byte escape. Only one copy fits in memory.
+    // Each control character is stored as a six-byte escape, so a second copy exceeds the limit.
     assert_eq!(publish(&server, "a", "c", &"\u{1}".repeat(8 * MB)).status, 200);
     assert!(server.terminate().success());
     server.add_arguments(&["-D", "nacre.memory.limit=120MiB", "-D", TWO_SHARDS]);
@@ -224,7 +224,7 @@ fn pending_long_poll_frees_its_request_buffers() {
         until_metric(&server, "nacre_config_long_polls", count as f64);
         metric(&server, "nacre_memory_used_bytes")
     });
-    // The limit per poll is the size of one of hyper's two connection buffers.
+    // Each poll must use less than 8 KiB, the size of one of hyper's two connection buffers.
     let bytes = (after - before) / POLLS as f64;
     assert!(bytes < 8_192.0, "{bytes} bytes per poll");
 }

@@ -60,7 +60,7 @@ struct CSharpListener {
 }
 
 impl CSharpListener {
-    /// Listens and queries until a listen reports no change. Returns the new content, if any.
+    /// Repeats listen and query requests until no change is reported. Returns any new content.
     fn synchronize(&mut self) -> Option<Value> {
         let mut content = None;
         loop {
@@ -113,8 +113,8 @@ fn a_push_that_overtakes_the_subscribe_response_is_repeated() {
     let publisher = client(&server);
     for (at, version) in ["Nacos-Java-Client:v3.2.1", CSHARP].into_iter().enumerate() {
         let subscriber = connect_as_sdk(&server, version, "naming");
-        // Retry until the registration precedes the delayed first push. On a busy machine it may
-        // not; that push then repeats the response's list and overtakes nothing.
+        // Retry until the registration precedes the delayed first push. On a busy machine that push
+        // may come first; it then only repeats the subscribe response, which tests nothing.
         let mut attempt = 0;
         until("a change is pushed before the delayed first push", || {
             attempt += 1;

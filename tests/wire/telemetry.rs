@@ -42,7 +42,6 @@ fn send_queries(server: &Server, count: usize) {
     }
 }
 
-/// Acknowledges the next `kind` push after [`ACK_DELAY`], and waits until the server has the ack.
 fn acknowledge_late(client: &Client, kind: &str) {
     let push = client.wait_push(WAIT, "a push", |push| push.kind == kind).expect("a push");
     std::thread::sleep(ACK_DELAY);

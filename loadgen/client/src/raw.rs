@@ -23,7 +23,6 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// The error code of a RST_STREAM or GOAWAY.
     pub fn error_code(&self) -> Option<u32> {
         let at = if self.head.kind == kind::GOAWAY { 4 } else { 0 };
         let bytes = self.payload.get(at..at + 4)?;
@@ -39,7 +38,6 @@ impl Frame {
 pub enum RawError {
     /// The peer sent FIN, and everything was read.
     Closed,
-    /// The peer sent RST.
     Reset,
     Timeout,
     Io(io::Error),
@@ -68,13 +66,11 @@ impl From<io::Error> for RawError {
     }
 }
 
-/// The response to a unary request, assembled from its frames.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RawResponse {
     /// Fields of the response head, then of the trailers.
     pub headers: Vec<(String, String)>,
     pub data: Vec<u8>,
-    /// The error code if a RST_STREAM ended the response.
     pub reset: Option<u32>,
 }
 
@@ -85,7 +81,6 @@ impl RawResponse {
     }
 }
 
-/// An HTTP/2 connection on which a test writes and reads individual frames.
 #[derive(Debug)]
 pub struct RawPeer {
     stream: TcpStream,
@@ -145,7 +140,6 @@ impl RawPeer {
         self.send(&unary_frames(stream, kind, body))
     }
 
-    /// Opens the bidirectional stream and sends a ConnectionSetupRequest on it.
     pub fn send_setup(&mut self, stream: u32, body: &[u8]) -> Result<(), RawError> {
         let mut bytes = Vec::new();
         let block = header_block("/BiRequestStream/requestBiStream");
@@ -209,7 +203,6 @@ impl RawPeer {
         Ok(frame.error_code().unwrap_or(u32::MAX))
     }
 
-    /// Reads frames until the peer closes the connection, by FIN or RST.
     pub fn expect_close(&mut self, timeout: Duration) -> Result<(), RawError> {
         match self.expect(timeout, |_| false) {
             Err(RawError::Closed | RawError::Reset) => Ok(()),
@@ -274,12 +267,10 @@ impl RawPeer {
         Ok(())
     }
 
-    /// Closes with RST and drops everything unsent.
     pub fn reset(self) -> Result<(), RawError> {
         Ok(tokio::net::TcpSocket::from_std_stream(self.stream).set_zero_linger()?)
     }
 
-    /// Sends FIN and continues to read.
     pub fn half_close(&self) -> Result<(), RawError> {
         Ok(self.stream.shutdown(Shutdown::Write)?)
     }
@@ -290,7 +281,6 @@ pub fn header_block(path: &str) -> Vec<u8> {
     header_block_with(path, &[])
 }
 
-/// Like [`header_block`], with further fields at the end.
 pub fn header_block_with(path: &str, extra_fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     let fields = [
@@ -307,7 +297,6 @@ pub fn header_block_with(path: &str, extra_fields: &[(&str, &str)]) -> Vec<u8> {
     block
 }
 
-/// Encodes one unary request as HEADERS and DATA frames.
 pub fn unary_frames(stream: u32, kind: &str, body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::new();
     let block = header_block("/Request/request");

@@ -10,7 +10,6 @@ extern "C" fn on_sigint(_signal: libc::c_int) {
     INTERRUPTED.store(true, Ordering::Relaxed);
 }
 
-/// Installs the SIGINT handler. The first SIGINT only sets a flag; the second kills the process.
 pub fn install_handler() -> io::Result<()> {
     // SAFETY: a zeroed sigaction is a valid one: no flags, an empty mask, the default handler.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };

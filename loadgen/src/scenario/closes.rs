@@ -49,11 +49,10 @@ pub struct Plan {
     pub connections: usize,
     /// How long the server may take to close a connection, and the kernel to release the last one.
     pub timeout: Duration,
-    /// Whether nothing else runs on the host, so that its open files and memory can be checked too.
+    /// True if nothing else runs on the host, so its total open files and memory can be checked.
     pub is_dedicated_host: bool,
 }
 
-/// Opens the connections and counts how they ended.
 struct ConnectionCycler<'a> {
     plan: &'a Plan,
     address: SocketAddr,
@@ -104,7 +103,6 @@ impl ConnectionCycler<'_> {
         Ok(())
     }
 
-    /// Opens `count` connections and waits until each has ended.
     fn run_batch(&mut self, count: usize) -> Result<(), RawError> {
         let deadline = clock::now() + self.plan.timeout;
         let mut valid = Vec::with_capacity(count);
@@ -152,13 +150,12 @@ impl ConnectionCycler<'_> {
     }
 }
 
-/// Whether more sockets or files are open than before the run. The kernel may release them later.
+/// Whether more sockets or files are open than before the run, which may be only temporary.
 fn has_usage_grown(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage) -> bool {
     after.socket_count() > before.socket_count()
         || (plan.is_dedicated_host && after.files > before.files + FILES_TOLERANCE)
 }
 
-/// Reports sockets, files and memory that were not released after the last connection closed.
 fn report_leaks(plan: &Plan, before: &ResourceUsage, after: &ResourceUsage, report: &mut Report) {
     let leaked = after.socket_count().saturating_sub(before.socket_count());
     report.add_count("sockets_kept", leaked, "server's sockets kept");

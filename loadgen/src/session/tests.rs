@@ -7,7 +7,6 @@ use nacre_client::http2::hpack::{self, FieldPool, Indexing};
 use nacre_proto::client::request::HealthCheckRequest;
 use serde_json::{Value, json};
 
-/// A mock server that owns the session under test, sends frames to it and decodes its output.
 struct ScriptedServer {
     session: Session,
     script: Shared,
@@ -16,7 +15,6 @@ struct ScriptedServer {
     events: Vec<String>,
 }
 
-/// A request sent by the session, as decoded by the scripted server.
 #[derive(Debug, PartialEq)]
 struct SentRequest {
     stream: u32,
@@ -74,7 +72,6 @@ impl ScriptedServer {
         self.session.call(&mut self.script, &message, tag, 0)
     }
 
-    /// Decodes the requests that the session has written since the last call of this method.
     fn take_requests(&mut self) -> Vec<SentRequest> {
         let out = self.session.take_output();
         let mut rest = out.strip_prefix(frame::PREFACE).unwrap_or(&out);

@@ -26,7 +26,7 @@ fn run(plan: &rolling::Plan, registry: &MockRegistry) -> Report {
     rolling::run(plan, &Target { threads: 2, ..Target::new("registry", registry.addr) }).unwrap()
 }
 
-/// Runs with `fault` injected. Bystanders make no changes, so only deployment pushes are affected.
+/// Runs with `fault` injected and unrelated services idle, so only deployment pushes are affected.
 fn run_with_fault(fault: RegistryFault) -> Report {
     let registry = MockRegistry::start(true);
     registry.inject_fault(fault);
@@ -74,7 +74,7 @@ fn the_loss_of_a_live_instance_is_detected_in_a_cluster() {
 #[test]
 fn disconnects_are_counted() {
     let registry = MockRegistry::start(true);
-    // The long baseline phase (`quiet`) ends early when the bystanders are disconnected.
+    // The long baseline phase (`quiet`) ends early when its background clients are disconnected.
     let plan = rolling::Plan { quiet: Duration::from_secs(60), ..default_plan() };
     let report = std::thread::scope(|scope| {
         scope.spawn(|| {

@@ -69,7 +69,6 @@ requests! {
         instance: Option<Instance>,
     }
 
-    /// Registers or deregisters one persistent instance.
     PersistentInstanceRequest in "naming" {
         namespace: Option<String>,
         service_name: Option<String>,
@@ -79,18 +78,17 @@ requests! {
         instance: Option<Instance>,
     }
 
-    /// Replaces all instances of this client and service.
+    /// Replaces all instances that this client has registered for a service.
     BatchInstanceRequest in "naming" {
         namespace: Option<String>,
         service_name: Option<String>,
         group_name: Option<String>,
-        /// `batchRegisterInstance`.
+        /// Always `batchRegisterInstance`.
         #[serde(rename = "type")]
         operation: String,
         instances: Vec<Instance>,
     }
 
-    /// Queries the current instances.
     ServiceQueryRequest in "naming" {
         namespace: Option<String>,
         service_name: Option<String>,
@@ -137,7 +135,7 @@ requests! {
         content: Option<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
         cas_md5: Option<String>,
-        /// Values may be null.
+        /// Additional publish parameters. Their values may be null.
         #[serde(skip_serializing_if = "Option::is_none")]
         addition_map: Option<BTreeMap<String, Option<String>>>,
     }
@@ -151,7 +149,6 @@ requests! {
         tag: Option<String>,
     }
 
-    /// Removes a config, or one gray variant of it.
     ConfigRemoveRequest in "config" {
         data_id: String,
         group: String,

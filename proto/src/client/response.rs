@@ -59,7 +59,7 @@ responses! {
     HealthCheckResponse {}
 
     InstanceResponse {
-        /// The requested operation; absent in failures.
+        /// The operation named in the request; absent if the request failed.
         #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
         operation: Option<String>,
     }
@@ -70,7 +70,7 @@ responses! {
     }
 
     QueryServiceResponse {
-        /// Absent in failures.
+        /// The service and its instances; absent if the request failed.
         #[serde(skip_serializing_if = "Option::is_none")]
         service_info: Option<ServiceInfo>,
     }

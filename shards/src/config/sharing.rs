@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The sharing rules, written by the Raft core, and copies of exported services from their owners.
+/// The sharing rules (from the Raft core) and copies of exported services (from their owner cores).
 #[derive(Debug, Clone, Default)]
 pub struct Sharing {
     pub rules: Arc<Rules>,
@@ -31,7 +31,7 @@ pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
 }
 
 impl Sharing {
-    /// Creates the state for choosing among a linked service's sources. `None` if it has no source.
+    /// Creates the state that selects which source serves a linked service. `None` without sources.
     pub fn source_selection(&self, key: &ServiceKey) -> Option<SourceSelection> {
         let link = self.rules.find_link(Kind::Service, key.parts())?;
         let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
@@ -44,13 +44,13 @@ impl Sharing {
         (!sources.is_empty()).then(|| SourceSelection::new(sources, fallback))
     }
 
-    /// Returns the highest-priority source of a linked service that has instances.
+    /// Among the sources of a linked service that have instances, returns the highest-priority one.
     pub fn first_source(&self, key: &ServiceKey) -> Option<ServiceKey> {
         let mut sources = self.rules.sources(Kind::Service, key.parts()).map(service_key);
         sources.find(|source| self.copies.get(source).is_some())
     }
 
-    /// A namespace's linked services whose source has instances and whose name `selects` accepts.
+    /// Lists the linked services of `namespace` whose source has instances and passes `selects`.
     pub fn linked_services(
         &self,
         namespace: &str,
@@ -91,7 +91,7 @@ impl SharingTable {
         self.version() > 0 && self.load().rules.needs_reauthorization(namespace, epoch.into())
     }
 
-    /// Increases after each change; 0 if nothing was ever shared.
+    /// A counter that increases with each update of this table; 0 if nothing was ever shared.
     pub fn version(&self) -> u64 {
         self.version.load(Ordering::Acquire)
     }

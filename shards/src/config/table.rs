@@ -29,7 +29,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 const INTERNAL_SLOTS: u32 = 256;
 const ALL_SLOTS: u32 = SLOTS + INTERNAL_SLOTS;
 
-/// Returns the slot of a config, whether regular or internal.
 fn slot_number(name: ConfigName<'_>, hash: u64) -> u32 {
     let slot = slot_of_hash(hash);
     if is_internal_group(name.group) { SLOTS + slot % INTERNAL_SLOTS } else { slot }
@@ -45,7 +44,7 @@ pub struct Slot<E = Box<[Arc<Entry>]>, H = Box<[u64]>> {
 }
 
 impl<E: AsRef<[Arc<Entry>]>, H: AsRef<[u64]>> Slot<E, H> {
-    /// Looks up one config. With 100,000 configs a slot has some twenty entries.
+    /// Looks up a config in this slot, which has about twenty entries if there are 100,000 configs.
     pub fn get(&self, name: ConfigName<'_>) -> Option<&Arc<Entry>> {
         self.find(name.hash(), name).ok().map(|at| &self.entries()[at])
     }
@@ -120,7 +119,7 @@ impl Tables {
         Self { modules: ClusterModes::new(mode), ..self }
     }
 
-    /// Sets the namespaces that external authorization controls.
+    /// Sets the namespaces whose access is decided by the external authorization service.
     #[must_use]
     pub fn with_controlled_namespaces(self, namespaces: &[String]) -> Self {
         Self { sharing: SharingTable::new(namespaces), ..self }
@@ -144,7 +143,7 @@ impl Tables {
         self.entries.load(Ordering::Relaxed)
     }
 
-    /// An upper bound of the fencing tokens that this node has applied.
+    /// An upper bound on the fencing tokens of the distributed locks that this node has applied.
     pub fn lock_counter(&self) -> u64 {
         self.lock_counter.load(Ordering::Relaxed)
     }
@@ -164,7 +163,7 @@ impl Tables {
         self.capacities.store(Arc::new(capacities));
     }
 
-    /// Config changes and approval policies. Drop the guard within the same event-loop iteration.
+    /// Config change requests and approval policies. Drop the guard in this event-loop iteration.
     pub fn changes(&self) -> Guard<Arc<ChangeTable>> {
         self.changes.load()
     }
@@ -208,8 +207,8 @@ impl Tables {
         self.internal_names.load_full()
     }
 
-    /// The current sorted names of formal configs. The index is swapped separately from the slots,
-    /// so it may briefly disagree with them.
+    /// The sorted names of the configs that have base (non-gray) content. The index is swapped
+    /// separately from the slots, so it may briefly disagree with them.
     pub fn names(&self) -> Arc<NameIndex> {
         self.names.load_full()
     }
@@ -222,7 +221,7 @@ impl Tables {
         &self.identities
     }
 
-    /// Operator switches. They are stored in the Raft log, but apply only to this node.
+    /// The runtime switches that operators set: replicated values plus this node's local overrides.
     pub fn switches(&self) -> &switches::SharedSwitches {
         &self.switches
     }
@@ -261,13 +260,13 @@ pub struct TablesWriter {
 #[derive(Debug, Default)]
 struct NamesWriter {
     names: NameIndex,
-    /// Names of formal configs added (`true`) or removed since the last [`NamesWriter::flush_to`].
+    /// Non-gray config names added (`true`) or removed since the last [`NamesWriter::flush_to`].
     changes: Vec<(ConfigKey, bool)>,
 }
 
 impl NamesWriter {
     fn flush_to(&mut self, published: &ArcSwap<NameIndex>) {
-        // The lengths differ after `clear`, which records nothing in `changes`.
+        // Compare the lengths too, because `clear` removes names without recording `changes`.
         if self.changes.is_empty() && published.load().len() == self.names.len() {
             return;
         }

@@ -85,7 +85,7 @@ pub enum LinkRequest {
     Close {
         link: u32,
     },
-    /// The node is stopping: only peers that are not synced receive repairs.
+    /// The node is stopping: from now on, send repairs only to peers that are not synced yet.
     Stop,
     /// Accepts a peer's messages for `slots` on this connection, and no longer on earlier ones.
     Admit {
@@ -93,12 +93,11 @@ pub enum LinkRequest {
         connection: u64,
         slots: SlotRange,
     },
-    /// Applies a message, if its connection is still admitted.
+    /// Applies a peer's message, unless its connection was replaced or revoked since `Admit`.
     Receive {
         connection: u64,
         message: Bytes,
     },
-    /// The connection of an incoming link has ended.
     End {
         connection: u64,
     },
@@ -124,9 +123,8 @@ pub enum LinkReport {
     Compared { link: u32, mismatched: usize },
     /// An outgoing link was closed; `is_overflow` if its queue was full.
     Closed { link: u32, is_overflow: bool },
-    /// On an incoming link, these slots differ from the sender's digests.
+    /// A digest comparison on an incoming link found that the `mismatched` slots differ.
     Verified { connection: u64, mismatched: Vec<u16> },
-    /// An incoming link has ended.
     Ended { connection: u64 },
 }
 

@@ -1,23 +1,23 @@
-//! Tracks whether the clients of retained publications are still re-registering.
+//! Tracks the re-registration of clients that lost their node and whose instances are retained.
 //!
 //! A few clients register again within seconds, but hundreds of thousands take minutes, because the
 //! remaining nodes accept only thousands per second.
 
 use super::limits::{RECONNECT_MS_PER_CLIENT, RECONNECT_WAIT_MS_MAX, RECONNECTING_MIN};
 
-/// Re-registration progress of a departed node's clients, or of this node's before it restarted.
+/// Tracks how the clients of a departed node, or of this node before its restart, register again.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReconnectProgress {
-    /// Number of publications not yet superseded, as of the last count.
+    /// The number of retained publications not yet registered again, as of the last count.
     outstanding: u32,
     is_waiting: bool,
 }
 
 impl ReconnectProgress {
-    /// Initial state for a wait relayed by another node. Any first count is treated as progress.
+    /// Initial state when another node announces the wait. The first count is treated as progress.
     pub const UNCOUNTED: Self = Self { outstanding: u32::MAX, is_waiting: true };
 
-    /// Starts tracking. Expiry is postponed only for at least [`RECONNECTING_MIN`] publications.
+    /// Starts tracking. Expiry is postponed only if `outstanding` reaches [`RECONNECTING_MIN`].
     pub fn new(outstanding: u32) -> Self {
         Self { outstanding, is_waiting: outstanding >= RECONNECTING_MIN }
     }
@@ -26,7 +26,7 @@ impl ReconnectProgress {
         *self = Self::new(self.outstanding);
     }
 
-    /// Whether reconnecting clients may still postpone the expiry.
+    /// Whether the retained instances may be kept longer, because clients are still reconnecting.
     pub fn may_extend_retention(self) -> bool {
         self.is_waiting
     }
@@ -35,8 +35,8 @@ impl ReconnectProgress {
         self.is_waiting && self.outstanding >= RECONNECTING_MIN
     }
 
-    /// Records the count at the end of an interval. Returns true to wait another interval: a client
-    /// returned during this one, or `waited_ms` is too short for the rest to have reconnected.
+    /// Records the outstanding publications after an interval. Returns true to wait another one:
+    /// either their number fell, or `waited_ms` is too short for their clients to have reconnected.
     pub fn record_count(&mut self, outstanding: u32, waited_ms: u64) -> bool {
         let has_progress = outstanding < std::mem::replace(&mut self.outstanding, outstanding);
         let is_early = waited_ms < u64::from(outstanding) * RECONNECT_MS_PER_CLIENT;

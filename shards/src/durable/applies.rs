@@ -1,5 +1,5 @@
-//! The recent `config apply` runs of each source (a directory of config files). They let a client
-//! detect that newer files than its own were applied. The store does not interpret the entries.
+//! The recent `config apply` runs of each source (a directory of config files). A client reads them
+//! to detect that its files are older than those last applied. The store does not interpret them.
 
 use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader, Writer};
@@ -8,10 +8,9 @@ use crate::durable::footprint::OBJECT_BYTES;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The log entry of one `config apply` run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ApplyLogEntry<Text> {
-    /// Sequence number in the log. In a proposal: the last number that the client read, or 0.
+    /// The run's sequence number. In a proposal: the latest number that the client read, or 0.
     pub number: u64,
     /// The config group that the apply was limited to; empty for all groups.
     pub group: Text,
@@ -34,7 +33,7 @@ impl<'a> ApplyLogEntry<&'a str> {
 }
 
 impl<Text: AsRef<str>> ApplyLogEntry<Text> {
-    /// Whether this run may have configs in common with a run that is limited to `group`.
+    /// Whether this `config apply` run may cover the same configs as a run limited to `group`.
     pub fn overlaps(&self, group: &str) -> bool {
         group.is_empty() || ["", group].contains(&self.group.as_ref())
     }

@@ -20,9 +20,8 @@ use change::IdentityChange;
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
-/// Maximum users per cluster; further ones are rejected with 400. The table is copied on each
-/// change, which takes 2 ms at this size. These limits are part of the commands' semantics and must
-/// be the same on all nodes.
+/// Maximum users per cluster; more get a 400. Each change copies the table (2 ms at this size).
+/// These limits affect the results of commands, so they must be the same on all nodes.
 pub const USERS_MAX: usize = 16_384;
 
 pub const ROLES_PER_USER_MAX: usize = 256;
@@ -236,7 +235,7 @@ impl IdentityState {
         if self.working.has_administrator() {
             return Err(CommandReply::rejected(Code::Conflict, "have admin user cannot use it."));
         }
-        // A user with this name may exist. It keeps its roles, and gets the new password and role.
+        // If a user named `FIRST_ADMINISTRATOR` already exists, keep its other roles.
         let roles = self.cloned_user(FIRST_ADMINISTRATOR).map(|user| user.roles);
         let mut user = User { hash: hash.into(), roles: roles.unwrap_or_default() };
         add_sorted(&mut user.roles, ROLE_ADMIN);
@@ -385,7 +384,7 @@ impl IdentityState {
         }
     }
 
-    /// Several nodes may propose a signing key concurrently; the first one wins.
+    /// Stores the token signing key. If several nodes propose one concurrently, the first wins.
     fn store_key_if_absent(&mut self, offered: &[u8], records: &mut Vec<Record>) {
         if self.working.signing_key.is_some() {
             return;

@@ -19,10 +19,10 @@ pub const INITIAL: u16 = 1;
 /// The highest cluster version that this binary supports.
 pub const SUPPORTED: u16 = 5;
 
-/// The first cluster version with comments on publishes.
+/// The first cluster version in which a config publish can carry a comment.
 pub const COMMENTS: u16 = 3;
 
-/// The first cluster version with atomic batches and baselines.
+/// The first cluster version with atomic batches and credential baselines (for token revocation).
 pub const BATCHES: u16 = 4;
 
 /// The first cluster version in which a write can skip the history.
@@ -38,10 +38,8 @@ const KEY: &[u8] = b"version";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum UnsupportedError {
-    /// The command, or a part of it, has an unknown encoding.
     #[error("unknown command ({0})")]
     Encoding(DecodeError),
-    /// The command raises the cluster version above [`SUPPORTED`].
     #[error("cluster version {0} (this binary supports up to {SUPPORTED})")]
     Version(u16),
 }

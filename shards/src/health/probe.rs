@@ -24,7 +24,7 @@ pub enum Probe {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct HttpProbe {
-    /// Starts with a slash, and contains no character that ends a request line.
+    /// The request path. It starts with a slash and has no character that ends a request line.
     pub path: Box<str>,
     /// The `Host` header; defaults to the instance's address.
     pub host: Option<Box<str>>,

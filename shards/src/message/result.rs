@@ -16,7 +16,6 @@ use nacre_proto::code::Code;
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// The result of a call. The HTTP handler puts it into the format of its API version.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CallResult {
     Done,
@@ -45,16 +44,16 @@ pub enum CallResult {
     UnknownInstance,
     /// The instances found, each with whether it is ephemeral.
     InstanceRefs(Vec<(InstanceAddr, bool)>),
-    /// Internal reply of an owner core: the command has passed its checks and must be proposed.
+    /// An owner core's internal reply: the command passed its checks and must be proposed to Raft.
     Approved(ApprovedCommand),
     /// An encoded gRPC response, for calls that gRPC and HTTP share.
     Body(crate::message::body::Body),
     /// The configs that changed since a long poll began; empty if it timed out.
     Changed(Vec<message::config::ChangedConfig>),
-    /// The config listeners of one core: client address or config, and its MD5.
+    /// The config listeners of one core, as (client address, MD5) or (config, MD5) pairs.
     Listeners {
         found: Vec<(String, String)>,
-        /// Where the next query continues; `None` at the end.
+        /// The cursor from which the next query continues; `None` after the last page.
         next: Option<u32>,
     },
     /// The metrics that clients of one core reported, each as a JSON document.
@@ -76,7 +75,6 @@ pub enum ErrorKind {
     Invalid = 400,
     Forbidden = 403,
     NotFound = 404,
-    /// The resource exists, but does not support the operation.
     NoSuchOperation = 405,
     /// The resource exists already, or has changed meanwhile.
     Conflict = 409,

@@ -85,7 +85,6 @@ impl BlockText {
         Self { text: text.into(), names }
     }
 
-    /// Calls `found` with the index of each name that contains the text.
     fn search(&self, text: &Finder<'_>, mut found: impl FnMut(usize)) {
         let (len, mut at, mut start) = (text.needle().len(), 0, 0);
         while let Some(offset) = text.find(&self.text[start..]).map(|offset| start + offset) {
@@ -99,8 +98,8 @@ impl BlockText {
                 (at, start) = (at + 1, end);
                 continue;
             }
-            // The following names also match if they share the prefix up to the match's end, or the
-            // suffix from its start.
+            // The next names also match if they share this name's prefix up to the end of the
+            // match, or its suffix from the start of the match.
             let (first, last) = (offset + len - start, end - offset);
             let (mut begins, mut ends) = (true, true);
             while begins || ends {
@@ -184,7 +183,6 @@ impl ServiceNames {
         self.blocks[at..].iter().flat_map(|block| &block.keys).skip(left)
     }
 
-    /// Iterates in order over the names that sort at or after `service`.
     pub fn starting_at<'a>(
         &'a self,
         service: &str,
@@ -200,8 +198,8 @@ impl ServiceNames {
     }
 
     /// Calls `found`, in order, with each name that contains the lower-case `text`, ignoring ASCII
-    /// case. `joins` is the remaining number of blocks whose search text may be built (10 to 20 µs
-    /// each). A match costs about 12 ns (2 to 3 ns in a shared affix), and other names 2 to 4 ns.
+    /// case. `joins` limits how many more blocks may build their search cache (10 to 20 µs each). A
+    /// match costs about 12 ns (2 to 3 ns in a shared prefix or suffix), other names 2 to 4 ns.
     pub fn search<'a>(
         &'a mut self,
         text: &Finder<'_>,
@@ -290,7 +288,7 @@ mod tests {
             let from = format!("s{start:04}");
             let after: Vec<_> = model.range(from.clone()..).collect();
             prop_assert_eq!(names(list.starting_at(&from)), after);
-            // Search with no, some or all search texts cached, including those of earlier searches.
+            // Search with none, some or all blocks' search texts cached, also by earlier cases.
             for (text, joins) in [("7", 0), ("7", 1), ("s00", 9), ("07", 9), ("70s", 9), (&from, 0)] {
                 let (mut matches, mut joins) = (Vec::new(), joins);
                 list.search(&Finder::new(text), &mut joins, |key| matches.push(key.service()));

@@ -8,9 +8,9 @@ use crate::owner::context::Context;
 /// Maximum publications scanned to find the one that an over-limit registration would replace.
 const REPLACEMENT_SEARCH_MAX: usize = 32_768;
 
-/// Checks a local client's publication against the budget and quotas. `publisher` is `None` for a
-/// new HTTP client. A reconnecting client is still listed under its old connection, so a
-/// publication that matches the addresses of exactly one other is admitted as its replacement.
+/// Checks a local client's registration against the memory budget and quotas. `publisher` is `None`
+/// for a new HTTP client. A reconnecting client is still listed under its old connection, so a
+/// registration is admitted as a replacement if exactly one existing one has the same addresses.
 pub(super) fn admit_publication(
     cx: &Context<'_>,
     key: &ServiceKey,

@@ -20,7 +20,7 @@ use ahash::RandomState;
 /// for heartbeats. Nacos checks every 5 s.
 const DEADLINE_GRANULARITY_MS: u64 = 256;
 
-/// Maximum recheck delay while expiry is suspended. Equals Nacos' check period.
+/// Maximum delay between checks of an instance while expiry is suspended; Nacos' check period.
 const RECHECK_MS: u64 = 5_000;
 
 /// The heartbeat timeouts of one instance, in milliseconds.
@@ -46,7 +46,7 @@ impl Timeouts {
         }
     }
 
-    /// The timeouts with `expire_instance` off: only `client_expired_ms` removes an instance.
+    /// The timeouts if `expire_instance` is off: an instance is removed after `client_expired_ms`.
     pub fn without_expiry(self, client_expired_ms: u32) -> Self {
         Self { delete: client_expired_ms, ..self }
     }
@@ -73,7 +73,7 @@ struct Record {
     port: i32,
     last_ms: u64,
     times: Timeouts,
-    /// `identity` is the registration that other nodes know; `registered` is the latest one.
+    /// `identity` is the registration known to other nodes; `registered` is the most recent one.
     identity: Registration,
     registered: Registration,
     tick: Tick,
@@ -82,7 +82,7 @@ struct Record {
     healthy: bool,
 }
 
-// A core may hold a million records. The address takes 16 more bytes.
+// Keep records small: a core may hold a million. Each IP string takes 16 more bytes on the heap.
 const _: () = assert!(size_of::<Record>() <= 72);
 
 impl Record {
@@ -177,7 +177,7 @@ impl HeartbeatTable {
         self.records[at].registered
     }
 
-    /// Rekeys the instance by its latest registration. Returns the new key.
+    /// Derives the instance's client key from its latest registration, and returns the new key.
     pub fn rekey(&mut self, at: u32) -> ClientKey {
         let record = &mut self.records[at];
         record.identity = record.registered;
@@ -234,9 +234,9 @@ impl HeartbeatTable {
         self.records[at].route
     }
 
-    /// Returns the inputs of the retention decision for an instance with missed heartbeats. A
-    /// client that has only used one of the `unreachable` members is treated like that member's
-    /// other clients.
+    /// Returns the data that decides whether an instance with missed heartbeats is retained. If its
+    /// client has used only one node and that node is `unreachable`, the cause is the node's
+    /// departure.
     pub fn retention_inputs(
         &self,
         at: u32,
@@ -246,7 +246,7 @@ impl HeartbeatTable {
         let record = self.records.get(at)?;
         let cause = match unreachable.contains(&record.route) {
             true => Cause::Departure,
-            // The timer of the record enforces its timeout.
+            // No timeout is needed here, because the record's own timer enforces it.
             false => Cause::HeartbeatTimeout { timeout_ms: 0 },
         };
         Some(Retained::new(cause, now_ms.saturating_sub(record.last_ms)))
@@ -272,7 +272,7 @@ impl HeartbeatTable {
         }
     }
 
-    /// Returns the service and key of a timer's instance, if its heartbeats are overdue.
+    /// Returns the service and client key of a timer's instance, if its heartbeats are overdue.
     pub fn find_overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
         (Self::deadline(record) <= now_ms).then(|| (record.service, record.identity.client_key()))
@@ -286,7 +286,7 @@ impl HeartbeatTable {
         is_late.then(|| (record.service, record.identity.client_key()))
     }
 
-    /// Reschedules an expired timer entry while expiry is suspended.
+    /// Reschedules the timer of an instance when it fires while instance expiry is suspended.
     pub fn postpone(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
         if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {
             let later_ms = u64::from(record.times.interval).clamp(1_000, RECHECK_MS);
@@ -294,7 +294,6 @@ impl HeartbeatTable {
         }
     }
 
-    /// Handles an instance's timer. Returns the action to take if heartbeats were missed.
     pub fn on_timer(
         &mut self,
         at: u32,

@@ -16,9 +16,9 @@ use std::sync::Arc;
 pub struct ReadParams<'a> {
     /// The config's name: data ID, group and tenant.
     pub parts: [NamePart<'a>; 3],
-    /// Selects only the variant with this tag, with no fallback to the formal config.
+    /// If set, only the gray variant with this tag is read, with no fallback to the base config.
     pub tag: NamePart<'a>,
-    /// The client's tag label: selects the variant of this tag if there is one.
+    /// The client's tag label. If a gray variant of the config has this tag, it is selected.
     pub auto_tag: NamePart<'a>,
     pub client_ip: &'a str,
 }
@@ -74,7 +74,7 @@ pub fn find_variant(
     })
 }
 
-/// Reads a namespace's own config with all its variants.
+/// Reads a config with all its gray variants, without following links to other namespaces.
 pub fn entry(
     tables: &Tables,
     rules: &ConfigSettings,
@@ -101,7 +101,7 @@ pub fn to_call_error(rejection: crate::durable::answer::CommandRejection) -> Cal
         }
         Code::NamespaceNotExist => ErrorKind::NotFound,
         Code::ApprovalRequired | Code::AccessDenied => ErrorKind::Forbidden,
-        // A conflict or any other storage exception, as in Nacos.
+        // As in Nacos, a conflict or any other storage error is reported as status 500.
         _ => ErrorKind::Failed,
     };
     CallError::new(reason, rejection.code, rejection.text)

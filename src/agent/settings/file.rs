@@ -1,4 +1,4 @@
-//! A file to write, and its sources.
+//! The settings of a file that the agent writes, including its input configs and services.
 
 use super::input;
 use super::options::FileOptions;

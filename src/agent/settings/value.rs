@@ -122,7 +122,6 @@ parsed!(Address, "an IP address and a port, such as 0.0.0.0:8851", |text| {
     text.parse().ok().map(Self)
 });
 
-/// The name of a config or a service, with an optional group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Name {
     pub group: Option<String>,
@@ -154,7 +153,7 @@ impl fmt::Display for Name {
     }
 }
 
-/// A health check that needs no command.
+/// A health check that the agent performs itself, without running an external command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Probe {
     None,
@@ -232,7 +231,7 @@ parsed!(OnChange, "none, restart or a signal, such as SIGHUP", |text| match text
     _ => text.parse().ok().map(|SignalName(signal)| Self::Signal(signal)),
 });
 
-/// A program and its arguments; never empty. A string is a script for `/bin/sh`.
+/// A program and its arguments; never empty. A single string in the settings runs via `/bin/sh`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandLine(pub Vec<String>);
 

@@ -42,7 +42,7 @@ pub(super) async fn watch_service(watch: Watch, slot: Slot<Vec<Instance>>) {
                 && !is_listed(&watch, connection).await?
             {
                 watch.report_failure(LIST_RETAINED_ERROR);
-                // No server has a more complete list, so render the files without waiting.
+                // Mark the retained list as confirmed: no server has a better one to wait for.
                 context.store.update(&slot, list.to_vec(), Source::Confirmed);
                 let deadline = retained_until.get().unwrap_or(Instant::now() + retention);
                 retained_until.set(Some(deadline));
@@ -59,9 +59,9 @@ pub(super) async fn watch_service(watch: Watch, slot: Slot<Vec<Instance>>) {
         };
         let request = SubscribeRequest {
             service: Some(super::to_service(context, &watch.key)),
-            // With any nonzero revision, a newly started server withholds an empty list until
-            // providers have had time to re-register. Send 1, because the real revision could be
-            // ahead of the server's clock.
+            // Given any nonzero revision, a newly started server delays an empty list until
+            // providers have had time to re-register. Send 1 if there is a list, because its real
+            // revision could be ahead of the server's clock.
             after_revision: last_list().is_some().into(),
             require_current: true,
             ..SubscribeRequest::default()
@@ -79,7 +79,7 @@ pub(super) async fn watch_service(watch: Watch, slot: Slot<Vec<Instance>>) {
     watch.run_with_retries(attempt).await;
 }
 
-/// Whether the server lists the service; false if the agent may not list the group.
+/// Whether the server's service list has the watched service. False if listing is not permitted.
 async fn is_listed(watch: &Watch, connection: &Connection) -> Result<bool, CallError> {
     for page in 1.. {
         match list_names(watch, connection, page).await {

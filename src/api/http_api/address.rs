@@ -65,7 +65,6 @@ impl<'a> ListKey<'a> {
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     }
 
-    /// Responds with the servers as text, or with 404 if the product or cluster does not exist.
     fn respond(self, lookup: ListLookup) -> Outcome {
         match lookup {
             ListLookup::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
@@ -82,7 +81,7 @@ impl<'a> ListKey<'a> {
 
 #[derive(Debug, PartialEq, Eq)]
 enum ListLookup {
-    /// One line per server; empty if all were removed.
+    /// The list as text, one server per line; empty if all servers were removed.
     Servers(String),
     NoProduct,
     NoCluster,
@@ -110,13 +109,13 @@ pub(super) async fn get_server_list(api: &Api, input: &Input<'_>) -> Outcome {
     }
 }
 
-/// Whether the `{product}` segment of the path is really the context path.
+/// Whether the path segment that matched `{product}` is actually the server's context path.
 fn is_in_context_path(api: &Api, input: &Input<'_>) -> bool {
     let suffix = input.path.strip_prefix(&*api.info.context_path);
     !api.info.context_path.is_empty() && suffix.is_some_and(|suffix| suffix.starts_with('/'))
 }
 
-/// `/serverlist`: the default list, or else the members of this node's cluster.
+/// Handles `/serverlist`: returns the default list or, if that is empty, this cluster's members.
 pub(super) async fn get_default_server_list(api: &Api, input: &Input<'_>) -> Outcome {
     let servers = match lookup_list(
         api,
@@ -162,7 +161,7 @@ async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallErro
     Ok(ListLookup::Servers(servers.iter().map(line).collect()))
 }
 
-/// Whether this product's service exists, even with an empty list.
+/// Whether the service that stores the product's server lists exists, even if it has no servers.
 async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> {
     let call = Call::Service { name: key.service(), with_instances: false };
     match api.call_shard(call).await {
@@ -211,7 +210,6 @@ pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(reply::text(StatusCode::OK, text))
 }
 
-/// Creates the service of a list and its cluster, without health checks.
 async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
     let (name, settings) = (key.service(), RawSettings::default());
     match api.call_write(Call::Create { name, settings, ephemeral: false }).await {

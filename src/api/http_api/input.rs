@@ -55,7 +55,7 @@ impl Input<'_> {
         is_sdk(self.agent) || self.headers.contains_key("client-version")
     }
 
-    /// The credentials in headers and parameters; a parameter overrides a header of the same name.
+    /// Collects credentials from headers and parameters. A parameter overrides a same-named header.
     pub fn credentials(&self) -> Credentials<'_> {
         let mut credentials = Credentials::default();
         for (name, value) in self.headers {
@@ -70,7 +70,7 @@ impl Input<'_> {
             let text = format!("the body is not a JSON object: {reason}");
             CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text)
         };
-        // serde would also accept an array, which no client sends on purpose.
+        // Require an object: serde would also read a struct from an array, which no client intends.
         if !self.body.trim_ascii_start().starts_with(b"{") {
             return Err(invalid(&"it does not start with {"));
         }
@@ -89,7 +89,6 @@ impl Input<'_> {
         self.files.iter().find(|part| part.name == name)
     }
 
-    /// Whether the request comes from loopback and was not forwarded by a proxy.
     pub fn is_local(&self) -> bool {
         self.source.is_loopback() && !self.forwarded
     }
@@ -129,8 +128,7 @@ impl Input<'_> {
     /// Reads `pageNo` and `pageSize`, and caps the size at `size_max`.
     ///
     /// # Errors
-    /// Either value is below 1. Only v3 fails, because other versions have no format for this
-    /// error.
+    /// In v3, if either value is below 1. The other API versions have no format for this error.
     pub fn paging(&self, default_size: i64, size_max: i64) -> Result<(i64, i64), CallError> {
         let (page_no, page_size) =
             (self.integer("pageNo", 1)?, self.integer("pageSize", default_size)?);

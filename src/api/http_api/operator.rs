@@ -39,7 +39,7 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
     if input.flag("debug")?.unwrap_or(false) {
         api.tables.switches().set_local(entry, value).map_err(CallError::invalid)?;
     } else if entry != BASELINES_ENTRY {
-        // `BASELINES_ENTRY` has no effect in Nacos, and nacre stores its own data in it.
+        // Never overwrite `BASELINES_ENTRY`: nacre stores its own data there; Nacos ignores it.
         commit_switch(api, entry, value).await?;
     }
     let who = input.claims.as_ref().map_or("anonymous", |claims| &claims.user.name);
@@ -55,7 +55,6 @@ pub(super) async fn set_switch(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 async fn commit_switch(api: &Api, entry: &str, value: &str) -> Result<(), CallError> {
-    // Invalid values are rejected before they are written to the log.
     Switches::default().set(entry, value).map_err(CallError::invalid)?;
     let command = Command::SetSwitch { entry, value }.encode();
     match api.call_shard(Call::Propose(command)).await? {
@@ -68,7 +67,6 @@ async fn commit_switch(api: &Api, entry: &str, value: &str) -> Result<(), CallEr
     }
 }
 
-/// The JSON of Nacos' `SwitchDomain`.
 fn switch_domain_json(switches: &Switches) -> Value {
     let interval = |interval: CheckInterval| json!({ "max": interval.max_ms, "min": interval.min_ms, "factor": interval.factor });
     let limited: serde_json::Map<String, Value> =

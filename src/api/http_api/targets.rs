@@ -35,7 +35,7 @@ const CONTENT_TYPE: &str = "application/json; charset=UTF-8";
 /// The label for an instance's cluster. Metadata cannot override it.
 const CLUSTER_LABEL: &str = "__meta_clusterName";
 
-/// Which instances a route returns; namespace and service are in the path.
+/// Which instances a discovery route returns. The namespace and service come from the URL path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TargetScope {
     All,
@@ -58,7 +58,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             InstanceFilter { namespace: named("namespaceId"), service: named("serviceName") }
         }
     };
-    // Buffer the comma-prefixed chunks, because a later query can still change the status.
+    // Buffer all targets before responding, because a later shard query can still cause an error.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
     let (mut unsent, mut is_denied) = (UnsentBytes::default(), false);
     for core in 0..api.info.cores {

@@ -7,7 +7,7 @@ use nacre_node::telemetry::health::{Impairment, Readiness};
 use nacre_storage::raft::{DIR, Group};
 use std::path::Path;
 
-/// Read index attempts before a backup counts as stale. Together they take longer than an election.
+/// Raft read index attempts before a backup counts as stale. Together they outlast an election.
 const CONFIRMATION_ATTEMPTS: usize = 3;
 
 const DIVERGED: &str = "the node has diverged: its state differs from that of a quorum";

@@ -26,18 +26,18 @@ pub fn plan_redirects(local: u64, others: &[(String, u64)], seconds: u64) -> Opt
     Some((limit.min(local - average), emptiest))
 }
 
-/// Rounds to wait before the first optional redirect, so that an election can finish first.
+/// Rounds that an impaired node waits before redirecting clients, so that an election can finish.
 const FIRST_PAUSE_ROUNDS: u32 = 4;
 
 const PAUSE_ROUNDS_MAX: u32 = 64;
 
-/// Paces the optional redirects of a node without a quorum or with incomplete lists. Clients that
-/// find no other node come back, so the pause doubles whenever their number has not fallen.
+/// Limits how often a node without a quorum, or with incomplete instance lists, asks clients to
+/// move. Those that find no other node return, so the pause doubles unless the client count fell.
 #[derive(Debug)]
 pub struct RedirectBackoff {
     pause_rounds: u32,
     waited_rounds: u32,
-    /// The number of clients at the last redirect.
+    /// This node's number of clients when it last redirected them.
     clients: Option<u64>,
 }
 

@@ -134,7 +134,7 @@ impl PeerPort {
         Ok((stream, reader, hello, channel))
     }
 
-    /// Handles requests until the connection ends: instance changes in order, others concurrently.
+    /// Serves one connection. Instance changes are handled in order, other requests concurrently.
     async fn serve_requests(
         &self,
         stream: PeerStream,
@@ -198,7 +198,6 @@ impl PeerPort {
     }
 }
 
-/// The response queue of one connection, and its number of in-flight requests.
 #[derive(Default)]
 struct ResponseQueue {
     outbox: Outbox,

@@ -132,7 +132,6 @@ fn derive_key(secret: &[u8]) -> Result<Arc<CertifiedKey>, Error> {
     Ok(Arc::new(CertifiedKey::new(vec![CertificateDer::from(public)], key)))
 }
 
-/// Accepts only peers that have the same secret.
 #[derive(Debug)]
 struct SecretVerifier {
     accepted: Vec<Vec<u8>>,

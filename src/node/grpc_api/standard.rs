@@ -32,7 +32,6 @@ pub enum StandardResponse {
     Fail(Status, String),
 }
 
-/// Maps a request path to a health or reflection method.
 pub fn method_for_path(path: &[u8], reflection: bool) -> Option<Method> {
     match path {
         b"/grpc.health.v1.Health/Check" => Some(CHECK),

@@ -19,7 +19,7 @@ pub struct MonitoredClients {
     is_enabled: AtomicBool,
     /// The monitored addresses, sorted.
     addresses: ArcSwap<Vec<IpAddr>>,
-    /// The current second (high 32 bits) and its line count.
+    /// Log rate limit state: the current second (high 32 bits) and the lines logged in it.
     line_window: AtomicU64,
     pub suppressed: SharedCounter,
 }

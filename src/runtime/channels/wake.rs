@@ -61,7 +61,7 @@ impl CoreWaker {
         }
     }
 
-    /// Wakes the core unconditionally. For signals and other callers outside the mesh.
+    /// Wakes the core unconditionally. For signal handling and other callers that are not cores.
     pub fn wake(&self) {
         // One write wakes the core, and the 64-bit counter cannot overflow.
         let _ = (&self.fd).write(&1_u64.to_ne_bytes());

@@ -37,7 +37,7 @@ const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 mod source {
     pub const CORE_WAKER: u64 = 0;
     pub const TASKS: u64 = 1;
-    /// The first listener. Listener `n` uses `LISTENER + n`.
+    /// The epoll token of the first listener. Listener `n` uses `LISTENER + n`.
     pub const LISTENER: u64 = 2;
 }
 
@@ -61,7 +61,7 @@ pub(super) struct Engine {
     is_notify_urgent: bool,
     /// No connection is accepted before this time.
     accept_retry_ms: u64,
-    /// A spare descriptor, closed to accept and reject a connection when no other is left.
+    /// A spare descriptor. At the open-files limit it is closed, to accept and reject a connection.
     reserve_fd: Option<OwnedFd>,
     receive_buffer: Box<[u8]>,
 }
@@ -116,7 +116,7 @@ impl Engine {
     pub fn watch_executor(&mut self, descriptor: OwnedFd) -> io::Result<()> {
         let data = EventData::new_u64(source::TASKS);
         epoll::add(&self.epoll, &descriptor, data, EventFlags::IN)?;
-        // The executor keeps its own copy; the kernel watches while any copy is open.
+        // The executor has a duplicate of the descriptor, which keeps the epoll registration alive.
         drop(descriptor);
         Ok(())
     }
@@ -211,7 +211,6 @@ impl Engine {
         }
     }
 
-    /// Executes the operations requested since the last flush.
     fn flush(&mut self) {
         self.sends.expire_lingering();
         self.resume_accepting();

@@ -24,13 +24,11 @@ pub enum ClosePolicy {
 pub struct SendQueues {
     pub(super) table: SlotTable,
     pub(super) outboxes: OutboxPool,
-    /// Sockets with new bytes to send, each once.
+    /// The sockets that have new bytes to send. Each is listed once.
     pub(super) dirty: Vec<Socket>,
     /// Closing sockets that are ready for the next step of their close.
     pub(super) closing: Vec<Socket>,
-    /// Sockets whose received bytes should be acknowledged immediately.
     pub(super) quick_acks: Vec<Socket>,
-    /// Ended connections to report to the handler.
     pub(super) ended: Vec<(Socket, CloseCause)>,
     /// Closing sockets with their deadlines, earliest first.
     pub(super) lingering: VecDeque<(u64, Socket)>,
@@ -66,7 +64,7 @@ impl SendQueues {
         self.send_with(socket, |out| out.extend_from_slice(bytes))
     }
 
-    /// Like [`Self::send`], but saves a copy: `write` appends to the send buffer, and only appends.
+    /// Like [`Self::send`], but without a copy: `write` gets the send buffer and may only append.
     pub fn send_with(&mut self, socket: Socket, write: impl FnOnce(&mut Vec<u8>)) -> Option<usize> {
         let entry = self.table.get_if_open(socket).filter(|entry| !entry.write_failed)?;
         if entry.outbox == NO_OUTBOX {
@@ -156,7 +154,7 @@ impl SendQueues {
         }
     }
 
-    /// Changes the state of a socket that the handler has released.
+    /// Sets the state of a socket that the handler has closed, and queues its next closing step.
     pub(super) fn set_state(&mut self, socket: Socket, state: State) {
         if let Some(entry) = self.table.get(socket) {
             entry.state = state;
@@ -164,7 +162,6 @@ impl SendQueues {
         }
     }
 
-    /// Resets closing connections whose deadline has passed.
     pub(super) fn expire_lingering(&mut self) {
         while let Some(&(at, socket)) = self.lingering.front() {
             if at > self.now_ms {
@@ -193,13 +190,11 @@ impl SendQueues {
         }
     }
 
-    /// Time until the next linger deadline.
     pub(super) fn next_timeout(&self) -> Option<Duration> {
         let &(at, _) = self.lingering.front()?;
         Some(Duration::from_millis(at.saturating_sub(self.now_ms)))
     }
 
-    /// True if a flush would do something.
     pub(super) fn has_work(&self) -> bool {
         !(self.dirty.is_empty()
             && self.closing.is_empty()
@@ -208,12 +203,11 @@ impl SendQueues {
     }
 }
 
-/// How an ended connection is closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CloseMode {
     /// Send queued bytes, send FIN, await the peer's FIN.
     Graceful,
-    /// Send queued bytes and FIN: the peer's FIN has arrived already.
+    /// Send the queued bytes and FIN, without waiting: the peer's FIN has already arrived.
     AfterPeerFin,
     /// Send FIN immediately, or a reset if the peer was not reading.
     Now,

@@ -33,7 +33,7 @@ impl RemoteWakeups {
         Ok(Self { woken: SegQueue::new(), is_signalled: AtomicBool::new(false), core_waker })
     }
 
-    /// Writes the eventfd once per [`poll_events`](super::poll_events), not once per wake-up.
+    /// Wakes the executor. Writes the eventfd at most once per [`poll_events`](super::poll_events).
     fn signal(&self) {
         if !self.is_signalled.swap(true, Ordering::SeqCst) {
             // The write cannot fail: the eventfd counter overflows only after 2^64 wake-ups.
@@ -42,7 +42,6 @@ impl RemoteWakeups {
     }
 }
 
-/// True if this thread runs the executor that `remote` belongs to.
 fn is_executor_thread(remote: &Arc<RemoteWakeups>) -> bool {
     let is_own = |local: &super::LocalExecutor| Arc::ptr_eq(&local.tasks.remote, remote);
     // `try_with` fails during thread teardown, when no executor runs any more.
@@ -86,7 +85,6 @@ impl RunQueue {
         }
     }
 
-    /// Moves the tasks that other threads woke to the ready queue.
     pub fn drain_remote_wakeups(&self) {
         // Reset the flag before reading the queue, so that a later push writes the eventfd again.
         self.remote.is_signalled.store(false, Ordering::SeqCst);

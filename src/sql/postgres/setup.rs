@@ -13,11 +13,11 @@ pub fn setup_statements(target: &DatabaseTarget, zone: &str) -> String {
         set("lock_timeout", "200ms"),
         // A node that is frozen or partitioned must not keep rows locked.
         set("idle_in_transaction_session_timeout", "60s"),
-        // The columns have no time zone, and Nacos' driver writes them in its host's zone.
+        // Timestamp columns have no time zone. Like Nacos' driver, write them in the host's zone.
         set("TimeZone", zone),
     ];
     settings.extend(target.schema.as_ref().map(|schema| set("search_path", schema)));
-    // Disable encoding validation on a `SQL_ASCII` server, or one invalid row would fail a page.
+    // On a `SQL_ASCII` server, disable encoding validation, or one invalid row would fail a query.
     format!(
         "SELECT {}; SELECT {} WHERE current_setting('server_encoding') = 'SQL_ASCII'",
         settings.join(", "),
@@ -25,7 +25,7 @@ pub fn setup_statements(target: &DatabaseTarget, zone: &str) -> String {
     )
 }
 
-/// The time zone of this host, from `TZ` or `/etc/localtime`. The server may not know the name.
+/// This host's time zone name, from `TZ` or `/etc/localtime`. PostgreSQL may not recognize it.
 pub fn local_zone_name() -> String {
     let variable = std::env::var("TZ").unwrap_or_else(|_| "/etc/localtime".to_owned());
     let zone = variable.trim_start_matches(':');

@@ -4,8 +4,7 @@
 /// A Nacos 1.x client opens one or two; gRPC clients use their own port.
 pub const CONNECTIONS_MAX: usize = 16_384;
 
-/// Connections per core that are accepted even if the memory budget is exhausted, so that probes
-/// and deletions still work.
+/// Connections per core accepted even over the memory budget, so that probes and deletions work.
 pub const UNCHECKED_CONNECTIONS: usize = 256;
 
 /// Maximum size of a request head. A larger one gets 431 and the connection is closed. Nacos has
@@ -51,11 +50,11 @@ const _: () = assert!(HEAD_BYTES_MAX <= HEAD_BYTES_CORE_MAX);
 // The budget must fit one typical unfinished head per connection.
 const _: () = assert!(CONNECTIONS_MAX * USUAL_HEAD_BYTES <= HEAD_BYTES_CORE_MAX);
 
-/// Upper bound of the request head size of real Nacos 1.x clients.
+/// The largest request head expected from real Nacos 1.x clients.
 const USUAL_HEAD_BYTES: usize = 1_024;
 
-/// Maximum buffered request bodies per core: twenty of the longest configs, plus one fifth reserved
-/// for small bodies. A request that would exceed it gets 503 and is counted.
+/// Maximum bytes of buffered request bodies per core: room for twenty configs of maximum size, with
+/// one fifth reserved for small bodies. A request that would exceed it gets 503 and is counted.
 pub const BODY_BYTES_CORE_MAX: usize = 320 * 1024 * 1024;
 
 /// Minimum size of a response to be compressed: see `gzip::compress_if_accepted`.

@@ -47,7 +47,6 @@ impl NacosCli {
         serde_json::from_str(&self.run_ok(node, &format!("{arguments} --output json"))).unwrap()
     }
 
-    /// Uploads a directory, publishes it and downloads it from another node.
     fn assert_round_trip(&self, kind: &str, main: (&str, &[u8])) {
         let files = || FILES.into_iter().chain([main]);
         for (name, bytes) in files() {

@@ -96,7 +96,7 @@ fn field_values(field: &FieldDescriptor, values: &mut BoundaryValues) -> Vec<Fie
     all.into_iter().map(|one| vec![one]).chain([many]).map(Field::List).collect()
 }
 
-/// Valid messages with one boundary value each, and the name of its field.
+/// Returns (field name, message) pairs, each with one boundary value, plus an empty message.
 fn boundary_messages(
     descriptor: &MessageDescriptor,
     values: &mut BoundaryValues,
@@ -161,7 +161,7 @@ fn xds_resource_names_handle_boundary_values() {
     run_with_validation_on_and_off(send, 20);
 }
 
-/// For each type and operation, the recorded request with the most fields.
+/// Returns the recorded request with the most fields for each request type and operation.
 pub fn recorded_requests() -> BTreeMap<(String, String), Value> {
     let mut largest = BTreeMap::<_, Value>::new();
     let dir = concat!(env!("CARGO_MANIFEST_DIR"), "/proto/testdata/requests");

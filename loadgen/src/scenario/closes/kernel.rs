@@ -64,7 +64,6 @@ fn first_number(text: &str) -> u64 {
     text.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or_default()
 }
 
-/// Parses `/proc/net/tcp` and counts the connections with local port `port` by state.
 fn count_by_state(table: &str, port: u16) -> BTreeMap<&'static str, u64> {
     let suffix = format!(":{port:04X}");
     let mut states = BTreeMap::new();

@@ -56,7 +56,7 @@ fn examples_cover_every_declared_opcode_and_table() {
     }
 }
 
-/// A member of cluster version 1 would halt on any other opcode.
+/// A node that supports only cluster version 1 would halt on any opcode not listed here.
 #[test]
 fn only_the_released_opcodes_are_proposed_at_the_initial_version() {
     let examples = ALL.iter().flat_map(|kind| (kind.examples)());
@@ -95,7 +95,7 @@ fn each_kind_is_published_from_either_the_log_or_the_database() {
             Arc::default(),
             if kind.in_database { StateScope::Log } else { StateScope::Database },
         );
-        // This state has empty working copies, so its dump shows only the shared tables.
+        // `reader` shares the tables but has no state of its own, so it dumps only published data.
         let reader = ReplicatedState::new(state.tables().clone());
         let empty = dump(&reader, kind);
         apply_examples(&mut state, kind);

@@ -57,7 +57,7 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         if purpose == Purpose::Maintenance {
-            // No retry is needed: the owner core's periodic check proposes the change again.
+            // A failed proposal needs no retry: the owner core's periodic check repeats it.
             return;
         }
         if let Some(ticket) = waiter.conn.ticket() {
@@ -90,7 +90,7 @@ impl Connections {
         ClientLabels { client_ip: self.client_ip(waiter), tag, profile }
     }
 
-    /// The labels with which a connection's listen requests are evaluated.
+    /// Returns the labels that select gray (canary) variants for a connection's listen requests.
     pub(crate) fn listener_labels<'a>(&'a self, connection: &'a Connection) -> ClientLabels<'a> {
         let tag = connection.resources.as_ref().and_then(|it| it.listen_tag.as_deref());
         let profile = self.try_profile(connection);

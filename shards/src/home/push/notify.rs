@@ -35,12 +35,12 @@ const RETRY_STEP_MS: u32 = 2_000;
 pub struct Listener {
     /// MD5 of the client's copy, as last reported by the client or served to it.
     pub md5: Option<Md5>,
-    /// The client sent no tenant, so notifications contain none.
+    /// True if the client's listen request had no tenant, so its notifications must omit it too.
     pub blank_tenant: bool,
     /// Number of consecutive notifications without an ack.
     tries: u8,
-    /// 0 if the client has queried or listened since the last notification; otherwise 1 plus the
-    /// number of repetitions. Further changes do not count, so a burst cannot use up the limit.
+    /// 0 if the client has queried or listened since the last notification, else 1 plus the number
+    /// of repeats. New changes do not count, so a burst of them cannot use up the repeat limit.
     unconfirmed: u8,
 }
 
@@ -51,8 +51,8 @@ impl Listener {
 }
 
 impl Subscription<Configs> {
-    /// Records that the client has queried or listened, and so has seen every change so far.
-    /// Cancels a pending repetition, but not the retry of an unacknowledged notification.
+    /// Records that the client has queried or listened, and so has seen every change so far. An
+    /// acknowledged notification is no longer repeated, but an unacknowledged one is still retried.
     pub(super) fn mark_up_to_date(&mut self, md5: Option<Md5>) {
         self.client.md5 = md5;
         self.client.unconfirmed = 0;
@@ -100,8 +100,8 @@ impl PushModule for Configs {
         true
     }
 
-    /// Only the first notification counts against the push window, as one query covers them all.
-    /// Otherwise listeners that never query would fill the window on every change and repetition.
+    /// Only the first unconfirmed notification counts against the limit on in-flight pushes: one
+    /// query confirms them all. Otherwise listeners that never query would exhaust the limit.
     fn counts_against_window(listener: &Listener) -> bool {
         listener.unconfirmed == 0
     }
@@ -165,7 +165,6 @@ impl PushModule for Configs {
 }
 
 impl Subscriptions<Configs> {
-    /// Starts the fan-out of a change, if the config has listeners.
     pub(crate) fn on_config_changed(&mut self, cx: &mut Context, key: &ConfigKey) {
         let Some(config) = self.find_topic(key) else { return };
         let topic = &mut self.topics[config];

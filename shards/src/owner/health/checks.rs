@@ -1,10 +1,10 @@
 //! Tracks which persistent instances need health checks.
 //!
-//! [`HealthChecks::track_check_changes`] starts the tracking, and
-//! [`HealthChecks::take_check_changes`] returns the changes per service. An instance is reported
-//! when its address, checker or replicated health changes, and when it is removed. A committed
-//! health proposal (`Proposals::propose_health`) is reported as such a change. A lost proposal
-//! (full disk, lost leader) is not, and must be repeated; proposals are idempotent.
+//! [`HealthChecks::track_check_changes`] starts the tracking, and [`HealthChecks::take_changes`]
+//! returns the changes per service. An instance is reported when its address, checker or replicated
+//! health changes, and when it is removed. A committed health proposal
+//! (`Proposals::propose_health`) is reported as such a change. A lost proposal (full disk, lost
+//! leader) is not, and must be repeated; proposals are idempotent.
 
 use crate::key::ServiceKey;
 use crate::naming::replicated::{CheckTarget, Entry, PersistentInstance};
@@ -36,7 +36,7 @@ impl HealthChecks {
         self.changed = Some(checks);
     }
 
-    /// Takes the next service's changes since its last report, at about 10 ns per instance.
+    /// Takes the unreported health check changes of the next service, at about 10 ns per instance.
     pub fn take_changes(
         &mut self,
         services: &mut ServiceTable,

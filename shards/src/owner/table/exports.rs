@@ -18,10 +18,9 @@ const COPIES_PER_TURN: usize = 256;
 
 #[derive(Debug, Default)]
 pub(super) struct Exports {
-    /// The services whose copies are outdated, in order and as a set.
+    /// The exported services whose copies are outdated. `queued` holds the same keys as a set.
     queue: VecDeque<ServiceKey>,
     queued: BTreeSet<ServiceKey>,
-    /// The cores that have not been notified of the latest copies.
     unnotified: Vec<Core>,
 }
 

@@ -27,7 +27,7 @@ const POLL_INTERVAL_MS: u64 = 250;
 /// A namespace's revision is `(sharing rules epoch << EPOCH_SHIFT) + service changes`.
 const EPOCH_SHIFT: u32 = 40;
 
-/// Work units per instance and per byte of its metadata; see [`wait_for_budget`].
+/// The cost of listing an instance and each byte of its metadata, in [`wait_for_budget`] units.
 const INSTANCE_WORK: usize = 4 << 10;
 const METADATA_WORK: usize = 32;
 
@@ -66,7 +66,7 @@ struct NamespaceQuery<'a> {
     lists_checks: bool,
 }
 
-/// The namespace's revision and the permission epoch, which together determine a response.
+/// The namespace's revision and the permission epoch. A response changes only if one of them does.
 type Revisions = (u64, u64);
 
 impl NamespaceQuery<'_> {
@@ -95,7 +95,7 @@ impl NamespaceQuery<'_> {
         let sources = rules.source_namespaces(Kind::Service, self.namespace);
         let namespaces = sources.into_iter().chain([self.namespace]);
         let changes: u64 = namespaces.map(|it| tables.namespace_revisions().get(it)).sum();
-        // With the epoch in the high bits, the revision rises even if a linked source is removed.
+        // Removing a linked source lowers `changes`, but the new epoch still raises the revision.
         ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 
@@ -156,7 +156,6 @@ async fn scan_namespace(
     listing.rows.finish().await
 }
 
-/// Collects the rows of a namespace during a scan.
 #[derive(Default)]
 struct Listing {
     /// `None` if the user may read everything.
@@ -166,7 +165,7 @@ struct Listing {
     /// The current service and its tags. Its instances may continue on the next page.
     service: Option<(ServiceKey, BTreeSet<String>)>,
     buffer: Vec<u8>,
-    /// Work units since the last call of [`wait_for_budget`].
+    /// Work units spent on this listing since the last call of [`wait_for_budget`].
     work: usize,
 }
 

@@ -72,7 +72,7 @@ pub struct Registration {
     pub address: SocketAddr,
     pub meta: BTreeMap<String, String>,
     pub tags: Vec<String>,
-    /// The health check, as a cluster stores it. It probes `check_port` at the instance's address.
+    /// The health check in a Nacos cluster's format. It probes `check_port` at the instance's IP.
     pub checker: String,
     pub check_port: u16,
     /// Whether the instance is healthy before its first probe.
@@ -131,7 +131,7 @@ impl Check {
         let url = url.ok_or(RegistrationError::CheckTarget(ip))?;
         let port = port(url.authority().map_or("", |authority| authority.as_str()))?;
         let path = url.path_and_query().map_or("/", |path| path.as_str());
-        // daprd responds with 204, which passes only with this header.
+        // Dapr's sidecar responds with 204, which the probe accepts only if it sends this header.
         Probe::http(path, PREFER_MINIMAL)?;
         let headers = PREFER_MINIMAL.into();
         Ok((Checker::Http { path: path.into(), headers, expected_code: 200 }, port))

@@ -105,7 +105,7 @@ pub static OPERATIONS: &[Operation] =
             .route(Get, "/v0/servers", NO_PERMISSION)
             .route(Get, "/v0/servers/{id}", NO_PERMISSION)
             .route(Get, "/v0/servers/{id}/tools", NO_PERMISSION),
-        // These wildcards match the AI paths for which the AI registry adds no route (`extension`).
+        // Fallbacks for the AI paths to which the AI registry (see `extension`) adds no route.
         Operation::unsupported("this AI route is not supported, or the AI registry is disabled")
             .route(Any, "/v3/admin/ai/{*path}", WRITE_ADMIN)
             .route(Any, "/v3/client/ai/{*path}", NO_PERMISSION)

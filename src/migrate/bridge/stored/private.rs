@@ -1,4 +1,4 @@
-//! Withholds the persistent instances of an MCP server whose scope differs between the servers.
+//! Skips the persistent instances of an MCP server whose visibility differs between the servers.
 
 use super::observed::ObservedItem;
 use super::{ProblemCause, StoredReconciler};
@@ -11,8 +11,8 @@ use nacre_reconcile::instance::Registrations;
 use serde_json::json;
 
 impl StoredReconciler<'_> {
-    /// Reports an instance that must not be copied. Removes any copy that the bridge made on Nacos
-    /// while the MCP server was public.
+    /// Reports an instance of an MCP server that must not be copied. If the bridge copied the
+    /// instance to Nacos while the MCP server was public, removes that copy.
     pub(super) fn withhold_instance(
         &mut self,
         observed: &ObservedItem,
@@ -22,7 +22,7 @@ impl StoredReconciler<'_> {
         let ObservedItem { item, id, states, baseline, .. } = observed;
         let (mode, write) = (self.options.mode, mismatch.reason().to_owned());
         if mismatch == ScopeMismatch::Differs {
-            // Keep the instances and the baseline: the sync resumes when the record is copied.
+            // Keep the instances and their baseline: sync resumes once the MCP server is copied.
             let exists = |at: usize| states[at].content.is_some();
             let is_required = (0..2).any(|at| exists(at) && mode.writes_to(REPLICAS[1 - at]));
             self.schedule_retry(

@@ -23,7 +23,6 @@ impl DiskHealth {
     }
 }
 
-/// A storage backend that records metrics and rejects writes after a failed fsync.
 #[derive(Debug)]
 pub struct GuardedFile {
     inner: Box<dyn StorageBackend>,

@@ -40,7 +40,7 @@ pub struct Atoms {
     live: usize,
     bytes: usize,
     bytes_max: usize,
-    /// Atoms without references, which the current head may still refer to.
+    /// Atoms with a reference count of 0, kept because the last decoded head may still use them.
     unreferenced: Vec<u32>,
     hasher: RandomState,
 }
@@ -134,7 +134,7 @@ impl Atoms {
         }
     }
 
-    /// Call this before decoding a block, when the previous head is no longer in use.
+    /// Frees unreferenced atoms. Call it before decoding a block, once the last head is unused.
     pub fn free_unreferenced(&mut self) {
         while let Some(at) = self.unreferenced.pop() {
             // The atom may have a reference again, or be listed twice and freed already.
@@ -188,7 +188,6 @@ impl Atoms {
         (name, value, atom.kind)
     }
 
-    /// Returns an atom's kind and the total length of its name and value.
     pub fn kind_and_bytes(&self, id: AtomId) -> (FieldKind, usize) {
         let atom = &self.atoms[id.0 as usize];
         (atom.kind, atom.text.len())

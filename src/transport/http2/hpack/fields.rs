@@ -74,7 +74,7 @@ enum FieldSource {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeadError {
-    /// Breaks a rule of RFC 9113, 8: the stream is reset.
+    /// The head violates RFC 9113, section 8, so its stream is reset.
     Malformed,
     /// Exceeds the header list limit: rejected with 431.
     TooLarge,

@@ -31,7 +31,6 @@ pub enum ConnectionAge {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rule {
     pub action: RuleAction,
-    /// The node that opened the connection.
     pub from: Option<usize>,
     pub to: Option<usize>,
     /// A connection's kind is known only from its first request, so a rule with a kind never blocks
@@ -68,7 +67,7 @@ impl Rule {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Connection {
-    /// Increases with each accepted connection.
+    /// The connection's sequence number, in the order of acceptance.
     pub number: u64,
     pub from: usize,
     pub to: usize,
@@ -96,7 +95,6 @@ impl Firewall {
         self.accepted - 1
     }
 
-    /// The action of the first matching rule.
     pub fn action(&self, connection: Connection) -> Option<RuleAction> {
         let matches = |(rule, first_new): &&(Rule, u64)| {
             let age = if connection.number < *first_new {
@@ -112,7 +110,6 @@ impl Firewall {
         self.rules.iter().find(matches).map(|(rule, _)| rule.action)
     }
 
-    /// Whether every new connection to `node` is rejected.
     pub fn refuses(&self, node: usize) -> bool {
         self.rules.iter().any(|(rule, _)| {
             matches!(rule, Rule { action: RuleAction::Reject, from: None, kind: None, .. })
@@ -124,7 +121,7 @@ impl Firewall {
 
 const TLS_HEADER_BYTES: usize = 5;
 const TLS_ENCRYPTED: u8 = 23;
-/// The content type and the authentication tag of an encrypted record.
+/// Bytes that TLS adds to each encrypted record: the content type and the authentication tag.
 const TLS_OVERHEAD_BYTES: usize = 17;
 /// Size of a core link request: message header, service and slot range.
 const LINK_REQUEST_BYTES: usize = 8 + 1 + 4;

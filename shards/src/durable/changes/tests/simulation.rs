@@ -18,7 +18,7 @@ struct ExpectedChange {
     editors: BTreeSet<&'static str>,
     approvers: BTreeSet<&'static str>,
     selected: BTreeSet<&'static str>,
-    /// The number of complete observations that the current leader has made in the current stage.
+    /// The number of complete health observations by the current leader in this rollout stage.
     observations: u32,
 }
 
@@ -28,7 +28,7 @@ struct Simulation {
     expected: BTreeMap<u64, ExpectedChange>,
     formal: BTreeMap<String, Option<Md5>>,
     gates: BTreeMap<u64, RolloutGate>,
-    /// Outdated copies of changes, which simulate slow users and deposed leaders.
+    /// Stale snapshots of config changes, used to simulate slow users and deposed leaders.
     outdated: Vec<Change>,
     now_ms: u64,
 }
@@ -115,7 +115,7 @@ impl Simulation {
         }
     }
 
-    /// Simulates a gate check by the leader. A client exits if its staged content has "crash".
+    /// Simulates the leader's rollout health check. Clients exit on content starting with "crash".
     fn check_gate(&mut self, change: &Change) {
         let mut observed = Observation { healthy: Some(BTreeMap::new()), ..Default::default() };
         let (is_slow, mut has_crashed) = (self.random.percent(10), false);

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 pub(super) enum PollEvent {
     CompletedImmediately,
     Held,
-    /// The poll got a response. `was_current` means that the client was up to date on arrival.
+    /// The poll got a response. `was_current` is true if it arrived with the latest content's MD5.
     Completed {
         was_current: bool,
     },
@@ -37,7 +37,7 @@ struct PollCounts {
     returned: u32,
 }
 
-/// Keyed by client address and tag.
+/// Poll counts by client address and tag.
 type ClientCounts = BTreeMap<(Box<str>, Box<str>), PollCounts>;
 
 #[derive(Debug)]
@@ -63,7 +63,7 @@ pub struct PollReceipts {
 
 struct ServedVariant {
     md5: Option<Md5>,
-    /// The variant's modification time, which is the same on all nodes.
+    /// The modification time of the served content. It is the same on all nodes.
     version: u64,
 }
 
@@ -105,8 +105,8 @@ impl PollReceipts {
         }
     }
 
-    /// Evicts the oldest changes first: evicting a later poll would make an earlier notification
-    /// look unconfirmed.
+    /// Evicts whole changes, oldest first, until the limits hold. Evicting single polls could drop
+    /// a client's confirmation and make its notification look unconfirmed.
     fn enforce_limits(&mut self) {
         while self.changes.len() > POLL_RECEIPT_CHANGES_MAX || self.entries > POLL_RECEIPTS_MAX {
             self.evicted += self.remove_oldest() as u64;
@@ -152,8 +152,8 @@ impl PollReceipts {
         self.enforce_limits();
     }
 
-    /// Returns the delivery counts of a config. `held` lists its waiting polls, which may have
-    /// arrived before this core learned of the change, or may not have completed yet.
+    /// Returns the delivery counts for a config's recent changes. `held` lists its waiting polls,
+    /// which may have arrived before this core learned of a change, or may not have completed yet.
     pub(super) fn read<'a>(
         &self,
         tables: &Tables,
