@@ -6,7 +6,7 @@ mod support;
 
 use nacre_testkit::database::{DatabaseServer, Kind};
 
-/// Runs a test on an empty database with Nacos' tables, or skips it if that kind is not installed.
+/// Runs a test on an empty database with Nacos' tables. Skips it if that database is not installed.
 fn with_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
     if let Some(mut engine) = DatabaseServer::start(kind) {
         engine.create_tables();
@@ -98,7 +98,7 @@ for_each_engine! {
     history_lists_changes_regardless_of_author_name
 }
 
-/// MySQL only: PostgreSQL's client library already tries every address.
+/// Only MySQL is tested, because PostgreSQL's client library tries every address by itself.
 #[test]
 fn mysql_tries_every_address_of_the_host() {
     with_tables(Kind::MariaDb, every_address_of_the_host_is_tried);

@@ -36,8 +36,7 @@ impl AccessToken {
         serde_json::from_slice(&body).map_err(|_| failed(&"the response has no accessToken"))
     }
 
-    /// Returns a copy of the gRPC request with the token in its headers, or `None` if SDKs send
-    /// that request without a token.
+    /// Copies a gRPC request with the token added; `None` if SDKs send that request without one.
     pub(crate) fn add_to_request(&self, message: &[u8]) -> Option<Vec<u8>> {
         let mut request = envelope::decode(message.get(envelope::PREFIX_BYTES..)?).ok()?;
         if request.kind == "HealthCheckRequest" {

@@ -18,7 +18,6 @@ pub const NESTING_MAX: u32 = 1_000;
 /// Maximum length of a number in bytes: Jackson's own limit. Keeps the parsing of digits linear.
 pub const NUMBER_BYTES_MAX: usize = 1_000;
 
-/// A value that is neither object nor array.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Scalar<'a> {
     Null,
@@ -55,7 +54,7 @@ impl<'a> Scanner<'a> {
         self.peek().is_err()
     }
 
-    /// The first byte of the next token, which is not consumed.
+    /// Returns the first byte of the next token without consuming it.
     #[inline]
     pub(crate) fn peek(&mut self) -> Result<u8, ParseError> {
         match self.text.as_bytes().get(self.offset) {
@@ -137,7 +136,6 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Reads a value that must not be an object or an array.
     pub(crate) fn read_scalar(&mut self) -> Result<Scalar<'a>, ParseError> {
         match self.peek()? {
             b'"' => Ok(Scalar::Text(self.read_string()?)),
@@ -151,7 +149,6 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Skips one value of any kind and checks its syntax.
     pub(crate) fn skip(&mut self) -> Result<(), ParseError> {
         let mut nesting = NestingStack::default();
         loop {
@@ -178,8 +175,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Called after a value: closes every level that ends here. True when the outermost value is
-    /// complete, false when the next value follows.
+    /// Closes each nesting level that ends after this value. Returns true if none remains open.
     fn close_finished_levels(&mut self, nesting: &mut NestingStack) -> Result<bool, ParseError> {
         while let Some(in_object) = nesting.innermost_is_object() {
             match (self.peek()?, in_object) {
@@ -297,7 +293,7 @@ impl NestingStack {
 mod tests {
     use super::*;
 
-    /// The error of a body and its position; `None` if it is valid.
+    /// Returns the reason and offset of a JSON syntax error, or `None` if the text is valid.
     fn parse_error(json: &str) -> Option<(&'static str, usize)> {
         skip(json.as_bytes()).err().map(|error| (error.reason(), error.offset()))
     }

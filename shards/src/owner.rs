@@ -87,12 +87,12 @@ use ahash::RandomState;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// The number of messages that each core's queue accepts now. [`OwnerState::drain`] decrements it.
+/// How many more messages each core's queue can accept. [`OwnerState::drain`] decrements it.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SendCredit {
-    /// Credit for service and name change notices to each home core.
+    /// The number of service and name change notices that each home core can still accept.
     pub replies: Vec<usize>,
-    /// Credit for `UpdateName` and `Propose` requests to each core.
+    /// The number of `UpdateName` and `Propose` requests that each core can still accept.
     pub requests: Vec<usize>,
 }
 
@@ -117,7 +117,7 @@ pub struct OwnerState {
     retention: Retention,
     pollers: Pollers,
     pub(crate) list_readers: ListReaders,
-    /// True during shutdown, when clients cannot send heartbeats, so no instance expires.
+    /// True during shutdown. Clients cannot send heartbeats then, so instances must not expire.
     stopping: bool,
 }
 
@@ -143,7 +143,7 @@ impl OwnerState {
         }
     }
 
-    /// Sets the tables with the replicated state; to be called before the first message.
+    /// Attaches the tables that hold the replicated state. Call this before the first message.
     pub fn set_tables(&mut self, tables: Arc<Tables>) {
         self.services.attach_tables(&tables);
         self.env.tables = tables;
@@ -156,7 +156,7 @@ impl OwnerState {
         self.log.block_cleanup_until_assessed();
     }
 
-    /// Starts reporting changes for health checks. Existing instances count as changed.
+    /// Starts reporting instance changes to health checks. Existing instances count as changed.
     pub fn track_check_changes(&mut self) {
         self.health.track_check_changes(&mut self.services);
     }
@@ -174,7 +174,6 @@ impl OwnerState {
         self.log.catch_up(&mut context!(self, now), &mut self.heartbeats);
     }
 
-    /// Executes a request from the core `from`, and returns its response.
     pub fn handle(&mut self, now: Now, from: Core, core_request: CoreRequest) -> CoreReply {
         self.sync_replicated_state(now);
         let cx = &mut context!(self, now);
@@ -238,7 +237,7 @@ impl OwnerState {
         }
     }
 
-    /// Executes a replication request. `None` if the reply is deferred to [`Self::drain`].
+    /// Executes a Distro request. Returns `None` if the reply is deferred to [`Self::drain`].
     pub fn handle_distro(
         &mut self,
         now: Now,
@@ -323,10 +322,10 @@ impl OwnerState {
         Reply::Executed { response: forwarding::encode_result(&result).into() }
     }
 
-    /// Emits the due change notices and `UpdateName` requests that have credit, at most
-    /// `CHANGES_PER_TURN_MAX` of each kind per core. Returns true if a message must wait for
-    /// credit, or because its large list was just built. Messages beyond the limit are reported
-    /// only by [`Self::has_pending_output`].
+    /// Emits due change notices and `UpdateName` requests, up to the `credit` and to
+    /// `CHANGES_PER_TURN_MAX` of each kind per core. Returns true if a message was delayed, either
+    /// for lack of credit or because its large list was just built. Messages over the per-turn
+    /// limit do not count; [`Self::has_pending_output`] reports them.
     pub fn drain(&mut self, now: Now, credit: &mut SendCredit, out: &mut Vec<Effect>) -> bool {
         let capacity = (&mut credit.replies[..], &mut credit.requests[..]);
         let mut blocked =
@@ -492,7 +491,6 @@ impl OwnerState {
         self.health.checks()
     }
 
-    /// Returns true if another node checks the persistent instance at this address.
     pub(crate) fn is_checked_by_peer(&self, ip: &str, port: i32) -> bool {
         self.env.members.as_ref().is_some_and(|members| members.remote_owner(ip, port).is_some())
     }

@@ -35,7 +35,7 @@ pub trait BundleType: ResourceType<Content = Bundle> {
     const NAME_SOURCE: &'static str;
     /// The form field with the JSON form of a bundle, called a card.
     const CARD_FIELD: &'static str;
-    /// The card field that holds the text of the main file.
+    /// The field of a bundle's JSON form (its card) that holds the text of the main file.
     const MAIN_MEMBER: &'static str;
 
     fn upload_bytes_max() -> usize;
@@ -44,7 +44,7 @@ pub trait BundleType: ResourceType<Content = Bundle> {
 
     fn parse_manifest(text: &str, files: &Files) -> Result<Manifest>;
 
-    /// Builds the main file from a card, whose `text` may lack the name and description.
+    /// Builds a bundle's main file from `text`, which may lack the name and description.
     fn build_main_file(text: String, name: &str, description: &str) -> String;
 
     fn stored_config_size(path: &str, bundle: &Bundle) -> usize;

@@ -41,15 +41,14 @@ impl BootstrapToken {
         &self.path
     }
 
-    /// Whether `candidate` is the token. Takes constant time if the length is correct.
+    /// Whether `candidate` equals the token. Runs in constant time if the lengths are equal.
     pub fn matches(&self, candidate: &str) -> bool {
         let differences =
             candidate.bytes().zip(self.text.bytes()).fold(0, |all, (a, b)| all | (a ^ b));
         candidate.len() == self.text.len() && differences == 0
     }
 
-    /// Writes the token to its file. If that fails, the first administrator can only be created
-    /// from localhost.
+    /// Writes the token file. Without it, the first admin can be created only from localhost.
     pub fn save(&self) -> io::Result<()> {
         if read_token_file(&self.path).is_some_and(|saved| saved == self.text) {
             return Ok(());

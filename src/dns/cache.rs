@@ -73,7 +73,7 @@ pub struct NameCache {
     epoch: Epoch,
     metrics: Metrics,
     logged_ms: Cell<u64>,
-    /// The tables that identify private MCP servers, if their services must be hidden from DNS.
+    /// The tables that identify private MCP servers; set only if DNS must hide their services.
     tables: Option<Arc<Tables>>,
 }
 
@@ -154,9 +154,8 @@ impl NameCache {
         with_timeout(LOOKUP_TIMEOUT, resolved).await;
     }
 
-    /// Looks up a cache entry's name, watches its service, and refreshes it until it is idle.
+    /// Resolves a cached name and watches its service, repeating until the name goes unqueried.
     async fn maintain_entry(&self, index: u32, label: ServiceLabels) {
-        // The last watched service, and its revision.
         let mut last: Option<(ServiceKey, u64)> = None;
         loop {
             let state = match self.look_up_name(&label).await {
@@ -202,7 +201,7 @@ impl NameCache {
             1 => return Ok(ServiceLookup::One(found.remove(0))),
             _ => return Ok(ServiceLookup::Ambiguous(found)),
         }
-        // In a short name, the last label may be the group or the namespace of other names.
+        // A short DNS name may also be a parent: its last label may be a group or a namespace.
         let parents = match label.label_count {
             1 => [
                 Some([namespace, service, ""]),
@@ -271,7 +270,7 @@ impl NameCache {
         waiters.into_iter().for_each(Waker::wake);
     }
 
-    /// Counts a refresh, and returns true if the name has not been queried for too many refreshes.
+    /// Counts one refresh of a cached name. Returns true if it has had too many without a query.
     fn tick_idle(&self, at: u32) -> bool {
         let mut names = self.names.borrow_mut();
         let Some(entry) = names.entries.get_mut(at) else { return true };

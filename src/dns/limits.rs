@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-/// Maximum UDP response size, chosen to fit in one packet on common network paths. Longer responses
-/// are truncated, and the client retries over TCP.
+/// Maximum UDP response size, to fit one packet. Longer ones are truncated, forcing a TCP retry.
 pub const DATAGRAM_BYTES_MAX: usize = 1_232;
 
 /// The longest UDP response to a client without EDNS (RFC 1035 2.3.4).
@@ -21,7 +20,6 @@ pub const DATAGRAM_BATCH_MAX: usize = 64;
 /// Maximum TCP connections per core. Further ones are closed immediately.
 pub const CONNECTIONS_MAX: usize = 256;
 
-/// A TCP connection is closed after this many queries.
 pub const QUERIES_PER_CONNECTION_MAX: usize = 10_000;
 
 /// Timeout for receiving a whole query, or for writing a response.
@@ -36,8 +34,8 @@ pub const EVICTION_PROBES_MAX: usize = 64;
 /// Maximum queries per core that wait for a lookup or an upstream server. Further ones fail.
 pub const DEFERRED_MAX: usize = 1_024;
 
-/// Maximum CNAME targets per service whose lookup a query waits for. Addresses of further targets
-/// are returned once they are cached.
+/// Maximum number of a service's CNAME targets that a query waits to have resolved. The addresses
+/// of any further targets are included in responses only once they are cached.
 pub const ALIAS_TARGETS_MAX: usize = 16;
 
 pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -47,11 +45,10 @@ pub const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub const UPSTREAMS_MAX: usize = 3;
 
-/// Maximum REFUSED datagrams to disallowed clients per second and core; further queries are
-/// dropped.
+/// Maximum REFUSED responses per second and core to disallowed clients. Excess queries are dropped.
 pub const REFUSED_PER_SECOND_MAX: u32 = 100;
 
-/// Interval at which a cached name is looked up again, to detect a new service with the same label.
+/// How often a cached name is resolved again, to detect a new service with the same DNS label.
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A name is evicted after this many refreshes without a query.
@@ -68,7 +65,7 @@ pub const TTL_MAX_S: u32 = 30;
 
 pub const NEGATIVE_TTL_S: u32 = 5;
 
-/// Minimum interval between log lines about name collisions, ms.
+/// Minimum interval between log lines about DNS name collisions.
 pub const LOG_INTERVAL_MS: u64 = 60_000;
 
 /// Instance lists above this size are parsed on a blocking thread, not on the core.

@@ -7,7 +7,7 @@ use super::objects::{KeyValueObject, Kind, decode_base64, encode_base64};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Secrets that are not configuration. A field selector keeps the API server from sending them.
+/// Types of Secret that hold no configuration. A field selector filters them out on the server.
 const EXCLUDED_TYPES: [&str; 3] =
     ["kubernetes.io/service-account-token", "helm.sh/release.v1", baseline::SECRET_TYPE];
 
@@ -76,7 +76,7 @@ impl KeyValueObject {
     }
 }
 
-/// An object as read from the API server, or one to be created.
+/// A ConfigMap or Secret, either as read from the API server or still to be created.
 pub struct DataObject {
     kind: Kind,
     namespace: String,
@@ -86,8 +86,8 @@ pub struct DataObject {
 }
 
 impl DataObject {
-    /// Reads the object's current version. Uses a list request, because only lists accept a field
-    /// selector. An excluded Secret therefore appears absent, and creating it fails.
+    /// Reads the object with a list request, since only lists accept the selector that excludes
+    /// some Secret types. An excluded Secret therefore appears absent, and creating it fails.
     pub fn read(api: &Api, kind: Kind, namespace: &str, name: &str) -> Result<Self, ApiError> {
         let fields = format!("metadata.name={name},{}", field_selector(kind));
         let list = api.list(kind, namespace, fields.trim_end_matches(','))?;

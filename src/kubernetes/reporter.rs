@@ -1,4 +1,4 @@
-//! Writes the status of `ServiceDiscovery` resources, after their services were reconciled.
+//! Writes the status of `ServiceDiscovery` resources after their services have been reconciled.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -31,7 +31,7 @@ impl Importer {
                 continue;
             }
             let written = self.write_status(&discovered.api, discovery, &now);
-            // A version conflict is resolved by the retry.
+            // A version conflict (409) does not count as a failure, because the retry resolves it.
             let has_failed = written.as_ref().is_err_and(|error| error.status != 409);
             if has_failed
                 || discovery.validation_error(self.rules.namespaces.get(namespace)).is_some()
@@ -102,7 +102,7 @@ impl Importer {
             });
         }
         services.sort_by_key(|service| service.ready);
-        // Names count three times, because the entry's key and `managedFields` repeat them.
+        // Count names three times in the size: the entry's key and `managedFields` repeat them.
         let omitted = truncate(&mut services, |service| {
             3 * (service.service_name.len() + service.group_name.len()) + service.message.len()
         });

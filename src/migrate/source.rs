@@ -1,4 +1,4 @@
-//! The source of configs: a running server or an exported file.
+//! The source of the configs to migrate: a running server or an exported file.
 
 use super::configs::{Config, ConfigRow, ListScope, Name, PAGE_ROWS};
 use super::http::HttpError;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 pub struct Archive {
     pub namespace: String,
     configs: BTreeMap<Name, Config>,
-    /// Entries that are not configs, with the reason.
+    /// The archive's entries that are not configs, each with the reason.
     pub unrecognized: Vec<String>,
 }
 
@@ -50,7 +50,7 @@ pub enum Source {
 }
 
 impl Source {
-    /// Calls `page` with each page of a namespace's configs and the total count.
+    /// Calls `page` with each page of a namespace's configs and the namespace's total config count.
     pub fn for_each_config_page<E: From<HttpError>>(
         &self,
         namespace: &str,

@@ -53,9 +53,9 @@ impl TryFrom<String> for ClusterId {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Replica {
-    /// nacre.
+    /// This nacre cluster.
     Local,
-    /// Nacos or Kubernetes.
+    /// The other system: Nacos or Kubernetes.
     Remote,
 }
 
@@ -72,7 +72,7 @@ impl Replica {
 /// The state of an item on one side. `D` is a digest of the content.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Version<D> {
-    /// `None`: the item does not exist.
+    /// The digest of the item's content; `None` if the item does not exist.
     pub digest: Option<D>,
     /// A number that increases with every write and deletion of the item, and may increase for
     /// other reasons. `Some(0)` if the side records deletions but has no record for an absent item.
@@ -80,14 +80,14 @@ pub struct Version<D> {
     pub revision: Option<u64>,
 }
 
-/// The last state in which both sides were in sync.
+/// The last state of an item in which nacre and the remote system agreed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Baseline<D> {
     /// The baseline is valid for this cluster only.
     pub cluster: ClusterId,
-    /// `None` is a tombstone: it keeps a restore from bringing a deleted item back.
+    /// The content's digest. `None` is a tombstone, so that a restore cannot revive a deleted item.
     pub digest: Option<D>,
-    /// The highest revisions seen. A change is attributed to a user only if its revision is higher.
+    /// The highest revision seen on each side. Only a change above it counts as a user's edit.
     pub local_revision: Option<u64>,
     pub remote_revision: Option<u64>,
     /// A write that was started and whose outcome is unknown.
@@ -103,7 +103,6 @@ pub struct PendingWrite<D> {
     pub replaced: Version<D>,
 }
 
-/// The versions of an item that were read from both sides.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Observation<D> {
     pub cluster: ClusterId,
@@ -130,10 +129,10 @@ pub enum Conflict {
     NoBaseline,
     ClusterChanged,
     BothChanged,
-    /// The side differs from the baseline without a newer revision: a restore, data loss, an edit
-    /// that bypassed the API, or a stale read.
+    /// This side differs from the baseline but has no newer revision. The cause is a restore, data
+    /// loss, an edit that bypassed the API, or a stale read.
     RolledBack(Replica),
-    /// The target of a write with an unknown outcome has changed since.
+    /// A write had an unknown outcome, and the item on its target side has changed since then.
     InterruptedWrite,
 }
 
@@ -150,8 +149,8 @@ impl fmt::Display for Conflict {
     }
 }
 
-/// Decides what to do with an item. Content is replaced or deleted only if it equals a valid
-/// baseline and the other side has changed with a newer revision.
+/// Decides how to reconcile an item. One side's content is replaced or deleted only if it still
+/// equals a valid baseline, and the other side has changed with a newer revision.
 pub fn decide<D: Clone + Eq>(baseline: Option<&Baseline<D>>, seen: &Observation<D>) -> Decision {
     if seen.local.digest == seen.remote.digest {
         return Decision::InSync;
@@ -164,7 +163,7 @@ pub fn decide<D: Clone + Eq>(baseline: Option<&Baseline<D>>, seen: &Observation<
         };
     };
     if baseline.cluster != seen.cluster {
-        // An item that only the restored cluster has may have been deleted since the backup.
+        // After a restore, a local-only item may be one that was deleted since the backup.
         return match seen.local.digest {
             None => Decision::Copy { to: Replica::Local },
             Some(_) => Decision::Conflict(Conflict::ClusterChanged),
@@ -199,7 +198,7 @@ impl<D: Clone + Eq> Baseline<D> {
         }
     }
 
-    /// The baseline with its pending write resolved. `None` if the outcome cannot be determined.
+    /// Returns this baseline with its pending write resolved, or `None` if the outcome is unknown.
     fn resolve_pending(&self, seen: &Observation<D>) -> Option<Self> {
         let Some(write) = &self.pending else { return Some(self.clone()) };
         let target = seen.version(write.target);
@@ -235,7 +234,6 @@ impl<D: Clone + Eq> Observation<D> {
         }
     }
 
-    /// The decision that makes the other side equal to `winner`.
     pub fn overwrite(&self, winner: Replica) -> Decision {
         match self.version(winner).digest {
             _ if self.local.digest == self.remote.digest => Decision::InSync,
@@ -244,10 +242,9 @@ impl<D: Clone + Eq> Observation<D> {
         }
     }
 
-    /// The baseline to store after [`Decision::InSync`]. Its revisions never decrease, or the
-    /// current content would look like a new change after a stale read. A stale read can be
-    /// detected only with a valid `previous`, so a first baseline needs current reads of both
-    /// sides.
+    /// Returns the baseline to store after [`Decision::InSync`]. Its revisions never decrease; if a
+    /// stale read lowered them, the current content would later look like a new change. Stale reads
+    /// are detectable only with a valid `previous`, so without one both reads must be current.
     pub fn synced_baseline(&self, previous: Option<&Baseline<D>>) -> Baseline<D> {
         let highest = |side| {
             let valid = previous.filter(|it| side == Replica::Remote || it.cluster == self.cluster);
@@ -255,8 +252,8 @@ impl<D: Clone + Eq> Observation<D> {
             let recorded = valid.and_then(|it| it.revision(side));
             self.version(side).revision.max(recorded).max(pending.and_then(|it| it.source.revision))
         };
-        // Keep a pending write that is not visible yet: it may have been applied, so the target's
-        // next change may be that write and not a user's.
+        // Keep a pending write that the target does not show yet. It may still have been applied,
+        // so the target's next change could be that write instead of a user's edit.
         let invisible = previous
             .filter(|it| it.cluster == self.cluster)
             .and_then(|it| it.pending.as_ref())
@@ -276,9 +273,8 @@ impl<D: Clone + Eq> Observation<D> {
         }
     }
 
-    /// The baseline to store before writing to `target`; `None` if there is nothing to store.
-    /// Without it, a user who reverts the write before [`Self::after_write`] is stored would be
-    /// overwritten again.
+    /// Returns the baseline, if any, that marks a write to `target` as pending. Store it first, or
+    /// a user's revert made before [`Self::after_write`] is stored would be overwritten.
     pub fn before_write(
         &self,
         previous: Option<&Baseline<D>>,
@@ -290,7 +286,6 @@ impl<D: Clone + Eq> Observation<D> {
         Some(Baseline { pending: Some(Box::new(write)), ..resolved })
     }
 
-    /// The baseline after a write to `target` that produced the revision `written`.
     pub fn after_write(&self, target: Replica, written: Option<u64>) -> Baseline<D> {
         Baseline::after_copy(self.cluster, self.version(target.other()), target, written)
     }

@@ -1,4 +1,4 @@
-//! Errors and exit codes.
+//! Errors and exit codes of the commands that call a remote server.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -27,10 +27,10 @@ pub enum Error {
     Denied(String),
     #[error("{0}")]
     Conflict(String),
-    /// The rollout that `--wait` followed was rolled back.
+    /// The rollout that `--wait` was waiting for has been rolled back.
     #[error("{0}")]
     RolledBack(String),
-    /// `--wait` timed out.
+    /// The `--wait` option timed out before the change was delivered.
     #[error("{0}")]
     Undelivered(String),
     #[error("standard output is closed")]
@@ -62,7 +62,6 @@ impl Error {
     }
 }
 
-/// Formats a heading followed by one indented line per item.
 pub fn format_list(heading: &str, items: &[String]) -> String {
     let mut text = format!("{heading}:");
     for item in items.iter().take(LISTED_MAX) {

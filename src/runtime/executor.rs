@@ -64,7 +64,7 @@ struct LocalExecutor {
     /// The CPUs that the process may use; this thread may be pinned to one of them.
     cpus: Option<CpuSet>,
     rounds_since_poll: Cell<u32>,
-    /// The end of the current round's time slice; `None` until sliced work has run in the round.
+    /// When this round's time slice ends; `None` until a time-sliced task has run in this round.
     slice_end: Cell<Option<Instant>>,
     round: Cell<u64>,
 }
@@ -78,7 +78,6 @@ fn current() -> Rc<LocalExecutor> {
     local.expect("tasks, timers and descriptors are used on a thread that runs an executor")
 }
 
-/// Stops the executor of this thread when dropped, and drops its tasks.
 struct ShutdownGuard(Rc<LocalExecutor>);
 
 impl Drop for ShutdownGuard {
@@ -183,7 +182,6 @@ pub fn spawn<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     current().tasks.spawn(Box::pin(future))
 }
 
-/// Lets every other ready task run once.
 pub async fn yield_now() {
     futures_lite::future::yield_now().await;
 }
@@ -193,7 +191,6 @@ pub fn has_ready() -> bool {
     CURRENT.with_borrow(|local| local.as_ref().is_some_and(|local| local.has_ready()))
 }
 
-/// Time until the next timer is due; `None` without timers.
 pub fn next_timer() -> Option<Duration> {
     CURRENT.with_borrow(|local| local.as_ref().and_then(|local| local.timers.next_timeout()))
 }

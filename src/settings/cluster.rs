@@ -14,7 +14,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The name of a member list file in messages.
+/// The name by which error messages refer to the member list file.
 const LIST_FILE: &str = "cluster.conf";
 
 /// Length at which an invalid list is truncated in messages.
@@ -24,7 +24,7 @@ const LIST_CHARS_MAX: usize = 200;
 pub struct ClusterSettings {
     /// This node's address, spelled as in the member list.
     pub address: String,
-    /// Host and HTTP port of all members, sorted.
+    /// The `host:port` HTTP addresses of all members, sorted.
     pub members: Vec<String>,
     /// The listen addresses for connections from other nodes.
     pub listen: Vec<SocketAddr>,

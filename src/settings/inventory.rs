@@ -4,8 +4,7 @@ use super::keys::{self, Key, KeyLookup};
 use super::source::{Assignment, NOT_SHOWN, Origin, SettingLayers};
 use std::fmt;
 
-/// Pairs of a key name fragment and the prerequisite for such keys to take effect. The first match
-/// applies.
+/// Maps key name fragments to the prerequisite for those keys to take effect. The first match wins.
 const PREREQUISITES: &[(&str, &str)] = &[
     ("tls.trust", "nacos.remote.server.rpc.tls.enableTls=true and .mutualAuthEnable=true"),
     ("rpc.tls.", "nacos.remote.server.rpc.tls.enableTls=true"),
@@ -79,13 +78,13 @@ pub enum IgnoreReason {
         is_default: bool,
     },
     Empty,
-    /// Another assignment takes precedence. `conflicts` is true if it has a different value in the
-    /// same kind of source.
+    /// Another assignment of the key takes precedence. `conflicts` is true if that assignment has a
+    /// different value and comes from the same kind of source.
     Overridden {
         by: Origin,
         conflicts: bool,
     },
-    /// The signing key is publicly known, so it is never used.
+    /// The token signing key is a publicly known value, so it is never used.
     PublishedKey,
     UnreadFile(&'static str),
 }

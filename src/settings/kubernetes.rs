@@ -87,8 +87,8 @@ fn namespaces<T>(
     read.map_err(reject).ok()
 }
 
-/// Loads API credentials from a kubeconfig or the pod. Errors in the pod's credentials are reported
-/// against `enabling_key`.
+/// Loads Kubernetes API credentials from a kubeconfig or the pod's service account. An error in the
+/// latter is reported for the setting `enabling_key`.
 fn read_api_access(
     reader: &mut Reader<'_>,
     sources: &Sources,

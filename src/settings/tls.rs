@@ -116,7 +116,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
     validate_certificates(reader, key, &keys::HTTPS_CLIENTS, certificates)
 }
 
-/// Rejects unusable files. `key` is the certificate's setting; `clients` enables mTLS.
+/// Rejects unusable certificate files. `key` and `clients` are the settings to name in errors.
 fn validate_certificates(
     reader: &mut Reader<'_>,
     key: &Key,

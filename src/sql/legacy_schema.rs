@@ -14,9 +14,9 @@ struct SchemaAddition {
     table: &'static str,
     /// The added column; empty if the whole table was added.
     column: &'static str,
-    /// The feature that cannot be stored without it.
+    /// The feature whose data cannot be stored if this column or table is missing.
     feature: &'static str,
-    /// If true, non-empty values are dropped instead of rejected.
+    /// If true, a value for the missing column is silently dropped instead of failing the write.
     is_optional: bool,
 }
 
@@ -81,7 +81,6 @@ const GRAY_COLUMNS: [&str; 11] = [
     "encrypted_data_key",
 ];
 
-/// The columns of each existing table.
 #[derive(Debug, Default)]
 pub struct TableSchemas(BTreeMap<String, BTreeSet<String>>);
 
@@ -99,7 +98,7 @@ impl TableSchemas {
         let mut features: Vec<&str> =
             self.missing_additions().iter().map(|addition| addition.feature).collect();
         features.dedup();
-        // Without the main table this is not a Nacos schema, which the first statement reports.
+        // A database without `config_info` is not a legacy schema; its first query will fail.
         (!features.is_empty() && self.has("config_info", "")).then(|| features.join("; "))
     }
 
@@ -138,7 +137,7 @@ pub struct LegacySession {
     adapted: HashMap<String, AdaptedStatement>,
 }
 
-/// Wraps the session if the schema is an older one. Also returns the features that it cannot store.
+/// Adapts a session to an older Nacos schema if needed. Also returns the features the schema lacks.
 pub fn adapt_session(
     mut session: Box<dyn Session>,
 ) -> Result<(Box<dyn Session>, Option<String>), SqlError> {
@@ -150,7 +149,7 @@ pub fn adapt_session(
     ))
 }
 
-/// Re-reads the schema, which an upgrade or restore may change, and returns what it cannot store.
+/// Returns the features that the schema cannot store, re-reading it in case it has changed.
 pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>, SqlError> {
     Ok(TableSchemas::read(session)?.unsupported_features())
 }
@@ -198,7 +197,7 @@ impl Session for LegacySession {
             if let Some(feature) = feature.filter(|_| !is_empty) {
                 return reject(feature);
             }
-            // Dropping `ext_info` is allowed, unless it contains a comment.
+            // A legacy schema may drop the `ext_info` value, unless that would lose a comment.
             if matches!(&value, Value::Text(text) if !parse_comment(text).is_empty()) {
                 return reject(COMMENTS_FEATURE);
             }
@@ -262,13 +261,13 @@ fn adapt_statement(statement: &str, tables: &TableSchemas) -> AdaptedStatement {
 
 const GRAY_TABLE: &str = "config_info_gray";
 
-/// Builds a subquery that presents the legacy tables as `config_info_gray`, with the columns that
-/// `statement` uses; `None` if they do not exist either.
+/// Builds a subquery that emulates `config_info_gray` from the legacy beta and tag tables, with the
+/// columns that `statement` uses. Returns `None` if those tables are missing too.
 fn legacy_gray_subquery(statement: &str, tables: &TableSchemas) -> Option<String> {
     let existing =
         LEGACY_GRAY_TABLES.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
     let selects = existing.map(|(at, (table, name, rule))| {
-        // Interleave the IDs, so that those of the two tables cannot collide.
+        // Interleave the IDs of the beta and tag tables, so that they cannot collide.
         let mut select = format!("SELECT id * 2 + {at} AS id");
         for column in GRAY_COLUMNS.iter().filter(|column| statement.contains(**column)) {
             match tables.has(table, column) {
@@ -284,8 +283,8 @@ fn legacy_gray_subquery(statement: &str, tables: &TableSchemas) -> Option<String
     Some(selects.collect::<Vec<_>>().join(" UNION ALL ")).filter(|text| !text.is_empty())
 }
 
-/// Removes a column from an `INSERT` or `UPDATE`, and returns the index of its value. `None` if the
-/// statement does not name the column.
+/// Removes a column from an `INSERT` or `UPDATE`. Returns the new statement and the index of the
+/// column's parameter, or `None` if the statement does not name the column.
 fn remove_column(statement: &str, column: &str) -> Option<(String, Option<usize>)> {
     let placeholders = |parts: &[&str]| parts.iter().filter(|part| part.contains('?')).count();
     if let Some((head, rest)) = statement.split_once(" SET ") {
@@ -313,7 +312,6 @@ fn remove_column(statement: &str, column: &str) -> Option<(String, Option<usize>
 mod tests {
     use super::*;
 
-    /// The tables of Nacos 1.4, as far as statements depend on them.
     fn tables() -> TableSchemas {
         let columns = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let old = &GRAY_COLUMNS[..10];

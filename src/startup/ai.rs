@@ -5,7 +5,7 @@ use nacre_api::http_api::Api;
 use nacre_node::reactor::turn::Reactor;
 use nacre_node::telemetry::metrics::MetricsConfig;
 
-/// Adds the registry's routes. Call it before the metrics and the cores are created.
+/// Adds the AI registry's routes. Call it before the metrics and the cores are created.
 pub(super) fn install(settings: &Settings) {
     #[cfg(feature = "ai")]
     if let Some(ai) = &settings.ai {

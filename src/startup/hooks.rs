@@ -44,7 +44,7 @@ impl WebhookThread {
         }
     }
 
-    /// Waits until the current delivery attempt has ended and the undelivered events are saved.
+    /// Waits for the current webhook delivery attempt to end, and for unsent events to be saved.
     pub fn stop(self) {
         if let Some((queue, thread)) = self.0 {
             queue.stop();

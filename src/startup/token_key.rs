@@ -45,7 +45,7 @@ pub struct TokenKeyFiles {
     tables: Arc<Tables>,
     /// The properties file, if the key is configured there, and its stamp at the last read.
     properties: Option<(PathBuf, Option<FileStamp>)>,
-    /// The path of this node's copy of the replicated key. `written` is the key in that file.
+    /// The file with this node's copy of the replicated signing key; `written` is its current key.
     copy_path: PathBuf,
     cipher: SmallFileCipher,
     written: Option<SigningKey>,
@@ -116,7 +116,7 @@ impl TokenKeyFiles {
         tracing::warn!(target: "nacre::auth", "{message}");
     }
 
-    /// Copies the replicated key to a file for backups, so tokens survive a loss of the state.
+    /// Copies the replicated token signing key to a file, so that tokens survive loss of the store.
     fn save_replicated_key(&mut self) {
         let key = self.tables.identities().load().signing_key().cloned();
         if key.is_none() || key == self.written {

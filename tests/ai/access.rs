@@ -1,4 +1,4 @@
-//! Permissions, visibility, anonymous access and audit records.
+//! Tests of the AI registry's permissions, visibility, anonymous access and audit records.
 
 use crate::ai::lifecycle::Prompt;
 use crate::ai::support::*;

@@ -130,7 +130,6 @@ pub fn start() -> (Server, Cli) {
     (server, cli)
 }
 
-/// Sends a request without a body, and returns the data of its successful response.
 #[track_caller]
 pub fn request(server: &Server, method: &str, target: &str) -> Value {
     send_ok(server, method, &format!("/nacos{target}")).json()["data"].take()

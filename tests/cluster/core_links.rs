@@ -1,4 +1,4 @@
-//! From cluster version 3 on, each core replicates its slots on links of its own.
+//! From cluster version 3 on, each core replicates its hash slots over its own peer connections.
 
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
 use nacre_testkit::http::get_text;
@@ -7,7 +7,7 @@ use nacre_testkit::server::Server;
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
 use nacre_testkit::wait::until;
 
-/// Enough services that every core link carries some.
+/// The number of test services, large enough that each core's replication link carries some.
 const SERVICES: usize = 32;
 
 /// The size of an instance's metadata. It is large enough to dominate the byte counters.
@@ -17,7 +17,7 @@ fn service(number: usize) -> ServiceName {
     ServiceName::public(format!("service-{number}"))
 }
 
-/// The sum of the series of a metric that have all these labels.
+/// Sums all series of the metric `name` that have every one of `labels`.
 fn metric_sum(node: &Server, name: &str, labels: &[&str]) -> usize {
     let page = get_text(node.http_port(), "/metrics").expect("the metrics");
     let series = page.lines().filter_map(|line| line.strip_prefix(name)?.rsplit_once(' '));
@@ -131,7 +131,7 @@ fn switching_to_core_links_pushes_no_empty_list() {
     nodes.nodes[2].kill();
     nodes.nodes[2].remove_setting(LIMIT);
     nodes.nodes[2].respawn();
-    // Changes are in flight while the version rises.
+    // Keep changing instances while the cluster version rises.
     let mut round = 0;
     until("the links are open", || {
         round += 1;
@@ -156,7 +156,7 @@ fn switching_to_core_links_pushes_no_empty_list() {
 #[test]
 fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     let mut bed = Testbed::new(3, &[STABLE_LEADER, "nacre.shards=2"]);
-    // Core links open once node 2 restarts without this version limit.
+    // The per-core replication links open only once node 2 restarts without this version limit.
     bed[2].settings.push("nacre.cluster.max-version=2".to_owned());
     bed.start_three();
     let [provider, reader] = [0, 1].map(|node| {
@@ -178,7 +178,7 @@ fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     assert_eq!(status.code, Some(1));
     let alert = status.json["alerts"]["links-down"].as_str().unwrap();
     assert!(alert.ends_with(&format!("members: {}", bed[0].address())), "{alert}");
-    // The node may be unready by now, and then lists instances only for operators.
+    // Use the admin API, because the node may be unready by now and reject client queries.
     for name in (0..SERVICES).map(|number| service(number).name) {
         let path = format!("/nacos/v3/admin/ns/instance/list?serviceName={name}");
         let (_, list) = bed[1].endpoint().get(&path).expect("a list");

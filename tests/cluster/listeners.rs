@@ -1,4 +1,4 @@
-//! A node without a quorum does not notify listeners whose cached content it has never seen.
+//! Without a quorum, a node does not notify config listeners that hold content it has never seen.
 
 use nacre_client::http2::frame::{flag, kind};
 use nacre_client::raw::{RawPeer, header_block};

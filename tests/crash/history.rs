@@ -14,8 +14,7 @@ pub struct Operation {
     pub key: usize,
     pub kind: OperationKind,
     pub begin: Timestamp,
-    /// Time of the response. `None` if there was none: the operation may have taken effect at any
-    /// later time, or never.
+    /// When the response arrived. If `None`, the operation may take effect at any time, or never.
     pub end: Option<Timestamp>,
 }
 
@@ -39,8 +38,8 @@ pub enum WriteOutcome {
     Unknown,
 }
 
-/// Checks the operations on one key that held `base` before them, and returns its last value in the
-/// order of writes. Unconditional writes are ordered by their numbers.
+/// Checks that the operations on one key, whose initial value was `base`, are linearizable. Returns
+/// the key's final value. Unconditional writes are assumed to occur in the order of their numbers.
 pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, String> {
     let (positions, last) = write_order(base, operations)?;
     let mut ordered = Vec::new();
@@ -58,7 +57,7 @@ pub fn check_linearizable(base: u64, operations: &[Operation]) -> Result<u64, St
                 outcome: WriteOutcome::Done | WriteOutcome::Unknown,
                 ..
             } => {
-                // A write without a position had no effect, which is allowed if unacknowledged.
+                // A write missing from the write order had no effect, which is legal if unacked.
                 if let Some(position) = positions.get(&number) {
                     ordered.push((operation, *position, true));
                 }
@@ -129,7 +128,7 @@ fn write_order(base: u64, operations: &[Operation]) -> Result<(HashMap<u64, u64>
     Ok((positions, last))
 }
 
-/// An operation that began after another one completed must not precede it in the order of values.
+/// If one operation completed before another began, it must not come later in the write order.
 fn check_real_time_order(ordered: &mut [(&Operation, u64, bool)]) -> Result<(), String> {
     ordered.sort_by_key(|(operation, ..)| operation.begin);
     let mut ended: Vec<_> = ordered.to_vec();

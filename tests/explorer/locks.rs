@@ -24,7 +24,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const PAUSE_MS_MAX: u64 = 150;
 
-/// A committed grant, as observed by its client.
+/// A committed grant of the lock, as observed by the client that received it.
 #[derive(Debug, Clone)]
 struct Grant {
     owner: String,
@@ -36,7 +36,6 @@ struct Grant {
 
 #[derive(Default)]
 pub struct LockHistory {
-    /// The gRPC addresses that the clients use.
     pub servers: Vec<SocketAddr>,
     /// The grants of the current cluster.
     grants: Vec<Grant>,
@@ -49,7 +48,7 @@ pub struct LockHistory {
 }
 
 impl LockHistory {
-    /// Discards all grants, as a recovery or a restore may.
+    /// Discards all recorded lock grants, since a recovery or restore may lose them.
     pub fn reset(&mut self) {
         self.grants.clear();
         self.cluster += 1;

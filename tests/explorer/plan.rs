@@ -13,7 +13,7 @@ use nacre_testkit::testbed::disk::DiskFault;
 
 const MEMBERS_MIN: usize = 3;
 const MEMBERS_MAX: usize = 5;
-/// Seeds that are a multiple of this value start on the old binary and include an upgrade.
+/// A seed divisible by this number yields a plan that starts on the old binary and upgrades.
 const UPGRADE_EVERY: u64 = 5;
 /// From this seed on, plans have partial network faults, wrong clocks and unequal shard counts.
 const FIRST_PARTIAL_SEED: u64 = 1_001;
@@ -45,7 +45,7 @@ impl Plan {
         for index in 0..operations.saturating_sub(upgrades.into()) {
             generator.emit_operation(index);
         }
-        // A clock that was ahead weakens the `lastRefTime` check, so skew only half of these plans.
+        // Skew weakens the `lastRefTime` check, so half of the partial-fault plans omit it.
         if !has_partial_faults || generator.one_in(2) {
             generator.skew_clocks(size);
         }
@@ -79,13 +79,12 @@ impl PlanGenerator {
         choices[self.below(choices.len())]
     }
 
-    /// The members in random order.
     fn shuffled_members(&mut self) -> Vec<usize> {
         let mut rest = self.members.clone();
         (1..=rest.len()).rev().map(|left| rest.swap_remove(self.below(left))).collect()
     }
 
-    /// A random member, and the others in random order.
+    /// Picks a random member. Also returns the other members, shuffled.
     fn pick_member(&mut self) -> (usize, Vec<usize>) {
         let mut others = self.shuffled_members();
         (others.remove(0), others)
@@ -103,8 +102,8 @@ impl PlanGenerator {
         SleepMs(self.random.below(max_ms))
     }
 
-    /// Picks random faults for a node in `nodes`. Only `bystanders`, which the operation neither
-    /// starts nor stops, may be taken down or paused.
+    /// Picks random faults for one of `nodes`. Only the `bystanders`, the nodes that the current
+    /// operation neither starts nor stops, may be taken down or paused.
     fn pick_faults(&mut self, nodes: &[usize], bystanders: &[usize]) -> Vec<Fault> {
         let at = self.below(nodes.len());
         let (node, peer) = (nodes[at], nodes[(at + 1) % nodes.len()]);
@@ -146,8 +145,8 @@ impl PlanGenerator {
         self.push([Converge(self.members.clone())]);
     }
 
-    /// Emits `steps`, usually with a fault and up to two restarts at random positions, then heals.
-    /// Returns `true` if it added neither.
+    /// Emits `steps`, usually with a fault and up to two restarts inserted at random, and then
+    /// heals the cluster. Returns `true` if it inserted neither a fault nor a restart.
     fn emit_with_faults(&mut self, mut steps: Vec<Action>, bystanders: &[usize]) -> bool {
         let members = self.members.clone();
         let subjects: Vec<usize> =
@@ -164,7 +163,7 @@ impl PlanGenerator {
                 2..5 if !subjects.is_empty() => Victim::Node(self.pick(&subjects)),
                 _ => Victim::Node(self.pick(&members)),
             };
-            // Favour the end, because most of an operation's work happens after its last step.
+            // Favour restarts after the last step, when an operation does most of its work.
             let at = if self.one_in(2) { steps.len() } else { 1 + self.below(steps.len()) };
             let interruption = [self.random_sleep(900), Interrupt(victim, self.stop_mode())];
             steps.splice(at..at, interruption);
@@ -176,8 +175,8 @@ impl PlanGenerator {
         !has_fault && interruptions == 0
     }
 
-    /// Makes a clock jump before about half of the steps that take time. This draws its random
-    /// numbers last, so that it does not change the other actions of a seed.
+    /// Inserts a clock jump before about half of the waiting steps. It runs after the plan is
+    /// generated, so that its random draws do not change a seed's other actions.
     fn skew_clocks(&mut self, mut nodes: usize) {
         for action in std::mem::take(&mut self.actions) {
             nodes += usize::from(action == Provision);
@@ -189,7 +188,6 @@ impl PlanGenerator {
         }
     }
 
-    /// Starts all members in random order, with pauses.
     fn staggered_starts(&mut self) -> Vec<Action> {
         let order = self.shuffled_members();
         order.into_iter().flat_map(|node| [self.random_sleep(400), self.start(node)]).collect()
@@ -202,7 +200,7 @@ impl PlanGenerator {
         }
     }
 
-    /// Emits a membership command and the start of its new node, in either order.
+    /// Emits a membership command and the start of the new node, if any, in random order.
     fn change(&mut self, change: MembershipChange, start: Option<Action>, bystanders: &[usize]) {
         let via = bystanders[0];
         let mut steps = vec![Request(via, change)];
@@ -215,10 +213,10 @@ impl PlanGenerator {
     }
 }
 
-/// A name, and the function that emits the operation.
+/// The name of a cluster operation, and the function that adds its actions to the plan.
 type Operation = (&'static str, fn(&mut PlanGenerator));
 
-/// Each operation in this block begins with a healthy cluster and must end with one.
+/// Each cluster operation below starts from a healthy cluster and must leave it healthy.
 impl PlanGenerator {
     const OPERATIONS: &[Operation] = &[
         ("restart", Self::restart),
@@ -262,7 +260,7 @@ impl PlanGenerator {
         self.converge();
     }
 
-    /// Emits a rolling upgrade without faults, which the old binary does not survive.
+    /// Emits a rolling upgrade. It injects no faults, because the old binary does not survive them.
     fn upgrade(&mut self) {
         self.push([Begin("upgrade")]);
         let order = self.shuffled_members();
@@ -302,7 +300,7 @@ impl PlanGenerator {
         self.emit_with_faults(steps, &others);
     }
 
-    /// Emits an operator's mistake (restoring a single member), then the damaged-member runbook.
+    /// Emits an operator's mistake, restoring only one member, and then the steps to repair it.
     fn restore_member(&mut self) {
         let (node, others) = self.pick_member();
         let stop = self.stop(node);
@@ -316,7 +314,7 @@ impl PlanGenerator {
         let (node, others) = self.pick_member();
         let (first, second) = (self.stop(node), self.stop(node));
         self.push([first, TakeSnapshot(node), self.start(node), AwaitReady(node)]);
-        // The rollback loses acknowledged entries, which is safe only if all others have them.
+        // The rollback loses entries that this node acked, so all other nodes must have them first.
         self.push([AwaitWrites(self.members.clone()), second, AwaitWrites(others.clone())]);
         self.push([ApplySnapshot(node)]);
         let at = self.actions.len();
@@ -325,8 +323,8 @@ impl PlanGenerator {
         }
     }
 
-    /// Starts a node from a copy of a member's directory. The original stays reachable; otherwise
-    /// the clone would count as that member at a new address.
+    /// Starts a second node from a copy of a member's data directory. The original must stay
+    /// reachable, or the cluster would treat the clone as that member at a new address.
     fn clone_member(&mut self) {
         let (node, mut list) = self.pick_member();
         let (clone, stop) = (self.provision(), self.stop(node));

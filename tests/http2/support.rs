@@ -34,7 +34,7 @@ pub fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// A header block of literals without indexing.
+/// Encodes an HPACK header block in which every field is a literal without indexing.
 pub fn header_block(fields: &[(&str, &str)]) -> Vec<u8> {
     let mut block = Vec::new();
     for (name, value) in fields {
@@ -217,14 +217,13 @@ impl TestConnection {
         std::mem::take(&mut self.service.events)
     }
 
-    /// Frames sent since the last call, one line each.
+    /// Returns the frames that the server has sent since the last call, as one line of text each.
     pub fn take_frames(&mut self) -> Vec<String> {
         let out = std::mem::take(&mut self.out);
         self.decoder.format_frames(&out)
     }
 }
 
-/// Decodes HPACK as a client does, and formats frames as text.
 pub struct FrameDecoder {
     table: Table,
     atoms: Atoms,

@@ -1,4 +1,4 @@
-//! `ServiceDiscovery` resources of `nacos-controller`.
+//! Tests of the `ServiceDiscovery` custom resources that `nacos-controller` defines.
 
 use crate::kubernetes::outgoing::{exported_addresses, register};
 use crate::kubernetes::support::{

@@ -6,7 +6,6 @@ pub use nacre_testkit::wait::{WAIT, until};
 use serde_json::Value;
 use std::process::{Command, Output, Stdio};
 
-/// A request for a path below the context path.
 pub fn request(server: &Server, method: &str, path: &str) -> Request {
     http::request(server, method, &format!("/nacos{path}"))
 }
@@ -16,7 +15,6 @@ pub fn get(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Option<String
     request(server, "GET", path).query(pairs).try_send().ok()?.ok_text()
 }
 
-/// Sends a GET and returns the `data` field of a 3.x response.
 pub fn data(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Value {
     let text = get(server, path, pairs).unwrap_or_default();
     let mut value: Value = serde_json::from_str(&text).unwrap_or_default();
@@ -39,13 +37,11 @@ pub fn delete(server: &Server, path: &str, pairs: &[(&str, &str)]) {
     request(server, "DELETE", path).query(pairs).send_ok();
 }
 
-/// Publishes a config in the default namespace.
 pub fn publish(server: &Server, data_id: &str, text: &str) {
     let pairs = [("dataId", data_id), ("groupName", "G"), ("content", text)];
     post(server, "/v3/admin/cs/config", &pairs);
 }
 
-/// The content of a config in the default namespace.
 pub fn get_content(server: &Server, data_id: &str) -> Option<String> {
     get(server, "/v1/cs/configs", &[("dataId", data_id), ("group", "G")])
 }

@@ -7,8 +7,7 @@ use serde_json::json;
 use crate::sdk::driver::{Instance, Instances, SdkDriver, instance_set};
 use nacre_testkit::server::Server;
 
-/// Number of attempts in [`queries_right_after_subscribe`]. The hang that it tests for occurred in
-/// every second or third attempt.
+/// Attempts in [`queries_right_after_subscribe`], whose bug showed in one of every two or three.
 const ATTEMPTS: u32 = 8;
 /// Calls per round of [`calls_within_a_millisecond`]. Rounds repeat for up to `RETRY_PERIOD`,
 /// because concurrent tests may slow some rounds down.
@@ -16,7 +15,7 @@ const CALLS: u64 = 200;
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 const CALL_US_P50_MAX: u64 = 1_000;
 
-/// Another client finds a registered instance immediately, and no longer finds a deregistered one.
+/// A second client sees each registration and deregistration immediately.
 pub fn registers_and_is_found(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -62,7 +61,7 @@ pub fn registers_a_batch_and_replaces_it(sdk: &str) {
     consumer.query_until("orders", &second);
 }
 
-/// A listener gets the new list when an instance is added, changed or removed, even the last.
+/// A listener gets the new list when any instance, even the only one, is added, changed or removed.
 pub fn is_notified_of_add_change_and_removal(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -83,8 +82,8 @@ pub fn is_notified_of_add_change_and_removal(sdk: &str) {
     consumer.wait_push("orders", &Instances::new());
 }
 
-/// A call right after a subscription gets a response. The Python binding of the Rust SDK usually
-/// hangs when a push arrives during the call, so there are several attempts.
+/// A call right after a subscription gets a response. It is tried several times, because the Python
+/// binding of the Rust SDK often, but not always, hangs when a push arrives during a call.
 pub fn queries_right_after_subscribe(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
@@ -135,14 +134,13 @@ pub fn is_removed_on_disconnect(sdk: &str) {
     consumer.wait_push("orders", &Instances::new());
 }
 
-/// After a server crash and restart, the SDK restores its registrations and subscriptions.
 pub fn reregisters_after_restart(sdk: &str) {
     check_state_restored_after_crash(sdk, |_| ());
 }
 
 /// Like [`reregisters_after_restart`], but the server stays down until the SDK detects the outage.
-/// Python 2.0.11 treats error 301 (unknown connection) in a HealthCheck response as success. It
-/// thus misses a restart between two checks, 5 s apart, until the application's next call.
+/// Python SDK 2.0.11 needs this: it treats error 301 (unknown connection) in a health check as
+/// success, so it misses a restart between two checks (5 s apart) until the next application call.
 pub fn reregisters_after_a_detected_outage(sdk: &str) {
     check_state_restored_after_crash(sdk, SdkDriver::wait_for_outage);
 }
@@ -171,9 +169,9 @@ fn check_state_restored_after_crash(sdk: &str, while_down: fn(&mut SdkDriver)) {
     survivor.wait_push("orders", &instance_set(&[&single, &newcomer]));
 }
 
-/// The median call is fast. The Rust SDK writes headers and body separately with Nagle's algorithm
-/// on, so each call takes 40 ms unless the server sends an immediate ACK. The best round counts,
-/// because delayed ACKs slow down every round, but concurrent tests only some.
+/// The median call takes under 1 ms. The Rust SDK writes headers and body separately with Nagle's
+/// algorithm on, so each call takes 40 ms unless the server ACKs immediately. Only the best round
+/// counts: delayed ACKs would slow every round, whereas concurrent tests slow only some.
 pub fn calls_within_a_millisecond(sdk: &str) {
     let server = Server::start();
     let mut caller = SdkDriver::connect(sdk, &server);

@@ -116,7 +116,7 @@ fn is_identifier_char(char: char) -> bool {
     char.is_alphanumeric() || char == '_'
 }
 
-/// All paths in a file that begin with `crate` or `super`, as paths from the crate's root.
+/// Returns every `crate::` or `super::` path in a file, resolved from the crate's root.
 fn crate_paths(module: &ModulePath, text: &str) -> Vec<ModulePath> {
     let is_code = |line: &&str| !line.trim_start().starts_with("//");
     let code = text.lines().filter(is_code).collect::<Vec<_>>().join("\n");

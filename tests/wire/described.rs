@@ -5,7 +5,7 @@ use nacre_testkit::http::{Response, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::Value;
 
-/// A parameter or a form field; both may be sent in the query.
+/// A query parameter or form field of an API route. The server accepts both in the query string.
 struct Parameter {
     name: String,
     value: &'static str,
@@ -57,7 +57,6 @@ fn query_and_form_parameters(operation: &Value) -> Vec<Parameter> {
     all
 }
 
-/// Whether the operation requires a header or a file, which this test does not send.
 fn requires_header_or_file(operation: &Value) -> bool {
     let mut parameters = operation["parameters"].as_array().into_iter().flatten();
     let multipart = &operation["requestBody"]["content"]["multipart/form-data"];

@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{ChildStdout, Command, Stdio};
 
-/// A running `nacre events --json`.
 struct EventReader {
     child: Process,
     lines: Lines<BufReader<ChildStdout>>,
@@ -105,7 +104,7 @@ fn events_command_reports_bad_arguments_and_the_stream_limit() {
     run_tool(&data, &["events", "--after", "dance"]).assert_exit(1, "invalid resume token");
     let mut readers: Vec<_> = (0..4).map(|_| EventReader::start(&server, &[])).collect();
     until("four readers are connected", || {
-        // This command may take the fourth stream slot from a reader, so restart rejected readers.
+        // This command can take a reader's stream slot, so restart any reader that was rejected.
         let output = run_tool(&data, &["events", "--after", "dance"]);
         for reader in &mut readers {
             if reader.child.try_wait().expect("its state").is_some() {

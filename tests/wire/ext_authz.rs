@@ -21,7 +21,7 @@ const UNAVAILABLE: &str = "The policy service is unavailable, please try again l
 /// The requests that the policy server received: context extensions and the client's address.
 type CheckLog = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
 
-/// Allows all users to read names that start with `open`, and the user `boss` to do anything.
+/// Starts a policy server: anyone may read names starting with `open`, and `boss` may do anything.
 fn start_policy_server(port: u16) -> (GrpcServer, CheckLog) {
     let checks = CheckLog::default();
     let log = checks.clone();
@@ -173,7 +173,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
         let failing = GrpcServer::on_port(port, |_, _| Reply::Status(13));
         assert_eq!(list("shop").status, status);
         drop(failing);
-        // The service recovers; nacre needs no restart.
+        // Authorization resumes when the policy service recovers, without a restart of nacre.
         let (_policy, _) = start_policy_server(port);
         until("the service decides again", || list("shop").status == 403);
         until_metric(&server, "nacre_policy_questions_total{outcome=\"refused\"}", 1.0);

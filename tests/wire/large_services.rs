@@ -85,7 +85,7 @@ fn a_subscriber_that_never_reads_is_disconnected() {
     publisher.health_check().unwrap();
 }
 
-/// If counted per connection, the responses would exceed a core's send backlog limit (512 MiB).
+/// Counting the shared response once per reader would exceed a core's send backlog limit (512 MiB).
 #[test]
 fn config_shared_by_slow_readers_counts_once_in_the_send_backlog() {
     const READERS: usize = 160;
@@ -110,7 +110,7 @@ fn config_shared_by_slow_readers_counts_once_in_the_send_backlog() {
     }
 }
 
-/// The listeners never query, so the push window reopens only when their reserved bytes expire.
+/// The listeners never fetch the config, so the push budget reserved for them must time out.
 #[test]
 fn notifications_of_a_large_config_are_paced_and_reach_every_listener() {
     let server = single_shard_server(&[]);

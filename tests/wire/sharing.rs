@@ -79,9 +79,9 @@ fn query_string(name: &str) -> String {
     )
 }
 
-/// Namespace `base` exports `lent`, but not `kept`, to `dev`. The string `NAME-marker` is each
-/// one's config content and instance metadata, and the name of a sibling config and service. No
-/// request contains a marker, so a marker in a response shows that the data was exposed.
+/// Namespace `base` exports the config and service `lent`, but not `kept`, to `dev`. Their content,
+/// metadata and the names of sibling items contain `lent-marker` or `kept-marker`. No request
+/// contains these markers, so one in a response proves that the data was exposed.
 struct SharingFixture {
     auth: AuthServer,
     provider: Client,
@@ -112,7 +112,7 @@ impl SharingFixture {
         Self { token: auth.create_user("dev", "dev:*:*", "rw"), auth, provider, consumer }
     }
 
-    /// The read routes that return the marker of `name` to the user of `dev`.
+    /// Returns the read routes that reveal the data of `name` to the user of namespace `dev`.
     fn routes_that_expose(&self, name: &str) -> BTreeSet<String> {
         let rows = routes_with_ai().into_iter().filter(|row| methods(row.verb).contains(&"GET"));
         let consul =

@@ -1,6 +1,5 @@
 //! Requests all 329 Nacos routes (`http-api.md` 14) and checks that each is served, disabled or
-//! protected as specified. The list, `section_14.txt`, was written from the specification, not from
-//! the server's routes.
+//! protected as specified. Their list, `section_14.txt`, comes from the spec, not from the server.
 
 use crate::wire::auth::AuthServer;
 use nacre_testkit::http::Response;
@@ -8,9 +7,9 @@ use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
 use std::collections::BTreeMap;
 
-/// One path, method and variant from `section_14.txt`.
+/// One Nacos route (method, path and distinguishing query) from the list in `section_14.txt`.
 struct SpecRoute {
-    /// `ANY` is sent as GET and as POST.
+    /// The HTTP method. A route with the method `ANY` is tested with both GET and POST.
     method: &'static str,
     path: &'static str,
     query: &'static str,
@@ -78,7 +77,7 @@ fn every_nacos_route_has_a_handler() {
             *statuses.entry(response.status).or_default() += 1;
         }
     }
-    // Only the AI registry and the member lookup are disabled.
+    // Few routes may return 501: only the AI registry and the member lookup are disabled.
     assert!(statuses[&200] > 150 && statuses[&501] < 30, "{statuses:?}");
 }
 

@@ -6,17 +6,17 @@ use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{Atoms, Head, Table, decode};
 use std::hint::black_box;
 
-/// Budget for the first block, which adds six table entries whose strings are already interned.
+/// Time budget for the first header block, which adds six table entries of interned strings.
 const FIRST_BLOCK_NS: u64 = 900;
 
-/// Budget for the block of each later request: eight table lookups.
+/// Time budget for decoding the header block of each request after the first: eight table lookups.
 const LATER_BLOCK_NS: u64 = 120;
 
 /// Size limits of a request's header list and of a core's interned header strings.
 const HEADER_LIST_BYTES: usize = 16_384;
 const ATOM_BYTES: usize = 1 << 20;
 
-/// Fields that a client sends only once as literals.
+/// Header fields that a client sends as literals in its first request, and by index afterwards.
 const LITERALS: [(&str, &str); 6] = [
     (":authority", "127.0.0.1:9848"),
     (":path", "/Request/request"),

@@ -5,13 +5,13 @@ use nacre_proto::payload::{PayloadView, encode_head};
 use nacre_proto::request::{Kind, Request};
 use std::hint::black_box;
 
-/// Budget for decoding a HealthCheck envelope with `PayloadView`.
+/// Time budget for decoding a HealthCheck envelope with `PayloadView`.
 const ENVELOPE_NS: u64 = 100;
 
-/// Budget for parsing a query with five JSON fields, all borrowed.
+/// Time budget for parsing a query with five JSON fields, all borrowed.
 const QUERY_NS: u64 = 500;
 
-/// Budget for parsing a registration with two metadata entries.
+/// Time budget for parsing a registration with two metadata entries.
 const REGISTER_NS: u64 = 1_200;
 
 const QUERY: &str = r#"{"headers":{},"namespace":"public","serviceName":"orders-0000017",

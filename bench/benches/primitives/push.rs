@@ -6,10 +6,10 @@ use nacre_shards::home::push::trace::{EventData, Trace, TraceEvent};
 use nacre_shards::response;
 use std::hint::black_box;
 
-/// Budget for writing an id and two short chunks around the shared list; no copy, no allocation.
+/// Time budget for a push: an id and two short chunks around the shared list, which is not copied.
 const PUSH_NS: u64 = 60;
 
-/// Budget for tracing one push or acknowledgement: a sequential write of 40 bytes.
+/// Time budget for tracing one push or acknowledgement, which is a sequential write of 40 bytes.
 const TRACE_NS: u64 = 15;
 
 /// Number of topics, large enough to use every ring buffer of the trace.

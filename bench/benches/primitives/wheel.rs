@@ -4,7 +4,7 @@ use nacre_bench::gauge::BenchRunner;
 use nacre_shards::wheel::{BUCKET_MS, Timer, Wheel};
 use std::hint::black_box;
 
-/// Budget for inserting and expiring a timer. A million 5 s keep-alives need 200,000 timers/s.
+/// Time budget to insert and expire a timer. A million 5 s keep-alives need 200,000 timers/s.
 const TIMER_NS: u64 = 40;
 
 const PENDING_TIMERS: u64 = 100_000;

@@ -23,11 +23,11 @@ use subscribers::{Broadcast, STALL_TIMEOUT, Subscribers};
 
 const WARMUP_CHANGES: u64 = 3;
 
-/// Maximum number of acknowledgements between two reads of the sockets. A thousand at once would
-/// make every later push appear ten milliseconds late.
+/// Maximum acknowledgements sent between two socket reads. Sending a thousand at once would delay
+/// the next read, and so add ten milliseconds to the measured latency of later pushes.
 const ACKS_PER_ITERATION: usize = 8;
 
-/// Instances and subscribers per bystander service.
+/// Number of instances, and of subscribers, of each service that is unrelated to the broadcast.
 const PER_SERVICE: usize = 10;
 
 const TAG_REGISTER: u32 = 1;
@@ -42,7 +42,7 @@ pub struct Plan {
     /// Number of clients of unrelated services.
     pub bystanders: usize,
     pub bystander_interval: Duration,
-    /// Time before the first broadcast, in which bystanders are measured alone.
+    /// How long the clients of unrelated services are measured before the first broadcast.
     pub quiet: Duration,
     pub run: String,
 }
@@ -104,11 +104,11 @@ fn run_on_native_driver(
     after.report_server_usage(&before, Some(("push", clients.audience.pushes_measured)), report);
     after.report_generator_cpu(&before, report);
     clients.report_results(quiet, drive, report)?;
-    // The publisher's disconnect changes the list, so all threads must have reported.
+    // Wait until all threads have reported, because the publisher's disconnect changes the list.
     clients.barrier(drive)
 }
 
-/// Reports the bystanders' push latencies, without (`quiet`) and with (`loaded`) the main load.
+/// Reports the push latencies of unrelated clients, before (`quiet`) and during (`loaded`) load.
 pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Report) {
     report.series("beside_quiet", "bystanders, before", quiet);
     report.series("beside", "bystanders, meanwhile", loaded);
@@ -121,13 +121,13 @@ pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Re
     }
 }
 
-/// All clients, numbered in this order: bystanders, subscribers of the one service, the publisher.
+/// All clients, in index order: those of unrelated services, the subscribers, and the publisher.
 struct FanoutClients<'a> {
     plan: &'a Plan,
     team: &'a ThreadGroup,
     bystanders: Option<ClientGroup>,
     audience: Subscribers,
-    /// Latencies of the bystanders' changes during broadcasts.
+    /// Push latencies of the unrelated services' changes during broadcasts.
     loaded: Series,
 }
 
@@ -255,7 +255,7 @@ impl<'a> FanoutClients<'a> {
         while !drive.is_flushed() && self.audience.remaining() == 0 && !drive.is_interrupted() {
             self.run_once(drive.now_ns(), drive)?;
         }
-        // Record the ack latency only in single-threaded runs: other threads' acks are not visible.
+        // Only single-threaded runs record the ack latency: a thread cannot see the others' acks.
         if self.team.size() == 1 {
             self.audience.record_ack_latency(drive.now_ns());
         }
@@ -268,14 +268,14 @@ impl<'a> FanoutClients<'a> {
         Ok(())
     }
 
-    /// Swaps the bystanders' latency series, so that samples during a broadcast go to `loaded`.
+    /// Switches the latency samples of unrelated services' clients to or from the `loaded` series.
     fn swap_bystander_series(&mut self) {
         if let Some(group) = &mut self.bystanders {
             std::mem::swap(&mut group.change_each, &mut self.loaded);
         }
     }
 
-    /// Measures the bystanders alone, without broadcasts.
+    /// Measures the latency of unrelated services' clients while no broadcast is running.
     fn measure_baseline(&mut self, drive: &mut EventLoop) -> io::Result<Series> {
         if let Some(group) = &mut self.bystanders {
             group.start_measurement(self.plan.quiet, drive);
@@ -334,7 +334,7 @@ impl<'a> FanoutClients<'a> {
     }
 }
 
-/// Passes each event to the bystanders or to the subscribers.
+/// Routes each event to the clients of unrelated services or to the broadcast's subscribers.
 struct EventRouter<'a> {
     base: u32,
     bystanders: &'a mut ClientGroup,

@@ -18,7 +18,6 @@ pub struct Plan {
     pub hold: Duration,
 }
 
-/// Acknowledges and counts the server's requests to idle clients.
 #[derive(Debug, Default)]
 struct IdleClients {
     pushes: u64,

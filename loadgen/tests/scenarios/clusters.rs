@@ -16,7 +16,7 @@ fn start_cluster() -> ([MockRegistry; 3], Target) {
     (nodes, Target { other_nodes, threads: 2, ..Target::new("cluster", first.addr) })
 }
 
-/// Runs `node-loss`, and calls `disturb` once all clients have finished their setup.
+/// Runs the `node-loss` scenario, and calls `disturb` once all clients have finished their setup.
 fn run_node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
     let name = format!("nacre-node-loss-{}-{}", std::process::id(), target.address.port());
     let ready = std::env::temp_dir().join(name);

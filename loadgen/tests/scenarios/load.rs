@@ -7,7 +7,6 @@ use nacre_loadgen::scenario::unary::{self, Plan, Request};
 use nacre_loadgen::scenario::{Target, fanout, fleet, idle};
 use std::time::{Duration, Instant};
 
-/// Waits for a condition, for at most a minute.
 pub fn wait_for(what: &str, condition: impl Fn() -> bool) {
     let started = Instant::now();
     while !condition() {
@@ -34,7 +33,7 @@ pub fn probed_target(registry: &MockRegistry) -> Target {
     Target::new("registry", registry.addr).with_probe(ProcessProbe::current_process())
 }
 
-/// Runs the plan, retrying if no response was measured: a busy machine may stall for a whole run.
+/// Runs the plan, and retries if it measured no response because a busy machine stalled throughout.
 fn run(plan: &Plan, registry: &MockRegistry) -> Report {
     for _ in 0..5 {
         let report = unary::run(plan, &probed_target(registry)).unwrap();

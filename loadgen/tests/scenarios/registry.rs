@@ -32,11 +32,11 @@ pub enum RegistryFault {
     LostPush,
     /// Every tenth push has an older revision than the one before.
     StalePush,
-    /// HealthCheck gets a response of another type.
+    /// A HealthCheck request gets a response of the wrong type.
     WrongType,
     /// Every tenth push is sent twice.
     DuplicatePush,
-    /// Every tenth push of a complete list lacks its first host, under a new revision.
+    /// Every tenth push of a full instance list omits the first host, but has a new revision.
     MissingHost,
     /// Every tenth change of a config is not notified.
     LostNotification,
@@ -95,7 +95,6 @@ impl MockRegistry {
         Self::spawn_listener(Arc::new(Mutex::new(State { negotiates, ..State::default() })))
     }
 
-    /// Adds a cluster node: another listener that serves the same state.
     pub fn add_node(&self) -> Self {
         Self::spawn_listener(self.state.clone())
     }

@@ -24,7 +24,6 @@ requests! {
         connection_id: Option<String>,
     }
 
-    /// A subscribed service changed.
     NotifySubscriberRequest in "naming" {
         #[serde(skip_serializing_if = "Option::is_none")]
         namespace: Option<String>,

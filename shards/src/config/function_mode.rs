@@ -42,7 +42,6 @@ impl FunctionMode {
         }
     }
 
-    /// Whether this mode serves every module that `other` serves.
     pub const fn includes(self, other: Self) -> bool {
         self.bits() & other.bits() == other.bits()
     }
@@ -56,7 +55,7 @@ impl FunctionMode {
         }
     }
 
-    /// One bit for each served [`Module`], as members report it to each other.
+    /// Encodes the mode as members exchange it: one bit for each served [`Module`].
     pub const fn bits(self) -> u8 {
         match self {
             Self::All => Module::Naming as u8 | Module::Config as u8,
@@ -65,7 +64,7 @@ impl FunctionMode {
         }
     }
 
-    /// The inverse of [`FunctionMode::bits`]. Unknown bits from a newer release map to `All`.
+    /// Decodes the result of [`FunctionMode::bits`]. Unknown bits of a newer release mean `All`.
     pub fn from_bits(bits: u8) -> Self {
         [Self::Naming, Self::Config]
             .into_iter()

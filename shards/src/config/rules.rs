@@ -2,20 +2,20 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 
-/// Effective settings of the config module. `Default` has the defaults of Nacos.
+/// Effective settings of the config module. `Default` returns the defaults of Nacos.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ConfigSettings {
-    /// `nacos.core.param.check.enabled`.
+    /// Whether request parameters are validated (`nacos.core.param.check.enabled`).
     pub param_check: bool,
-    /// `maxContent`: maximal length of a content in UTF-16 units.
+    /// `maxContent`: maximum length of a config's content, in UTF-16 units.
     pub content_units_max: usize,
-    /// `nacos.config.gray.version.max.count`: maximal number of gray variants of one config.
+    /// `nacos.config.gray.version.max.count`: maximum number of gray releases of one config.
     pub grays_max: u32,
-    /// `nacos.config.retention.days`: days to keep history.
+    /// `nacos.config.retention.days`: how many days config history is kept.
     pub retention_days: u32,
     /// `nacre.config.history.max-entries`: maximal history rows of one config.
     pub history_entries_max: u32,
-    /// `nacre.config.history.max-bytes`: maximal size of all history.
+    /// `nacre.config.history.max-bytes`: maximum total size of all config history.
     pub history_bytes_max: u64,
     /// The default quotas (`defaultClusterQuota`, `defaultTenantQuota`, `defaultMaxSize`) if
     /// `isCapacityLimitCheck` is on. With `None`, usage is counted but not limited.
@@ -62,8 +62,8 @@ impl ConfigSettings {
     }
 }
 
-/// The config limits of the node that proposes a command. They travel with the command, because
-/// settings may differ between nodes but a command must have the same result on each.
+/// The config limits of the node that proposes a command. They are included in the command, because
+/// settings may differ between nodes but the command must have the same result on each.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
     pub grays_max: u32,
@@ -74,7 +74,7 @@ pub struct Limits {
     pub quotas: Option<DefaultQuotas>,
 }
 
-/// The default capacity limits, for namespaces and groups without their own quota (`config.md` 12).
+/// Default capacity limits for namespaces and groups that have no quota set (`config.md` 12).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DefaultQuotas {
     pub cluster: u32,

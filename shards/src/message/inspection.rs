@@ -1,4 +1,4 @@
-//! Inspection queries from operator tools and the HTTP API, and their responses.
+//! Read-only queries that operator tools and the HTTP API send to a shard, and their responses.
 
 pub mod clients;
 pub mod health;
@@ -18,7 +18,7 @@ pub enum Inspection {
     Service {
         service: ServiceKey,
     },
-    /// Services owned by this core, starting at this slot.
+    /// A page of the services owned by this core, starting at the table slot `from`.
     Services {
         from: u32,
         filter: RowFilter,
@@ -28,12 +28,11 @@ pub enum Inspection {
         from: (u32, u32),
         filter: InstanceFilter,
     },
-    /// Clients connected to this core, starting at this slot.
+    /// A page of the clients connected to this core, starting at the connection slot `from`.
     Clients {
         from: u32,
         filter: RowFilter,
     },
-    /// For each service, the number of subscribers connected to this core.
     SubscriberCounts {
         services: Vec<ServiceKey>,
     },
@@ -46,58 +45,56 @@ pub enum Inspection {
         topic: Topic,
         from: u32,
     },
-    /// This core's long poll counts since each recent change of a config.
+    /// Requests this core's long poll delivery counts for each recent change of a config.
     PollReceipts {
         config: ConfigKey,
     },
-    /// This core's connections with their setup data from slot `from` on, or the one with `id`.
+    /// A page of this core's connections, with their setup data; only one if `id` is given.
     Connections {
         id: Option<Box<str>>,
         from: u32,
     },
-    /// The health sources of these instances of a service that this core owns. `from`: the
-    /// publisher to start at.
+    /// What determines the health of these instances, starting at the service's publisher `from`.
     Health {
         service: ServiceKey,
         addresses: Vec<InstanceAddr>,
         from: u32,
     },
-    /// The ids of these connections, in the same order. Empty where a connection is gone.
+    /// Requests the ids of these connections, in order. A closed connection gets an empty id.
     Ids {
         conns: Vec<ConnKey>,
     },
-    /// Services published by a connection of this core, starting at this position.
+    /// A page of the services in which a connection of this core has registered instances.
     Published {
         conn: ConnKey,
         from: u32,
     },
-    /// A connection's subscriptions, starting at record `from`, or at the first if `None`.
+    /// A page of a connection's subscriptions. `from` is `None` for the first page.
     Subscribed {
         conn: ConnKey,
         from: Option<u32>,
     },
-    /// The configs a connection listens to, starting at record `from`, or at the first if `None`.
+    /// A page of the configs that a connection listens to. `from` is `None` for the first page.
     Listened {
         conn: ConnKey,
         from: Option<u32>,
     },
-    /// The instances that a connection publishes for these services, which this core owns.
+    /// The instances that a connection has registered in the given services of this owner core.
     Publications {
         conn: ConnKey,
         services: Vec<ServiceKey>,
         at: clients::Cursor,
     },
-    /// The publishers of a service that this core owns.
     Publishers {
         service: ServiceKey,
         at: clients::Cursor,
     },
-    /// Publications and polls of this core's connectionless clients, optionally of one address.
+    /// Lists what this core's HTTP clients publish and poll, optionally for one client address.
     Addresses {
         address: Option<clients::Address>,
         at: clients::Cursor,
     },
-    /// Subscribers on this core: its connections, then pollers of services it owns.
+    /// Lists this core's subscribers: first its connections, then HTTP pollers of its services.
     SubscriberRows {
         filter: clients::ServiceFilter,
         at: clients::Cursor,
@@ -108,27 +105,25 @@ pub enum Inspection {
         filter: clients::ServiceFilter,
         at: clients::Cursor,
     },
-    /// Changes of services owned by this core. The reply is deferred until there are some, for at
-    /// most [`crate::limits::JOURNAL_HOLD_MS`].
+    /// Requests this core's service changes, waiting up to [`crate::limits::JOURNAL_HOLD_MS`].
     Events(EventsRequest),
-    /// Cancels the [`Inspection::Events`] with the same waiter.
+    /// Cancels the pending [`Inspection::Events`] request that has the same `Waiter`.
     CancelEvents,
-    /// Waits until this core's service names change after change number `after`, for at most
-    /// [`crate::limits::LIST_HOLD_MS`]. With `None`, returns the current number.
+    /// Waits up to [`crate::limits::LIST_HOLD_MS`] for this core's set of service names to change
+    /// after change number `after`. If `after` is `None`, returns the current number immediately.
     ListChange {
         after: Option<u64>,
     },
-    /// Cancels the [`Inspection::ListChange`] with the same waiter.
+    /// Cancels the pending [`Inspection::ListChange`] request that has the same `Waiter`.
     CancelListChange,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct RowFilter {
     pub namespace: Option<String>,
-    /// Only rows whose name contains this text. For a client, its id, address and application are
-    /// searched, ignoring case.
+    /// A substring of the row's name or, ignoring case, of a client's id, address or application.
     pub text: String,
-    /// Only congested clients, to which nothing is pushed.
+    /// Selects only congested clients, whose pushes are suspended.
     pub congested: bool,
     /// Only services with an unhealthy instance, no enabled one, or subscribers but no instances.
     pub degraded: bool,
@@ -145,11 +140,10 @@ impl RowFilter {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct InstanceFilter {
     pub namespace: Option<String>,
-    /// The service name without group; matches in every group.
+    /// Selects the services with this name, in any group.
     pub service: Option<String>,
 }
 
-/// The service or config that clients subscribe to.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Topic {
     Service(ServiceKey),
@@ -165,7 +159,7 @@ pub enum InspectionReply {
         rows: Vec<ServiceRow>,
         next: Option<u32>,
     },
-    /// Instances by service. A service with many is split over several responses.
+    /// A page of instances, grouped by service. A large service may span several pages.
     Instances {
         rows: Vec<(ServiceKey, Vec<Host>)>,
         next: Option<(u32, u32)>,
@@ -186,7 +180,7 @@ pub enum InspectionReply {
     },
     /// Connection ids in query order, each with the time of its last activity in Unix ms.
     Ids(Vec<(String, u64)>),
-    /// Health sources, each with the index of its instance in the query.
+    /// What determines each instance's health, with the instance's index in the query.
     Health {
         found: Vec<(usize, health::HealthSource)>,
         next: Option<u32>,
@@ -195,7 +189,7 @@ pub enum InspectionReply {
         services: Vec<ServiceKey>,
         next: Option<u32>,
     },
-    /// Configs, each with the MD5 of the client's copy.
+    /// The configs that a client listens to, each with the MD5 of the client's copy.
     Listened {
         rows: Vec<(ConfigKey, Option<Md5>)>,
         next: Option<u32>,
@@ -231,11 +225,11 @@ pub struct ServiceRow {
     pub publishers: u32,
     pub revision: u64,
     pub persistent: bool,
-    /// Whether service lists include it: it has or had a publisher, or was created explicitly.
+    /// Whether the service is listed: it has or had a publisher, or was created explicitly.
     pub listed: bool,
     /// True if any core of this node has subscribers of the service.
     pub watched: bool,
-    /// The number of connectionless clients that poll the service on this node.
+    /// The number of HTTP clients that poll the service on this node.
     pub pollers: u32,
     pub protect_threshold: f32,
 }
@@ -244,7 +238,7 @@ pub struct ServiceRow {
 pub struct ClientRow {
     pub id: String,
     pub ip: String,
-    /// `version`, `app`, `module` and `tenant` are empty before the setup.
+    /// The client's version. Like `app`, `module` and `tenant`, it is empty until connection setup.
     pub version: Box<str>,
     pub app: Box<str>,
     pub module: &'static str,
@@ -253,21 +247,21 @@ pub struct ClientRow {
     pub subscribes: u32,
     pub listens: u32,
     pub idle_ms: u64,
-    /// True if the client's unread output exceeds the limit, so that nothing is pushed.
+    /// True if the client's unread output exceeds the limit, which suspends pushes to it.
     pub congested: bool,
 }
 
 /// The subscribers of a topic on one home core, with their recent pushes.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct TopicTrace {
-    /// Revision of the latest state known here. 0 if there is none, and for configs.
+    /// The latest service revision on this core; 0 if there is none, or the topic is a config.
     pub revision: u64,
     pub subscribers: Vec<SubscriberTrace>,
     /// The number of long polls waiting for the config. Long polls are not traced.
     pub polls: usize,
     pub next: Option<u32>,
-    /// Pushes to clients that have disconnected, each with the timestamp part of its connection ID.
-    /// Set only in the first response.
+    /// Pushes to clients that have since disconnected, each with the timestamp from the client's
+    /// connection ID. Only the first page of the response has them.
     pub disconnected: Vec<(u64, PushTrace)>,
     /// Number of events overwritten in the ring buffer that this topic shares with others.
     pub overwritten: u64,
@@ -278,27 +272,27 @@ pub struct SubscriberTrace {
     pub id: String,
     pub ip: String,
     pub app: Box<str>,
-    /// The last revision sent in a response or push. 0 if there is none, and for configs.
+    /// The last service revision sent to the client; 0 if none was, or the topic is a config.
     pub revision: u64,
-    /// Listeners only: the MD5 of the client's copy.
+    /// The MD5 of the client's copy of the config. Set only for config listeners.
     pub md5: Option<Md5>,
-    /// Listeners only: the MD5 of the variant that the client's address, tag and labels select.
+    /// For config listeners: the MD5 of the formal or gray content that this client should have.
     pub served: Option<Md5>,
     pub stage: PushStage,
     /// Whether a newer state is held back until the current push is acknowledged.
     pub held: bool,
-    /// Whether the connection is congested, so that nothing is pushed to it.
+    /// Whether pushes are suspended because the client has too much unread output.
     pub congested: bool,
     /// The latest pushes, oldest first.
     pub pushes: Vec<PushTrace>,
 }
 
-/// Delivery counts of one config change, for the long polls of one address and tag on one core.
+/// Delivery counts of one config change to the long polls with one client IP and tag on one core.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PollReceipt {
     pub ip: Box<str>,
     pub tag: Box<str>,
-    /// Identifies the config variant that these clients are served; equal on all nodes.
+    /// Identifies the formal or gray config version served to these clients; equal on all nodes.
     pub version: u64,
     /// The time at which the core learned of the change, in Unix ms.
     pub changed_ms: u64,
@@ -306,7 +300,7 @@ pub struct PollReceipt {
     pub notified: u32,
     /// Number of clients that have polled again with the new content.
     pub returned: u32,
-    /// Number of waiting polls that have the current content. Zero, except for the latest change.
+    /// Number of waiting polls that have the current content. Set only for the latest change.
     pub held: u32,
     pub has_outdated_poll: bool,
 }
@@ -315,7 +309,7 @@ pub struct PollReceipt {
 pub enum PushStage {
     /// The subscribe request is waiting for the owner core's response.
     Requested,
-    /// Nothing was pushed yet; the client has the state from the response.
+    /// Nothing has been pushed yet; the client has the state from its subscribe response.
     Responded,
     /// The last push was acknowledged, or its acknowledgement is no longer awaited.
     Settled,
@@ -323,15 +317,15 @@ pub enum PushStage {
     Waiting { until_ms: u64 },
     /// A push failed or is delayed. It is sent at this time, Unix ms.
     Scheduled { at_ms: u64 },
-    /// The user has lost the read permission.
+    /// Pushes are withheld because the user has lost the read permission.
     Withheld,
 }
 
-/// One push, or the response to a subscribe request.
+/// The trace record of one push, or of the response to a subscribe request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PushTrace {
     pub unix_ms: u64,
-    /// 0 for messages without a revision.
+    /// The revision that was pushed, or 0 if the message has none.
     pub revision: u64,
     pub outcome: PushOutcome,
     /// Milliseconds from the push to the outcome.

@@ -1,5 +1,4 @@
-//! Counts the changes of services by namespace, so that any core can validate a cached list of a
-//! whole namespace without a query.
+//! Counts service changes per namespace, so that any core can validate cached lists locally.
 
 use crate::key::slot_of;
 use std::sync::atomic::{AtomicU64, Ordering};

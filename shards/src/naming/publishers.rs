@@ -9,19 +9,17 @@ use std::collections::HashMap;
 /// Up to this many publishers, lookups use a linear search instead of an index.
 const LINEAR_SEARCH_MAX: usize = 16;
 
-/// The publications of one service by client, in the order of first registration. A change
-/// costs the same with ten publishers and with ten thousand.
+/// One service's publications by client, in first-registration order. Updates cost amortized O(1).
 #[derive(Debug, Default)]
 pub struct Publishers {
     entries: Vec<Entry>,
     live_count: u32,
-    /// The number of publications with [`Flags::RETAINED`].
     retained_count: u32,
     /// The position of each client's entry; only built beyond [`LINEAR_SEARCH_MAX`] publishers.
     index: Option<Box<Index>>,
 }
 
-/// Maps clients to entry positions. Boxed in [`Publishers`], because most services need none.
+/// Maps clients to entry positions. Boxed in [`Publishers`], because most services need no index.
 #[derive(Debug)]
 struct Index(HashMap<ClientKey, u32, RandomState>);
 
@@ -40,7 +38,7 @@ const _: () = assert!(size_of::<Entry>() <= 24);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PutOutcome {
     Inserted,
-    /// The publication replaced one with this many instances.
+    /// The new publication replaced an earlier one, which had this many instances.
     Replaced(usize),
     Unchanged,
 }
@@ -64,13 +62,13 @@ impl Publishers {
             .filter_map(|entry| Some((entry.client, entry.version, entry.publication.as_deref()?)))
     }
 
-    /// All instances that are not hidden, in order.
+    /// Iterates over the visible instances of all publications, in registration order.
     pub fn hosts(&self) -> impl Iterator<Item = &Host> {
         let publications = self.entries.iter().filter_map(|entry| entry.publication.as_deref());
         publications.flat_map(Publication::visible_hosts)
     }
 
-    /// Iterates over the publications from position `at` on. A withdrawal invalidates positions.
+    /// Iterates over the publications from position `at`. Removing one invalidates all positions.
     pub fn iter_from(&self, at: u32) -> impl Iterator<Item = (u32, ClientKey, &Publication)> {
         let entries = (at..).zip(self.entries.get(at as usize..).unwrap_or_default());
         entries.filter_map(|(at, entry)| Some((at, entry.client, entry.publication.as_deref()?)))
@@ -90,7 +88,7 @@ impl Publishers {
         Some((entry.version, entry.publication.as_deref()?))
     }
 
-    /// Sets the version of a client's publication. Returns the previous one.
+    /// Sets the version of a client's publication, and returns the previous version.
     pub fn set_version(&mut self, client: ClientKey, version: u32) -> u32 {
         let Some(at) = self.find(client) else { return 0 };
         let before = std::mem::replace(&mut self.entries[at].version, version);
@@ -134,8 +132,7 @@ impl Publishers {
         }
         let at = self.entries.len() as u32;
         if self.entries.len() == self.entries.capacity() {
-            // Grow by a quarter instead of doubling: otherwise each of a million services with ten
-            // publishers would carry six spare entries.
+            // Grow by 25 %: doubling would waste six entries per service with ten publishers.
             self.entries.reserve_exact((self.entries.len() / 4).max(2));
         }
         self.entries.push(Entry { client, version: 0, publication: Some(publication) });
@@ -150,7 +147,7 @@ impl Publishers {
         PutOutcome::Inserted
     }
 
-    /// Removes a client's publication. Returns its number of instances; `None` if it had none.
+    /// Removes a client's publication, and returns how many instances it had; `None` if absent.
     pub fn withdraw(&mut self, client: ClientKey, hasher: &RandomState) -> Option<usize> {
         let at = self.find(client)?;
         let before = self.entries[at].publication.take();

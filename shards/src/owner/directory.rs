@@ -1,9 +1,8 @@
 //! Service names for lists and fuzzy watches. Each namespace is assigned to one "directory core".
 //!
 //! Owner cores report each name that appears or vanishes (`CoreRequest::UpdateName`), so a list
-//! needs no other core. A changed name is kept with the set of home cores that must still be
-//! notified. If it changes again before their queues have capacity, only the latest change is sent;
-//! Nacos merges by (client, service) too.
+//! needs no other core. A changed name is stored with the home cores yet to be notified. If it
+//! changes again before that, only the latest change is sent, as in Nacos.
 
 mod linked;
 
@@ -27,23 +26,22 @@ use memchr::memmem::Finder;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
-/// How long a pattern without watchers is kept for clients that reconnect, ms; as in Nacos.
+/// How long a fuzzy watch pattern without watchers is kept for reconnecting clients, as in Nacos.
 const PATTERN_IDLE_MS: u64 = 30_000;
 
-/// Maximum blocks of names whose search text one search rebuilds; bounds it to a few milliseconds.
+/// Maximum number of name blocks that one search re-indexes, which keeps it to a few milliseconds.
 const BLOCKS_JOINED_MAX: usize = 128;
 
-/// The service names and fuzzy watch patterns of the namespaces assigned to this core.
 #[derive(Debug)]
 pub struct Directory {
     namespaces: HashMap<Box<str>, BTreeMap<Box<str>, ServiceNames>, RandomState>,
     names: usize,
-    /// `None` if lookups by label are disabled.
+    /// The index of services by DNS label; `None` if such lookups are disabled.
     labels: Option<LabelIndex>,
     patterns: Vec<PatternState>,
     /// Names whose latest change has not been sent to every home core.
     changes: HashMap<ServiceKey, PendingChange, RandomState>,
-    /// Per home core, the names in `changes` that must be sent to it. Each at most once.
+    /// For each home core, the keys of `changes` that it has yet to be sent, without duplicates.
     queues: Vec<VecDeque<ServiceKey>>,
     sharing: Arc<Sharing>,
     patterns_max: usize,
@@ -56,14 +54,14 @@ struct PendingChange {
     home_cores: CoreSet,
 }
 
-/// A pattern, its watchers, and the names that were reported to them.
+/// A fuzzy watch pattern, its watchers, and the service names that were reported to them.
 #[derive(Debug)]
 struct PatternState {
     text: Box<str>,
     pattern: Pattern,
     /// The matching names, sorted so that notifications have a deterministic order.
     matched: BTreeSet<ServiceKey>,
-    /// The matching names of linked services, which exist in a source namespace.
+    /// The matching names that are links to services in another namespace.
     linked: BTreeSet<ServiceKey>,
     watchers: HashSet<ConnKey, RandomState>,
     /// Number of watchers per home core.
@@ -95,7 +93,7 @@ impl Directory {
         self.patterns.len()
     }
 
-    /// The number of names in a group, and one page of them.
+    /// Returns the number of service names in a group, and one page of those names.
     pub fn list_page(
         &self,
         namespace: &str,
@@ -149,14 +147,14 @@ impl Directory {
         (count, found)
     }
 
-    /// Finds at most two services of a namespace by the DNS labels of group and name. With an empty
-    /// name it finds groups; with an empty group as well, the namespace.
+    /// Finds up to two services by the DNS labels of their group and name. If `service` is empty,
+    /// it looks for the group instead; if `group` is empty too, it looks for the namespace.
     pub fn find_by_labels(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
         let labels = self.labels.as_ref();
         labels.map_or(Vec::new(), |labels| labels.lookup(namespace, group, service))
     }
 
-    /// Handles an owner core's report: `listed` updates the service list, `published` the watches.
+    /// Applies a service's new state: `listed` in service lists, and `published` to fuzzy watches.
     pub fn update_name(&mut self, service: ServiceKey, listed: bool, published: bool) {
         if listed {
             self.insert(&service);
@@ -237,9 +235,8 @@ impl Directory {
         }
     }
 
-    /// Updates one pattern's matches, and returns true if they changed. A new name is ignored while
-    /// the set is full. When a name leaves a full set, another replaces it without a notification
-    /// (`naming.md` 8.4).
+    /// Updates one pattern's matched names, and returns whether they changed. A full set ignores
+    /// new names; when a name leaves it, another is added without a notification (`naming.md` 8.4).
     fn update_matches(&mut self, at: usize, service: &ServiceKey, change: NameChange) -> bool {
         let watched = &mut self.patterns[at];
         let full = watched.matched.len() >= self.matches_max;
@@ -257,9 +254,8 @@ impl Directory {
         }
     }
 
-    /// Adds matching names, in order, until the set is full. Names without instances count too,
-    /// since Nacos scans all services it knows. A prefix pattern visits only the names it finds, a
-    /// suffix pattern every name.
+    /// Adds matching names in order until the set is full. As in Nacos, services without instances
+    /// match too. A prefix pattern visits only its matches; a suffix pattern scans all names.
     fn fill_matches(
         &self,
         pattern: &Pattern,
@@ -305,7 +301,7 @@ impl Directory {
         }
     }
 
-    /// Adds a fuzzy watcher. The reply has the differences from the names that the client knows.
+    /// Adds a fuzzy watcher. The reply lists the names that the client must add or delete.
     pub fn watch(&mut self, now: Now, from: Core, waiter: Waiter, watch: Box<Watch>) -> CoreReply {
         let at = self.patterns.iter().position(|watched| watched.text == watch.pattern);
         let Some(at) = at.or_else(|| self.add_pattern(now, &watch.pattern)) else {
@@ -325,8 +321,8 @@ impl Directory {
         CoreReply::FuzzyWatched { waiter, watch, body, differences }
     }
 
-    /// Adds a pattern and returns its index. Returns `None` if there are too many, or if it is
-    /// invalid (which the home core has already rejected).
+    /// Adds a fuzzy watch pattern and returns its index. Returns `None` if the pattern limit is
+    /// reached or the pattern is invalid (the home core normally rejects those first).
     fn add_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
         let pattern = Pattern::parse(text)?;
         let is_in_namespace =
@@ -335,7 +331,7 @@ impl Directory {
             self.patterns.iter().filter(|it| is_in_namespace(it)).count() >= self.patterns_max;
         if is_at_limit || self.patterns.len() >= FUZZY_PATTERNS_PER_CORE_MAX.max(self.patterns_max)
         {
-            // Nacos rejects until its cleaner has run; we evict an unwatched pattern immediately.
+            // At the limit, evict an unwatched pattern. Nacos rejects until its cleaner has run.
             let is_idle =
                 |it: &PatternState| it.watchers.is_empty() && (!is_at_limit || is_in_namespace(it));
             let idle = self.patterns.iter().position(is_idle)?;

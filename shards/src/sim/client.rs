@@ -24,9 +24,9 @@ pub enum Op {
     /// Publishes (dataId, content). Each content is unique in the run.
     ConfigPublish(String, String),
     ConfigRemove(String),
-    /// Queries a dataId; the response must not be older than the given version index.
+    /// Queries a dataId. The response must have at least the config version with this index.
     ConfigQuery(String, usize),
-    /// Listens to a dataId, with the content that the client has cached.
+    /// Listens to a dataId. The second field is the content that the client has cached.
     ConfigListen(String, Option<String>),
     ConfigUnlisten(String),
     /// A config fuzzy watch: the pattern, and the names already known (`None` for the first watch).
@@ -159,7 +159,7 @@ pub struct Session {
     /// True while the client neither reads nor sends.
     pub frozen: bool,
     pub unread: VecDeque<ServerMessage>,
-    /// True if the server was notified that the client does not read.
+    /// True if the server has been notified that this client has stopped reading.
     pub congested: bool,
     /// Arrival time of the last message in each direction, used to keep messages in order.
     pub to_server_ms: u64,
@@ -176,7 +176,7 @@ pub struct Session {
 #[derive(Debug, Clone)]
 pub struct ReceivedList {
     pub list: List,
-    /// The lowest revision that later lists may have; query responses raise it too.
+    /// The lowest revision that a later list may have. Pushes and query responses both raise it.
     min_revision: u64,
     pub pushes: u64,
 }
@@ -188,9 +188,9 @@ pub enum Reaction {
     Ack(u64),
     /// Acknowledges a detection or reset request, regardless of faults.
     AlwaysAck(u64),
-    /// A response was received on this stream.
+    /// The client received a response on this HTTP/2 stream.
     Responded(u32),
-    /// Acknowledges the push, unless an injected fault prevents that, and sends requests.
+    /// Acknowledges the push, unless an injected fault prevents it, and then sends the requests.
     AckAndSend(u64, Vec<Op>),
     SendLater(Vec<Op>),
 }
@@ -217,7 +217,7 @@ impl Session {
         }
     }
 
-    /// Handles a message. Returns an error if the server must never send it.
+    /// Handles a server message. Returns an error if a correct server would never have sent it.
     pub fn handle(
         &mut self,
         wire: &ServerMessage,
@@ -329,7 +329,7 @@ impl Session {
         }
     }
 
-    /// Handles a service list, from a push (`pushes` is 1) or from the response to a subscription.
+    /// Handles an instance list. `pushes` is 1 for a push, and 0 for a subscribe response.
     fn accept_list(&mut self, list: List, names: &[ServiceKey], pushes: u64) -> Result<(), String> {
         let service = names.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Err(format!("a list of {}", list.grouped)) };
@@ -365,7 +365,7 @@ fn apply_changes<'a>(
     }
 }
 
-/// Matches a name against a pattern. Supports only the kinds of patterns that the simulation uses.
+/// Matches a name against a fuzzy watch pattern, of the kinds that the simulation uses.
 pub fn matches(pattern: &str, name: &str) -> bool {
     let pattern: Vec<_> = pattern.split(">>").collect();
     let name: Vec<_> = name.split("@@").collect();

@@ -36,8 +36,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const STABLE_SECONDS: u32 = 2;
 const CLIENT_IP: &str = "10.1.0.1";
 
-/// A client that subscribes to, listens to and fuzzy-watches one name, and may register one
-/// instance of it.
+/// A client that watches one name in all three ways (subscribe, listen, fuzzy) and may register it.
 #[derive(Debug, Default)]
 struct Client {
     name: usize,
@@ -45,7 +44,7 @@ struct Client {
     ports: BTreeSet<usize>,
     list: Bytes,
     content: Option<String>,
-    /// Whether the fuzzy watches report the service, and the config.
+    /// Whether the fuzzy watches report that the service (index 0) and the config (index 1) exist.
     exists: [bool; 2],
 }
 
@@ -54,12 +53,12 @@ struct World {
     model: Model,
     conns: Vec<ConnKey>,
     clients: BTreeMap<ConnKey, Client>,
-    /// The pairs of requested name and source name that the sharing rules allowed in this round.
+    /// Each (kind, requested name, source name) that the sharing rules allowed in this round.
     allowed: BTreeSet<(&'static str, usize, usize)>,
 }
 
-/// Runs one seed, and panics if an invariant is violated. Returns how many of the checked lists,
-/// and of the checked contents, came from a source.
+/// Runs the simulation for one seed, and panics if an invariant is violated. Returns how many
+/// checked instance lists and config contents, respectively, came from another namespace.
 pub fn run(seed: u64) -> [usize; 2] {
     let (mut world, mut crossed) = (World::new(seed), [0; 2]);
     for _ in 0..12 {
@@ -85,7 +84,7 @@ pub fn run(seed: u64) -> [usize; 2] {
     crossed
 }
 
-/// Checks that fallback to a source is immediate, and that failback waits for a stable service.
+/// Checks that a link fails over to its source at once, and back only when the service is stable.
 pub fn run_failover(seed: u64) {
     let mut world = World::new(seed);
     let header = |namespace| examples::header(Kind::Service, [namespace, "r", "*", "*"]);
@@ -126,7 +125,6 @@ fn ports(list: &Value) -> BTreeSet<usize> {
     hosts.iter().map(|host| host["port"].as_u64().expect("a port") as usize).collect()
 }
 
-/// The fields that name a service or config in any request.
 fn name_fields(name: usize) -> Value {
     let [namespace, group, item] = name_parts(name);
     json!({
@@ -319,7 +317,7 @@ impl World {
         }
     }
 
-    /// Starts a long poll of each name. Returns its ticket and the client's content.
+    /// Starts a long poll for each config. Returns each poll's ticket and initial content.
     fn start_polls(&mut self) -> Vec<(u32, Option<String>)> {
         let start = |name| {
             let content = self.model.expected_content(name).cloned();

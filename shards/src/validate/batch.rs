@@ -16,7 +16,7 @@ use nacre_proto::code::Code;
 use nacre_proto::config::ConfigRemoveRequest;
 use std::collections::BTreeSet;
 
-/// Call this before doing any work per item, so that oversized batches are cheap to reject.
+/// Rejects an oversized batch. Call it before any per-item work, so that rejection is cheap.
 pub fn check_item_count(items: usize) -> Result<(), CallError> {
     match items {
         0 => Err(CallError::invalid("the batch has no items")),

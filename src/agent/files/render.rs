@@ -1,4 +1,4 @@
-//! Computes the content of a file from the store.
+//! Renders the content of an output file from the agent's cached configs and services.
 
 use super::template::{Inputs, TemplateError, Upstream};
 use crate::atomic;

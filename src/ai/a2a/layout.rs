@@ -1,4 +1,4 @@
-//! The configs in which Nacos 3.1 and 3.2 store agent cards.
+//! The layout of the configs in which Nacos 3.1 and 3.2 store A2A agent cards.
 
 use super::card::{CardContent, RegistrationType};
 use crate::document::{self, format_date, items, parse_date, text};

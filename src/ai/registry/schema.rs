@@ -10,7 +10,7 @@ const SCHEMA: &str = "https://static.modelcontextprotocol.io/schemas/2025-12-11/
 /// Maximum characters of a description or a title.
 const TEXT_CHARS_MAX: usize = 100;
 
-/// The namespace prefix for server names that lack one.
+/// The prefix for MCP server names that lack the `namespace/` part which the schema requires.
 pub const LOCAL_PREFIX: &str = "local/";
 
 /// Field names used by drafts of the schema, and their current names.
@@ -40,7 +40,7 @@ pub fn rename_legacy_fields(value: &mut Value) {
             members.retain(|_, member| !member.is_null());
             for (old, new) in RENAMED {
                 if let Some(member) = members.remove(old) {
-                    // If both spellings are present, `true` wins, so that a secret stays marked.
+                    // If both the old and the new field exist, `true` wins, so secrets stay secret.
                     let current = members.entry(new).or_insert(member.clone());
                     if member == true {
                         *current = member;
@@ -61,7 +61,7 @@ pub fn rename_legacy_fields(value: &mut Value) {
     }
 }
 
-/// Adds required members, and removes the optional parts that are invalid.
+/// Adds missing required fields to a `server.json`, and removes its invalid optional fields.
 pub fn conform_to_schema(server: &mut Value) {
     set_if_empty(server, "$schema", SCHEMA.into());
     set_if_empty(server, "description", server["name"].clone());
@@ -115,7 +115,7 @@ fn conform_package(package: &mut Value) {
             retain_if(argument, "type", |kind| kind == "positional" || kind == "named" && is_named);
             let kind = if is_named { "named" } else { "positional" };
             set_if_empty(argument, "type", kind.into());
-            // A positional argument needs a value or a hint, and secret values have been removed.
+            // A positional argument needs a value or hint. Its value is missing if it was a secret.
             if argument["type"] == "positional" && argument["value"].is_null() {
                 set_if_empty(argument, "valueHint", "value".into());
             }
@@ -168,7 +168,7 @@ pub fn qualified_name(name: &str) -> String {
     if is_valid { name.to_owned() } else { format!("{LOCAL_PREFIX}{}", name.replace('/', "--")) }
 }
 
-/// Applies the schema rules that alter valid Nacos data: the name format and the length limits.
+/// Makes a `server.json` meet the schema's name format and length limits, which Nacos lacks.
 pub fn apply_schema_limits(server: &mut Value) {
     server["name"] = qualified_name(server["name"].as_str().unwrap_or_default()).into();
     for name in ["description", "title"] {

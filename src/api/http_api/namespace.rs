@@ -26,7 +26,7 @@ const ID_UNITS_MAX: usize = 128;
 const NAME_UNITS_MAX: usize = 256;
 const DESCRIPTION_UNITS_MAX: usize = 256;
 
-/// The reported number of configs a namespace may have; not enforced, as in Nacos.
+/// The config quota that responses report for a namespace. As in Nacos, it is not enforced.
 const QUOTA: u32 = 200;
 
 pub(super) type NamespaceList = Vec<(Box<str>, Namespace, usize)>;
@@ -195,7 +195,7 @@ pub(super) async fn load_namespaces(api: &Api) -> Result<NamespaceList, CallErro
     }
 }
 
-/// Like [`load_namespaces`], with a config count of 0 where the user may not read every config.
+/// Lists all namespaces, but reports 0 configs for any that the user may not fully read.
 async fn list_masked(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
     let mut all = load_namespaces(api).await?;
     let Some(claims) = &input.claims else { return Ok(all) };

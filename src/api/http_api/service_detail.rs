@@ -1,4 +1,4 @@
-//! A service as JSON, in the forms of the API's versions (`http-api.md` 3.2, 5, 7.3).
+//! Encodes a service as JSON, in the format of each API version (`http-api.md` 3.2, 5, 7.3).
 
 use nacre_proto::json;
 use nacre_shards::naming::detail::{NO_SELECTOR, ServiceDetail};
@@ -7,15 +7,15 @@ use nacre_shards::naming::replicated::Cluster;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServiceFormat {
-    /// v1: clusters as a list.
+    /// The v1 API's format, in which the service's clusters are a JSON array.
     List,
-    /// v2: clusters as a map.
+    /// The v2 API's format, in which the service's clusters are a JSON map.
     Map,
-    /// v3: clusters as a map, with the instances of each.
+    /// The v3 API's format, in which the clusters are a JSON map and include their instances.
     Full,
     /// A list item with the total and healthy instance counts.
     Summary,
-    /// Like `Summary`, with the numbers of disabled and of available instances, for the console.
+    /// Like `Summary`, plus the counts of disabled and available instances, for the console.
     ConsoleSummary,
     /// The v1 catalog format: the service, followed by its clusters.
     Catalog,
@@ -151,7 +151,6 @@ fn summary_json(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     out
 }
 
-/// Encodes the response to v1's `/catalog/service`.
 fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
     put_field(&mut out, "{\"service\":{\"name\":", service.key.service());
@@ -173,7 +172,6 @@ fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
     out
 }
 
-/// Encodes one item of v1's `/catalog/services`, with its instances.
 fn catalog_with_hosts_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
     put_field(&mut out, "{\"serviceName\":", service.key.service());

@@ -1,5 +1,4 @@
-//! Display names for the text output. The identifiers that they replace are part of `--json` output
-//! and of backup manifests, and cannot change.
+//! Display names for identifiers that cannot change, since `--json` and backup manifests use them.
 
 pub fn limit_label(name: &str) -> &str {
     match name {

@@ -29,12 +29,12 @@ const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, STAGING_DIR
 
 pub(super) const STAGING_DIR: &str = "raft.new";
 
-/// Whether a restore into this data directory was interrupted. A node started there would be empty.
+/// Whether a restore into this directory was interrupted, so that a node would start with no data.
 pub fn is_interrupted(data: &Path) -> bool {
     data.join(STAGING_DIR).exists() && nacre_storage::raft::is_new_store(&data.join(DIR))
 }
 
-/// Checks a whole backup against its checksums. Returns its manifest.
+/// Verifies all checksums of a backup, and returns its manifest and decryption key.
 pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey), CommandError> {
     let unreadable = |error: io::Error| {
         CommandError::cannot_run(format!(
@@ -90,15 +90,14 @@ pub struct RestoreOptions<'a> {
     pub address: String,
     /// The key service in `nacre.data.kms`.
     pub kms: Option<&'a Kms>,
-    /// Set existing data aside instead of rejecting the directory.
+    /// Whether to move existing data aside instead of rejecting a non-empty directory.
     pub replaces: bool,
     /// Do not encrypt the store, although the backup or the replaced store is encrypted.
     pub is_plaintext: bool,
     pub now_ms: u64,
 }
 
-/// Creates the store of a new node in a data directory whose lock the caller holds. Returns a
-/// report for the operator.
+/// Creates a new node's store in a data directory that the caller has locked. Returns a report.
 ///
 /// # Errors
 /// The directory is not empty, the key service is unavailable, or writing has failed.
@@ -140,8 +139,8 @@ pub fn restore(
     ))
 }
 
-/// Creates the key of the new store, using the first key service named by the settings, the
-/// replaced store or the backup. `None` means no encryption.
+/// Creates the new store's data key with the key service of the settings, else of the replaced
+/// store, else of the backup. Returns `None` if the store is not to be encrypted.
 fn new_key_store(
     manifest: &Manifest,
     data: &Path,

@@ -38,7 +38,7 @@ const BACKLOG: i32 = 16;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Timeout for the client to read part of a response; long, as a backup client waits for its disk.
+/// Timeout for a client to read part of a response. It is long, since backups wait for the disk.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pause after an accept that failed for lack of descriptors.
@@ -47,8 +47,8 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The longest path of a Unix socket, without the terminating zero.
 const ADDRESS_BYTES_MAX: usize = 107;
 
-/// The path of the socket in a directory. If it is too long, a path through the directory's
-/// descriptor is used; keep the returned file open while using it.
+/// Returns the admin socket's path in the data directory. A path too long for a socket address is
+/// replaced by one under `/proc/self/fd`, which is valid while the returned file stays open.
 pub(super) fn socket_path(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
     let path = data.join(FILE);
     if path.as_os_str().len() <= ADDRESS_BYTES_MAX {
@@ -59,8 +59,8 @@ pub(super) fn socket_path(data: &Path) -> io::Result<(PathBuf, Option<File>)> {
     Ok((short, Some(dir)))
 }
 
-/// Creates the socket, which listens only after its mode is set. The caller holds the directory's
-/// lock, so an existing socket belongs to a dead node.
+/// Creates the admin socket, and listens only after setting its file mode. The caller holds the
+/// data directory's lock, so any existing socket is left over from a dead node.
 pub fn open(data: &Path) -> io::Result<UnixListener> {
     remove_socket_file(data);
     let (path, _dir) = socket_path(data)?;

@@ -1,7 +1,6 @@
-//! The protocol steps of one login: connect, search, follow referrals, bind.
+//! The protocol steps of one LDAP login: connect, search, follow referrals, bind.
 //!
-//! A referral comes from the directory's data, so it is followed only to a server that the operator
-//! has listed, and only over TLS.
+//! Referrals come from directory data, so only those to allow-listed TLS servers are followed.
 
 use super::code::{self, DirectoryError, REFERRAL};
 use super::{LdapConfig, LdapServer};
@@ -78,7 +77,7 @@ impl<'a> LdapLogin<'a> {
         }
     }
 
-    /// The server and the search base of a referral, if the operator has listed that server.
+    /// Parses a referral URL into a server and search base. `None` unless the server is allowed.
     fn parse_allowed_referral(&self, url: &str) -> Option<(&'a LdapServer, String)> {
         let host_start = url.find("://")? + "://".len();
         let path_start = url[host_start..].find('/').map_or(url.len(), |at| host_start + at);
@@ -128,7 +127,7 @@ impl<'a> LdapLogin<'a> {
         let mut named = server.clone();
         if let Some(trust) = &self.config.trust {
             settings = settings.set_config(match server.host.parse::<Ipv6Addr>() {
-                // `ldap3` cannot verify a certificate for an IPv6 address in its URL.
+                // `ldap3` cannot verify TLS for an IPv6 URL, so use a dummy host and our own check.
                 Ok(address) => {
                     named.host = Ipv4Addr::UNSPECIFIED.to_string();
                     trust.config_for_address(address.into())
@@ -154,7 +153,6 @@ impl<'a> LdapLogin<'a> {
         .await
     }
 
-    /// Verifies the user's password with a bind, and ends the session.
     async fn bind_as_user(&self, mut ldap: Ldap, entry: &str) -> Result<bool, DirectoryError> {
         let is_valid = self.bind(&mut ldap, entry, self.password).await?;
         // The outcome is decided, so a failed unbind does not matter.
@@ -191,8 +189,7 @@ impl<'a> LdapLogin<'a> {
                     if result.rc == REFERRAL && result.refs.iter().any(is_listed) {
                         matches.referrals.push(result.refs);
                     } else if !code::is_search_complete(result.rc)? && !matches.entries.is_empty() {
-                        // The search was incomplete, so add a dummy entry to make the name
-                        // ambiguous.
+                        // The search was incomplete, so add a dummy entry to force ambiguity.
                         matches.entries.push(String::new());
                     }
                     return Ok(matches);

@@ -4,8 +4,8 @@ use proptest::prelude::*;
 const EXPIRES_S: u64 = 1_795_283_426;
 const NOW_S: u64 = EXPIRES_S - 60;
 
-/// Pairs of key length and token for the user `nacos`, expiring at [`EXPIRES_S`]. Signed by
-/// Python's `hmac` with the key 0, 1, 2, ….
+/// Reference tokens for the user `nacos`, expiring at [`EXPIRES_S`], each with its key length. They
+/// were signed by Python's `hmac` with the key bytes 0, 1, 2, ….
 const GOLDEN: [(u8, &str); 5] = [
     (
         32,
@@ -42,7 +42,6 @@ fn encode_base64(json: &str) -> String {
     URL_SAFE_NO_PAD.encode(json)
 }
 
-/// A token with any header and payload and a valid signature.
 fn signed_token(signer: &TokenSigner, header: &str, payload: &str) -> String {
     let text = format!("{}.{}", encode_base64(header), encode_base64(payload));
     let signature = URL_SAFE_NO_PAD.encode(signer.sign(text.as_bytes()));

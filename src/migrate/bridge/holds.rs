@@ -21,13 +21,13 @@ use std::collections::{BTreeMap, HashMap};
 
 const FILE: &str = "holds.json";
 
-/// Nacos keeps an override for 60 s after its client has left. 10 s are a margin for stale lists.
+/// Nacos keeps an operator's override for 60 s after its client leaves; 10 s allow for stale lists.
 const OVERRIDE_LIFETIME_MS: u64 = 50_000;
 
-/// How long a mirror may take to be listed on Nacos after its client has registered on nacre.
+/// How long Nacos may take to list the bridge's copy of an instance that registered on nacre.
 const PROBE_TIMEOUT_MS: u64 = 15_000;
 
-/// The precision of [`Observation::listed_ms`], which limits how often the file is written.
+/// The precision of [`Observation::listed_ms`]. A coarse value avoids frequent state file writes.
 const TIME_PRECISION_MS: u64 = 5_000;
 
 /// What the bridge has observed at an address that was disabled on Nacos. Times are Unix ms.
@@ -35,8 +35,8 @@ const TIME_PRECISION_MS: u64 = 5_000;
 struct Observation {
     /// When Nacos last listed the disabled client.
     listed_ms: u64,
-    /// Before this time, the hold may be released if the probe finds no override: an override would
-    /// still exist, unless it expired because the client was absent from both servers.
+    /// The earliest time at which an operator's override on Nacos could have expired. Until then,
+    /// finding no override proves that there was none, so the hold may be released.
     deadline_ms: u64,
 }
 
@@ -48,17 +48,17 @@ impl Observation {
 
 type SavedObservations = Vec<(ServiceName, InstanceKey, u64)>;
 
-/// Sets the hold at an address on nacre, or releases it.
+/// A change to the hold that keeps an instance disabled on nacre: `Some` sets it, `None` lifts it.
 pub type HoldChange = (InstanceKey, Option<Hold>);
 
-/// Tracks the addresses whose holds can still be released by a probe.
+/// Tracks the instances held disabled that the bridge may still re-enable without an operator.
 #[derive(Default)]
 pub struct HoldTracker {
     observations: BTreeMap<ServiceName, BTreeMap<InstanceKey, Observation>>,
     saved: SavedObservations,
 }
 
-/// Indexes ephemeral instances by address. A client's instance takes precedence over a mirror.
+/// Indexes ephemeral instances by address, preferring a client's own instance to the bridge's copy.
 fn ephemeral_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
     let mirrors = list.iter().filter(|it| is_mirror(it));
     let clients = list.iter().filter(|it| it.ephemeral && !is_mirror(it));
@@ -100,7 +100,7 @@ impl HoldTracker {
         self.observations.keys()
     }
 
-    /// Drops the observations that are too old to release a hold. Call it before [`Self::plan`].
+    /// Drops observations too old to justify re-enabling an instance. Call before [`Self::plan`].
     pub fn expire(&mut self, unix_ms: u64) {
         self.observations.retain(|_, observations| {
             observations.retain(|_, it| {
@@ -114,8 +114,8 @@ impl HoldTracker {
         self.observations.get(name).is_some_and(|it| it.contains_key(key))
     }
 
-    /// Plans the hold changes for one service from its lists on Nacos and on nacre. `is_replaying`
-    /// means that Nacos has just restarted and may not have loaded its overrides yet.
+    /// Plans which instances of a service to hold disabled or release, from its lists on Nacos and
+    /// nacre. `is_replaying` means that Nacos has just restarted and may lack operators' overrides.
     pub fn plan(
         &mut self,
         name: &ServiceName,
@@ -147,7 +147,7 @@ impl HoldTracker {
         changes.collect()
     }
 
-    /// Returns report lines for the held instances on nacre: all, and the unresolved ones.
+    /// Returns two lists of report lines: all instances held disabled, and the unresolved ones.
     pub fn report_lines(&self, lists: &HashMap<ServiceName, Vec<Instance>>) -> [Vec<String>; 2] {
         let (mut held, mut unresolved) = (Vec::new(), Vec::new());
         for (name, list) in lists {
@@ -163,16 +163,16 @@ impl HoldTracker {
             }
         }
         held.sort();
-        // A mirror and a gRPC client may both be listed.
+        // The same address may be listed for both the bridge's copy and a gRPC client.
         held.dedup();
         unresolved.sort();
         [held, unresolved]
     }
 }
 
-/// The hold that the address of `on_new` should have, given what Nacos lists there.
+/// Decides whether nacre's instance `on_new` must be held disabled, given Nacos' instance `on_old`.
 fn desired_hold(on_old: Option<&Instance>, on_new: &Instance, trusts_probe: bool) -> Option<Hold> {
-    // A client gets no new hold, and needs none once an operator has set its state on nacre.
+    // Only mirrored instances get a new hold. An operator's edit on nacre ends an existing hold.
     if !is_mirror(on_new) && !on_new.is_held() {
         return None;
     }

@@ -67,8 +67,7 @@ mod tests {
         }
     }
 
-    /// In recorded traffic, the Go SDK sends `success:false` on success, and the Python SDK a wrong
-    /// type.
+    /// Recorded SDK acks are faulty: Go sends `success:false` on success, Python a wrong type.
     #[test]
     fn ack_parsing_uses_only_request_id_and_result_code() {
         let go = r#"{"resultCode":200,"success":false,"requestId":"17"}"#;

@@ -1,8 +1,7 @@
 //! A minimal client of MySQL and MariaDB: one login and one command. No I/O.
 //!
-//! Like Nacos' client, it uses TLS if the server offers it and accepts any certificate, because
-//! database certificates contain no address. The password is sent only over TLS; otherwise a
-//! challenge response is sent.
+//! Like Nacos, it uses TLS if offered and accepts any certificate, since database certificates
+//! contain no address. Without TLS it sends only a challenge response, never the password.
 
 use super::limits::QUERY_RESPONSE_BYTES_MAX;
 use super::peer::ClientProtocol;
@@ -29,11 +28,9 @@ const PACKET_BYTES_MAX: u32 = 1 << 24;
 /// The collation id of utf8mb4_general_ci.
 const UTF8MB4: u8 = 45;
 
-/// Authentication plugins.
 const NATIVE_PASSWORD: &[u8] = b"mysql_native_password";
 const CACHING_SHA2: &[u8] = b"caching_sha2_password";
 
-/// MySQL command codes.
 const QUIT: u8 = 1;
 const QUERY: u8 = 3;
 
@@ -171,7 +168,7 @@ impl<'a> MySqlSession<'a> {
         Some(())
     }
 
-    /// The challenge response for the password. `None`: the plugin is unsupported.
+    /// Computes the response to the password challenge; `None` if the auth plugin is unsupported.
     fn scramble_password(&self, plugin: &[u8]) -> Option<Vec<u8>> {
         let algorithm = match plugin {
             NATIVE_PASSWORD => &SHA1_FOR_LEGACY_USE_ONLY,
@@ -216,7 +213,7 @@ impl<'a> MySqlSession<'a> {
             }
             // Fast authentication succeeded; an OK packet follows.
             AUTH_MORE_DATA if packet.get(1) == Some(&3) => {}
-            // Full authentication, needed once after each server restart.
+            // Full authentication (the password over TLS) is needed once after a server restart.
             AUTH_MORE_DATA if packet.get(1) == Some(&4) && self.tls.is_some() => {
                 output.write_packet(&[self.query.password.as_bytes(), &[0]].concat());
             }
@@ -313,7 +310,7 @@ fn is_end_packet(packet: &[u8]) -> bool {
     packet[0] == END && packet.len() < END_BYTES_MAX
 }
 
-/// Returns a column of a row, if it and all earlier columns are strings of under 251 bytes.
+/// Returns one column of a MySQL row. It and all earlier columns must be strings under 251 bytes.
 fn column_text(mut row: &[u8], column: usize) -> Option<&[u8]> {
     for at in 0..=column {
         let (length, rest) = row.split_first()?;

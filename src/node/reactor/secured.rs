@@ -13,7 +13,6 @@ use std::fmt::Display;
 /// The first byte of a TLS connection; HTTP/2 begins with a letter.
 const TLS_HANDSHAKE_BYTE: u8 = 22;
 
-/// Queues of TLS handshakes that have input to process.
 #[derive(Debug, Default)]
 pub struct HandshakeQueues {
     /// Handshakes to which the server has not responded yet.
@@ -28,8 +27,8 @@ impl HandshakeQueues {
         !self.new.is_empty() || !self.in_progress.is_empty()
     }
 
-    /// Whether a full batch of handshakes is queued. Further connections would only take memory,
-    /// and use up their handshake timeout in the queue.
+    /// Whether the handshake queues are full. Accepting more connections would only waste memory,
+    /// while their handshake timeouts ran out in the queue.
     pub fn is_backlogged(&self) -> bool {
         self.new.len() + self.in_progress.len() >= ACCEPTS_IN_FLIGHT
     }
@@ -51,7 +50,6 @@ impl HandshakeQueues {
     }
 }
 
-/// Queues what `write` appends, encrypted if the connection uses TLS.
 pub(super) fn send_encrypted_with(
     sends: &mut SendQueues,
     socket: Socket,
@@ -189,7 +187,6 @@ impl CoreState {
         self.handshakes.plaintext = plaintext;
     }
 
-    /// Closes the connection after the client's `close_notify`.
     fn on_close_notify(&mut self, sends: &mut SendQueues, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         if !std::mem::replace(&mut link.closing, true) {

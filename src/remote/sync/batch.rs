@@ -1,4 +1,4 @@
-//! Calls the server's API for atomic config batches and sync baselines.
+//! Client for the server's API for atomic config batches and sync baselines.
 
 use super::order::ApplyLogEntry;
 use super::workspace::Item;
@@ -16,22 +16,21 @@ const BASELINES_PATH: &str = "/v3/console/cs/config/baselines";
 /// Upper bound on the bytes that the server adds to an item: namespace, author and limits.
 const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
-/// The MD5 of a config when it was last in sync with a source.
+/// A config's MD5 when it was last in sync with a source, such as a directory of files.
 #[derive(Debug, Deserialize)]
 pub struct Baseline {
     #[serde(flatten)]
     pub key: Key,
     pub source: String,
     pub md5: String,
-    /// True if `source` was the last to apply the config.
+    /// True if this baseline's sync source was the last one to write the config.
     pub owner: bool,
 }
 
-/// Why a server keeps no baselines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum NoBaselinesReason {
-    /// The server uses an external database. It still applies batches.
+    /// The server uses an external database, so it applies config batches but keeps no baselines.
     Database,
     /// The cluster version is too low: the server validates batches, but cannot apply them.
     ClusterVersion,
@@ -79,7 +78,6 @@ pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str
     json.to_string()
 }
 
-/// Splits encoded items into as few batches as the server's limits allow.
 pub fn split(mut items: &[String]) -> Vec<&[String]> {
     let mut batches = Vec::new();
     while !items.is_empty() {
@@ -120,7 +118,6 @@ pub fn send(
     }
 }
 
-/// Whether every item's config on the server equals its file.
 pub fn is_applied(session: &Session, group: Option<&str>, items: &[&mut Item]) -> bool {
     api::list_configs(session, group).is_ok_and(|all| {
         let all: BTreeMap<_, _> = all.into_iter().map(|config| (config.key, config.md5)).collect();

@@ -6,10 +6,10 @@ use std::fmt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Maximum number of commits searched for the one that was applied last.
+/// Maximum number of Git commits that are searched to find the last one applied to the server.
 const ANCESTORS_MAX: usize = 100_000;
 
-/// A commit as the server stores it: `ID TIME PARENT`. All parts are optional.
+/// A Git commit in the form that the server stores: `ID TIME PARENT`. Each part may be empty.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Revision {
     pub id: String,

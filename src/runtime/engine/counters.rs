@@ -26,10 +26,10 @@ pub struct Counters {
     /// Sends finished, and their bytes.
     pub sends: u64,
     pub sent_bytes: u64,
-    /// Quick ACKs requested, and those that failed.
+    /// Requests for an immediate TCP ACK, and how many of them failed.
     pub quick_acks: u64,
     pub quick_acks_failed: u64,
-    /// System calls made, and the completions they returned.
+    /// Number of `io_uring_enter` calls, and of the completions that they returned.
     pub enters: u64,
     pub completions: u64,
     /// Failures to add an io_uring when the existing ones were full.

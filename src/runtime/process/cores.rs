@@ -11,7 +11,6 @@ pub fn cpu_limit() -> Option<usize> {
     std::thread::available_parallelism().ok().map(usize::from)
 }
 
-/// The number of shards, and the CPUs of their threads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CpuPlacement {
     shards: usize,

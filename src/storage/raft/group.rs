@@ -64,13 +64,13 @@ pub struct Settings {
     pub cipher: SmallFileCipher,
     pub transport: Rc<dyn Transport>,
     pub init_mode: InitMode,
-    /// The configured members, which may join without an invitation. Empty on a standalone node.
+    /// The configured member addresses, which may join uninvited. Empty on a standalone node.
     pub admitted: Vec<String>,
     /// Voters that a new cluster needs before it accepts writes; see [`Marker::Forming`].
     pub initial_voters: usize,
     pub timing: Timing,
-    /// Applies the whole log, including entries that may be uncommitted. Only for tools that read a
-    /// copy of the files, because a member does not store its commit index.
+    /// Whether to apply even possibly uncommitted entries. Only tools that read a copy of the files
+    /// set this; they need it because a member does not store its commit index.
     pub applies_whole_log: bool,
 }
 
@@ -128,7 +128,7 @@ struct Inner<M: Machine> {
     /// A write failed because the disk was full; the files must be reopened.
     must_reopen: Cell<bool>,
     driver: RefCell<Option<TaskHandle<()>>>,
-    /// The last checkpoint that was reported to openraft, and whether `trim_log` is running.
+    /// The last checkpoint that was reported to openraft.
     reported_checkpoint: Cell<Option<LogId>>,
     is_trimming: Cell<bool>,
     incoming: members::IncomingSnapshot,
@@ -136,10 +136,10 @@ struct Inner<M: Machine> {
     leader_contact: Cell<Option<majority::LeaderContact>>,
     leadership: leadership::Leadership,
     admission: admission::Admission,
-    /// This node has never been a voter.
+    /// True if this node has never been a voter.
     is_joining: Cell<bool>,
     has_forming_marker: Cell<bool>,
-    /// The leader's log contradicts entries that this member has applied.
+    /// True if the leader's log contradicts entries that this member has applied.
     is_forked: Cell<bool>,
 }
 
@@ -227,7 +227,7 @@ impl<M: Machine> Group<M> {
         let is_sole_member = inner.replay_as_sole_voter().await?;
         match inner.start_raft().await {
             Ok(()) => inner.set_state(State::Ok),
-            // With a full disk no term can be saved, so there is no leader. Still serve reads.
+            // A full disk prevents saving a term and so an election, but reads still work.
             Err(StoreError::Full(_)) if is_sole_member => {}
             Err(error) => return Err(error),
         }
@@ -265,13 +265,13 @@ impl<M: Machine> Group<M> {
         outcome.await.unwrap_or(Err(ProposeError::Stopped))
     }
 
-    /// Calls `inspect` with the machine, as of the last applied command (published or not).
+    /// Calls `inspect` on the state machine, including applied changes that are not yet published.
     pub fn with_machine<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
         self.0.applied.with_machine(inspect)
     }
 
-    /// Reads records of one [`Table`] as of the last applied command, in the order of `keys`.
-    /// `read` converts each of them, on this core or on the storage thread, and may fail.
+    /// Reads the records for `keys` from a [`Table`], in order, as of the last applied command. The
+    /// fallible `read` converts each record, and runs on this core or on the storage thread.
     pub async fn records<T: Send + 'static, E: std::fmt::Display>(
         &self,
         table: Table,
@@ -300,7 +300,6 @@ impl<M: Machine> Group<M> {
         self.0.store.shared.counters.clone()
     }
 
-    /// Writes a checkpoint of everything applied so far and waits for it.
     pub async fn checkpoint(&self) -> Result<(), StoreError> {
         self.0.applied.checkpoint_now().await
     }
@@ -330,7 +329,7 @@ impl<M: Machine> Group<M> {
 
 #[cfg(test)]
 impl<M: Machine> Group<M> {
-    /// Purges all entries that the checkpoint contains, ignoring the number kept for other members.
+    /// Purges all checkpointed log entries, even those normally kept for lagging members.
     pub async fn purge_to_checkpoint(&self) {
         let raft = self.0.raft.borrow().clone();
         let Some((raft, upto)) = raft.zip(self.0.applied.checkpointed().index()) else { return };
@@ -350,7 +349,7 @@ fn open_error(error: std::io::Error) -> StoreError {
     StoreError::Rejected(format!("failed to open the store: {error}"))
 }
 
-/// Writes the marker file for the init mode, and returns the identity for new store files.
+/// Writes the forming or joining marker file, if any, and returns the new store's identity.
 fn init_markers(settings: &Settings) -> std::io::Result<Identity> {
     match settings.init_mode {
         InitMode::Standalone | InitMode::Existing => generate_identity(),
@@ -407,7 +406,7 @@ impl<M: Machine> Inner<M> {
         let election_min = timing.election_min().as_millis() as u64;
         Arc::new(Config {
             cluster_name: format!("{:032x}", self.identity.cluster),
-            // In a cluster `run_leader_duties` sends heartbeats, so this is only their timeout.
+            // In a cluster this is only a timeout, since `run_leader_duties` sends heartbeats.
             heartbeat_interval: election_min - 1,
             enable_heartbeat: self.settings.admitted.is_empty(),
             backoff: MEMBER_BACKOFF.to_owned(),
@@ -417,7 +416,7 @@ impl<M: Machine> Inner<M> {
             election_timeout_max: timing.election.as_millis() as u64,
             // Let the leader resend entries to a follower that was rolled back to a disk snapshot.
             allow_log_reversion: Some(true),
-            // `trim_log` reports checkpoints to openraft and decides what is purged.
+            // Disable openraft's own snapshots and purging, because `trim_log` controls both.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             api_channel_size: Some(RAFT_CHANNEL_ITEMS),
@@ -442,7 +441,7 @@ impl<M: Machine> Inner<M> {
         Ok(is_sole_member)
     }
 
-    /// Whether this node is the only voter, given the entries that follow the applied ones.
+    /// Whether this node will be the only voter once the unapplied log `entries` are applied.
     fn is_sole_voter_after(&self, entries: &[Entry]) -> bool {
         let is_mine = |membership: &Membership| is_sole_voter(membership, self.identity.node);
         let last = entries.iter().rev().find_map(|entry| match &entry.payload {
@@ -452,8 +451,7 @@ impl<M: Machine> Inner<M> {
         last.unwrap_or_else(|| is_mine(self.applied.membership().membership()))
     }
 
-    /// Starts openraft on the opened files. In a group of one, returns when this node is the leader
-    /// and has applied everything.
+    /// Starts openraft. A sole voter also waits until it leads and has applied its whole log.
     async fn start_raft(&self) -> Result<(), StoreError> {
         // Read the membership from the log, because openraft's metrics do not contain it yet.
         let is_sole_member =

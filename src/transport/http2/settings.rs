@@ -12,21 +12,20 @@ const MAX_FRAME_SIZE: u16 = 0x5;
 const MAX_HEADER_LIST_SIZE: u16 = 0x6;
 
 const PARAMETER_BYTES: usize = 6;
-/// Range of SETTINGS_MAX_FRAME_SIZE.
 const FRAME_SIZES: std::ops::RangeInclusive<u32> = 16_384..=16_777_215;
 
 /// The peer's settings that affect this server. The others are irrelevant, because it never uses
 /// server push, sends only small headers, and never exceeds the initial frame size.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub struct PeerSettings {
-    /// The smallest table size in the frame, because the peer's decoder may have shrunk to it
-    /// before a later increase.
+    /// The smallest HPACK table size that the SETTINGS frame lists. If the frame lists several, the
+    /// peer's decoder may have shrunk to the smallest before growing again.
     pub header_table_bytes: Option<u32>,
     pub initial_window: Option<u32>,
     pub streams_max: Option<u32>,
 }
 
-/// Parses the parameters. A later one replaces an earlier one, unknown ones are ignored.
+/// Parses a SETTINGS payload. The last value of a parameter wins; unknown parameters are ignored.
 pub fn parse(payload: &[u8]) -> Result<PeerSettings, Reason> {
     if !payload.len().is_multiple_of(PARAMETER_BYTES) {
         return Err(Reason::FrameSize);
@@ -54,8 +53,8 @@ pub fn parse(payload: &[u8]) -> Result<PeerSettings, Reason> {
     Ok(settings)
 }
 
-/// Appends the server's SETTINGS frame, with the same three parameters as Nacos. A smaller header
-/// table would save little, since entries cost four bytes, and some peers ignore it.
+/// Appends the server's SETTINGS frame, with the same three parameters as Nacos. It does not shrink
+/// the HPACK table: an entry costs us only four bytes, and some peers ignore that setting.
 pub fn write_server_settings(out: &mut Vec<u8>, streams_max: u32) {
     let ours = [
         (MAX_CONCURRENT_STREAMS, streams_max),

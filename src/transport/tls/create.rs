@@ -18,7 +18,6 @@ const VALID_DAYS: u32 = 397;
 /// Certificates are backdated by this much to tolerate clock skew.
 const BACKDATE: Duration = DAY;
 
-/// A certificate and its private key, in PEM.
 #[derive(Debug)]
 pub struct GeneratedCert {
     /// The certificate's role, which is also the prefix of its file names.

@@ -1,4 +1,4 @@
-//! Reads and conditional writes in the three config stores.
+//! Reads and conditional writes of configs in a ConfigMap, the old server and the nacre node.
 
 use super::Scenario;
 use crate::kubernetes::support::CONFIG_MAPS;

@@ -5,12 +5,12 @@ use crate::md5::Md5;
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-/// Number of digits of the sequence number at the start of each content.
+/// Number of digits in the sequence number that starts each generated config content.
 const SEQUENCE_DIGITS: usize = 12;
 
 const PADDING: &str = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-=";
 
-/// Number of cached contents. Listeners alternate between a config's previous and current one.
+/// Number of cached contents. Listeners request both a config's previous and current content.
 const RECENT_MAX: usize = 8;
 
 #[derive(Debug, Clone)]
@@ -30,7 +30,7 @@ struct CachedContent {
 }
 
 impl ContentGenerator {
-    /// Contents are padded to `bytes`; their header (sequence and config number) may be longer.
+    /// Creates a generator that pads contents to `bytes`. It never truncates a content's header.
     pub(super) fn new(bytes: usize) -> Self {
         Self { bytes, md5: Md5::default(), recent: RefCell::default() }
     }
@@ -67,7 +67,7 @@ impl ContentGenerator {
         f(&recent[0])
     }
 
-    /// Verifies a received content and its MD5, and returns the content's sequence number.
+    /// Verifies a received config content and its MD5, and returns its sequence number.
     pub(super) fn verify(&self, config: usize, text: &str, md5: &str) -> Result<u64, String> {
         let digits = text.get(..SEQUENCE_DIGITS).and_then(|digits| digits.parse().ok());
         let sequence = digits.ok_or_else(|| "not a content of this run".to_owned())?;

@@ -1,4 +1,4 @@
-//! The records in which holders and waiters are stored.
+//! The storage records of lock holders and waiters.
 
 use super::claim::{Claim, LockApi, LockKey, LockType, Session};
 use crate::codec::{DecodeError, Reader, Writer};

@@ -1,5 +1,4 @@
-//! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), validated as in
-//! gRPC.
+//! HTTP config writes, long polls and listener queries (`http-api.md` 2, 5, 6), with gRPC's checks.
 
 use crate::config::md5::to_hex_or_empty;
 use crate::durable::admission;
@@ -189,8 +188,8 @@ impl HomeState {
 }
 
 impl ConfigListeners {
-    /// Lists this core's listeners, starting at position `from`: connections first, then held
-    /// polls. An address appears once per listener.
+    /// Lists this core's config listeners from position `from`: first those on gRPC connections,
+    /// then the held long polls. A client address is repeated for each of its listeners.
     pub(crate) fn list_listeners(
         &self,
         cx: &Context,

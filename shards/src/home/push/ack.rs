@@ -81,7 +81,6 @@ impl<M: PushModule> Subscriptions<M> {
         if is_large { 4 * self.window.latency_ms(now_ms) } else { 0 }
     }
 
-    /// Returns true if the push in flight may still be buffered in a congested connection's output.
     fn is_unwritten(&self, cx: &Context, index: u32) -> bool {
         let subscription = &self.records[index];
         subscription.flags & WRITTEN == 0
@@ -170,7 +169,7 @@ impl<M: PushModule> Subscriptions<M> {
         Ok(())
     }
 
-    /// Handles the coalescing timeout: sends the newer state without the previous push's ack.
+    /// Stops waiting for the previous push's ack, and sends the newer state that was held back.
     fn on_coalescing_timeout(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
         let behind = self.is_behind(index);
         let subscription = &mut self.records[index];
@@ -184,7 +183,6 @@ impl<M: PushModule> Subscriptions<M> {
         }
     }
 
-    /// Records in the trace what happened to a subscription's last push or response.
     pub(crate) fn trace_event(
         &mut self,
         cx: &mut Context,

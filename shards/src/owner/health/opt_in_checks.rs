@@ -1,8 +1,7 @@
 //! Ephemeral instances that opt in to gRPC health checks (`health-checks.md`).
 //!
-//! The node that serves the client runs the checks; other nodes get the result with the
-//! publication. A failing instance is hidden instead of removed, because its client would not
-//! register it again.
+//! The client's node runs the checks, and replicates the results with the publication. A failing
+//! instance is hidden instead of removed, because its client would not register it again.
 
 use crate::health::probe::Probe;
 use crate::key::{ClientKey, ServiceKey};
@@ -18,7 +17,6 @@ use crate::wheel::Wheel;
 
 pub type Address = (Box<str>, i32);
 
-/// The addresses of a local client's instances that have opted in to checks.
 fn checked_addresses(service: &Service, publisher: ClientKey) -> Vec<Address> {
     if !is_local(publisher) {
         return Vec::new();
@@ -44,7 +42,7 @@ fn is_opted_in(service: &Service, ip: &str, port: i32) -> bool {
 }
 
 impl HealthChecks {
-    /// Returns a client's health-checked addresses. Skips the service lookup if there are none.
+    /// Returns a client's health-checked addresses. Skips `service` if no ephemeral check exists.
     pub fn checked_addresses<'a>(
         &self,
         publisher: ClientKey,
@@ -54,7 +52,6 @@ impl HealthChecks {
         service.map_or_else(Vec::new, |service| checked_addresses(service, publisher))
     }
 
-    /// Starts and stops checks to match a local client's changed publication.
     pub fn update_client_checks(
         &mut self,
         now: Now,

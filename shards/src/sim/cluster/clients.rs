@@ -1,5 +1,4 @@
-//! Simulated gRPC clients. Like SDKs, they remember their registrations and subscriptions, and redo
-//! them after reconnecting to another node.
+//! Simulated gRPC clients. Like SDKs, they redo registrations and subscriptions after a reconnect.
 
 use crate::key::{Core, ServiceKey};
 use crate::sim::client::{Instance, Op, Reaction, ServerMessage, Session};
@@ -38,12 +37,11 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that always connects to this node, and subscribes to these services.
     pub fn new_watcher(host: usize, services: BTreeSet<ServiceKey>) -> Self {
         Self { watched_host: Some(host), subscriptions: services, ..Self::default() }
     }
 
-    /// Subscribes to a service, reusing the list that a recent subscription may have cached.
+    /// Subscribes to a service, first using any list that an earlier subscription has cached.
     fn subscribe(&mut self, service: ServiceKey) {
         let seen = self.online.as_ref().and_then(|online| online.lists.get(&service));
         if let Some(list) = seen.map(|seen| seen.list.clone()) {
@@ -134,7 +132,7 @@ impl World {
         }
     }
 
-    /// Gives a client a new instance of the service to register, replacing its previous one.
+    /// Makes a client register a new instance of the service in place of its previous one.
     pub(super) fn add_instance(&mut self, client: usize, service: &ServiceKey) {
         self.remove_instance(client, service);
         self.ports += 1;

@@ -1,9 +1,9 @@
-//! The parameters of a run, drawn from the seed, and the faults that happen in it.
+//! The parameters of a simulation run, drawn from its seed, and the faults that it injects.
 
 use crate::key::SLOTS;
 use crate::sim::random::Random;
 
-/// The randomly drawn parameters of a run. Times are in milliseconds.
+/// The parameters of a simulation run, drawn from its seed. Times are in milliseconds.
 #[derive(Debug, Clone)]
 pub struct Faults {
     pub cores: Vec<u16>,
@@ -19,33 +19,29 @@ pub struct Faults {
     pub fault_ms_max: u64,
     /// Maximum delay of a message between nodes, and between a node and a client.
     pub link_ms_max: u64,
-    /// Probability that a message between nodes is lost, with its connection, in 1/10,000.
+    /// Messages lost between nodes, per 10,000. Each loss also breaks the message's connection.
     pub losses_per_10k: u64,
-    /// Whether all clocks agree. If not, only connected nodes can order two registrations.
+    /// Whether all clocks agree. If not, registrations on disconnected nodes have no known order.
     pub clocks_agree: bool,
-    /// True if faults leave clients time to reconnect, in which case no list may become empty.
+    /// If true, clients can reconnect between faults, so no instance list may become empty.
     pub allows_reconnect_time: bool,
-    /// When the cluster version enables core links: before the run, during it, or never.
+    /// When per-core replication links are enabled: before the run, during it, or never.
     pub links_from_ms: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    /// The node is killed, and restarted after `down_ms`.
     Kill { down_ms: u64 },
     /// The node is stopped gracefully, and restarted.
     Stop,
-    /// The node redirects its clients.
+    /// The node tells its clients to reconnect to another node.
     Redirect,
-    /// The node's process stalls for `ms`.
     Stall { ms: u64 },
     /// For `ms`, the node's outgoing peer messages, its incoming ones, or both are dropped.
     Partition { sends: bool, receives: bool, ms: u64 },
-    /// The node's core links that carry `slot` are cut for `ms`; everything else works.
+    /// The node's inter-node links for hash slot `slot` are cut for `ms`; all other links work.
     CutLinks { slot: u16, ms: u64 },
-    /// The node's clock jumps ahead by `ms`.
     ClockJump { ms: u64 },
-    /// All nodes are killed.
     KillAll,
 }
 
@@ -114,7 +110,6 @@ impl Faults {
         }
     }
 
-    /// Stops message loss. Network delays remain.
     pub fn heal(&mut self) {
         self.losses_per_10k = 0;
     }

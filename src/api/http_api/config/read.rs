@@ -1,4 +1,4 @@
-//! Returns a config's content, in the variant that applies to the client.
+//! Serves a config's content: the formal version, or the gray release that matches the client.
 
 use super::{HandlerResult, NameParams, config_not_found, render, with_no_cache};
 use crate::http_api::document::Document;
@@ -40,8 +40,8 @@ pub fn get_content(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(with_content_headers(reply, &lookup, variant))
 }
 
-/// Returns the fields of the gRPC query response in an envelope. A missing config has HTTP status
-/// 200 and an error code.
+/// Returns the body of the gRPC config query response, wrapped in the v3 JSON envelope. For a
+/// missing config, the HTTP status is 200 and the envelope has an error code.
 pub fn query_config_v3(api: &Api, input: &Input<'_>) -> HandlerResult {
     let lookup = find_config(api, input)?;
     let Some(variant) = lookup.variant() else {
@@ -53,7 +53,7 @@ pub fn query_config_v3(api: &Api, input: &Input<'_>) -> HandlerResult {
     let tag = gray.filter(|rule| rule.kind == RuleKind::Tag);
     let data_id = input.get("dataId").unwrap_or_default();
     let content = render::escaped_content(data_id, variant)?;
-    // A client that receives plaintext must not decrypt it again.
+    // Omit the data key for decrypted content, so that the client does not decrypt it again.
     let is_decrypted = encryption::uses_encryption(data_id) && content != variant.escaped;
     let key = if is_decrypted { "" } else { details.encrypted_data_key };
     let mut out = b"\",\"encryptedDataKey\":".to_vec();
@@ -113,8 +113,8 @@ fn with_content_headers(reply: Reply, lookup: &ReadResult, variant: &Variant) ->
     set_header(&mut reply, "config-type", details.config_type.as_bytes());
     set_header(&mut reply, "content-md5", &variant.md5.hex_bytes());
     let gray = lookup.gray().map(|gray| gray.rule());
-    // As in Nacos, an empty data key is sent for formal configs but not for gray variants. A key
-    // that is not a valid header value is omitted; the other APIs still return it.
+    // As in Nacos, an empty data key is sent for a formal config but not for a gray release. A key
+    // that is not a valid header value is omitted here; the other APIs still return it.
     if gray.is_none() || !details.encrypted_data_key.is_empty() {
         set_header(&mut reply, "encrypted-data-key", details.encrypted_data_key.as_bytes());
     }

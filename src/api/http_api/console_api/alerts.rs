@@ -6,7 +6,7 @@ use crate::http_api::input::Input;
 use nacre_node::telemetry::counter::Gauge;
 use serde_json::{Value, json};
 
-/// Returns why writes are rejected. Only administrators get the alerts, which reveal addresses.
+/// Returns why this node rejects writes. Only admins also get its alerts, which reveal addresses.
 pub fn local_alerts(api: &Api, input: &Input<'_>) -> Value {
     let info = &api.info;
     let (alerts, health) = (info.members.alerts(), info.members.health());

@@ -1,8 +1,7 @@
 //! The scheduled backups of one node: `DIRECTORY/CLUSTER-NODE/SEQUENCE-TIME`.
 //!
-//! The ids change when a node starts empty or is restored, so it begins a new series and cannot
-//! delete the backups of the data that it lost. Backups are ordered by sequence number, never by
-//! time.
+//! A node that starts empty or is restored gets new ids, so it begins a new series and cannot
+//! delete the backups of the data it lost. Backups are ordered by sequence number, never by time.
 
 use super::error::FileError;
 use crate::local_admin::backup::{DIRECTORY_MODE, MANIFEST, MANIFEST_BYTES_MAX, Manifest, STATE};
@@ -13,10 +12,10 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-/// Directory for a backup being written or deleted, so that numbered ones are always complete.
+/// Holds a backup while it is written or deleted, so that numbered directories are always complete.
 const STAGING: &str = ".staging";
 
-/// Locked during a run, because a node on a copy of the data directory would use the same series.
+/// Locked during a backup, because a node with a copied data directory would share the series.
 const LOCK_FILE: &str = ".lock";
 
 /// Cluster and node id, in hexadecimal as in a manifest.
@@ -51,7 +50,7 @@ impl Backup {
     }
 }
 
-/// A backup series, locked for the duration of a run.
+/// One node's sequence of scheduled backups, locked while a backup job runs.
 #[derive(Debug)]
 pub struct Series {
     path: PathBuf,
@@ -63,7 +62,7 @@ pub struct Series {
 }
 
 impl Series {
-    /// Creates or opens the series, and removes what an interrupted run left.
+    /// Opens or creates the backup series, and deletes any files left by an interrupted backup.
     pub fn open(directory: &Path, identity: NodeIdentity) -> Result<Self, FileError> {
         let path = directory.join(format!("{}-{}", identity.cluster, identity.node));
         create_directory(&path)?;
@@ -97,7 +96,6 @@ impl Series {
         &self.backups
     }
 
-    /// The path at which the next backup is written before [`Series::commit`].
     pub fn staging_path(&self) -> PathBuf {
         self.path.join(STAGING).join("backup")
     }
@@ -117,9 +115,9 @@ impl Series {
         Ok(())
     }
 
-    /// Deletes all but the newest backup and the newest `keep` that are not stale, and calls
-    /// `deleted` for each deletion. A backup with a higher log index than the newest is also kept:
-    /// the node was rolled back, and it holds writes that the node has lost.
+    /// Deletes old backups, calling `deleted` for each. Keeps the newest one, and the newest `keep`
+    /// that are not stale. Also keeps any with a higher log index than the newest, because it holds
+    /// writes that the node lost in a rollback.
     pub fn prune(&mut self, keep: usize, deleted: impl Fn()) -> Result<(), FileError> {
         let Some(newest) = self.backups.last() else { return self.clear_staging() };
         let (newest_index, mut current) = (newest.index, usize::from(!newest.is_stale));

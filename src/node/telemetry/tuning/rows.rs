@@ -10,13 +10,13 @@ const BACKLOG: u64 = 4_096;
 /// clients that each send a keep-alive every five seconds.
 const NETDEV_BACKLOG: u64 = 100_000;
 
-/// The server's ports, which no outgoing connection may use.
+/// The server's ports. They must be reserved, so that no outgoing connection takes one.
 const SERVER_PORTS: [u64; 4] = [7_848, 8_848, 9_848, 9_849];
 
 /// File descriptors that the process needs in addition to the io_uring file table.
 const EXTRA_FDS: u64 = 256;
 
-/// Connections are hashed to listeners, so a core may get this percentage of its fair share.
+/// Connections are hashed to cores unevenly, so plan for this percentage of a core's fair share.
 const UNEVEN_PERCENT: u64 = 110;
 
 /// The maximum size of an io_uring file table (the kernel's IORING_MAX_FIXED_FILES).
@@ -24,13 +24,13 @@ const TABLE_MAX: u64 = 1 << 20;
 
 const NOFILE_MIN: u64 = 65_536;
 
-/// Locked memory of each additional ring.
+/// Locked memory needed by each additional io_uring.
 const MEMLOCK_BYTES_PER_RING: u64 = 2 << 20;
 
-/// Pages of socket buffers at full load: 540,000 were measured with a million clients.
+/// Socket buffer pages per 1,000 clients at full load. A million clients used 540,000 pages.
 const BUFFER_PAGES_PER_THOUSAND: u64 = 600;
 
-/// All settings, in the order of `tuning/README.md`.
+/// Returns one report row for each host setting, in the order of `tuning/README.md`.
 pub(super) fn all_rows(host: &HostInfo, clients: u64, cores: u64) -> Vec<SettingRow> {
     vec![
         open_files_row(host, clients, cores),
@@ -200,7 +200,7 @@ fn tcp_mem_row(host: &HostInfo, clients: u64) -> SettingRow {
     }
 }
 
-/// Checks a buffer's minimum and initial size. Its maximum does not matter: idle sockets have none.
+/// Checks a socket buffer's minimum and initial size. Idle sockets never grow to the maximum.
 fn socket_buffers_row(host: &HostInfo, name: &'static str) -> SettingRow {
     let current = host.sysctl_numbers(name);
     let [min, initial, max] = current[..] else { return unavailable_row(name) };
@@ -236,7 +236,7 @@ fn reserved_ports_row(host: &HostInfo) -> SettingRow {
     }
 }
 
-/// Parses `8848` or `9848-9849`.
+/// Parses a port (`8848`) or a port range (`9848-9849`).
 fn parse_range(text: &str) -> Option<(u64, u64)> {
     let (low, high) = text.trim().split_once('-').unwrap_or((text.trim(), text.trim()));
     Some((low.parse().ok()?, high.parse().ok()?))
@@ -287,7 +287,7 @@ fn conntrack_row(host: &HostInfo, clients: u64) -> SettingRow {
     };
     let current = format!("{max} ({used} used)");
     if used == 0 {
-        // The module is loaded, but no rule uses it.
+        // The conntrack module is loaded, but no firewall rule uses it.
         return info_row(name, current, "no change: no connections are tracked");
     }
     SettingRow {
@@ -411,7 +411,7 @@ mod tests {
         host.nofile = 20_000;
         let row = find_row(&host, "open files (ulimit -n)");
         assert_eq!((row.status, row.recommended.as_str()), (SettingStatus::Change, ">= 550257"));
-        // With this file limit, each of the two cores needs 28 rings.
+        // With this open-files limit, each of the two cores needs 28 io_uring instances.
         let row = find_row(&host, "locked memory (ulimit -l)");
         assert_eq!(row.status, SettingStatus::Change, "{row:?}");
         host.ipc_lock = true;

@@ -7,14 +7,13 @@ use crate::engine::{CloseCause, Socket};
 use rustix::io::Errno;
 use rustix::net::{SendFlags, send};
 
-/// Sends up to this size may be reported late: the handler only throttles far larger backlogs.
+/// Sends this small may be reported late, since the handler throttles only far larger backlogs.
 const LATE_NOTIFY_BYTES: usize = 4 * 1_024;
 
 /// Maximum capacity that the `dirty` vector retains between event loop iterations.
 const DIRTY_CAPACITY_MAX: usize = 4_096;
 
 impl Engine {
-    /// Sends the queued bytes of each dirty socket that is writable.
     pub(super) fn send_dirty(&mut self) {
         let mut dirty = std::mem::take(&mut self.sends.dirty);
         for socket in dirty.drain(..) {

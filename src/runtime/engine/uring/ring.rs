@@ -115,8 +115,7 @@ impl Ring {
     ///
     /// # Safety
     ///
-    /// The memory that the request points to must stay valid and unchanged until its last
-    /// completion.
+    /// The request's memory must stay valid and unchanged until its last completion.
     pub unsafe fn push(&mut self, entry: squeue::Entry, tag: Tag) {
         self.in_flight += 1;
         // SAFETY: the caller upholds this function's contract.
@@ -150,9 +149,8 @@ impl Ring {
         self.sparse |= index >= self.occupied + SLOT_GAP_MAX;
     }
 
-    /// Keeps the used slots dense by restarting the kernel's search at the lowest free slot. Under
-    /// connection churn the kernel would otherwise advance to the end of the table, and all
-    /// per-slot data would grow with it.
+    /// Restarts the kernel's search for a free socket slot at the lowest one. Otherwise connection
+    /// churn would spread the used slots over the whole table, and per-slot data would grow.
     pub fn keep_slots_dense(&mut self, slots: u32) {
         if std::mem::take(&mut self.sparse) {
             sys::reset_slot_search(self.uring.as_raw_fd(), slots);
@@ -183,9 +181,8 @@ impl Ring {
         };
     }
 
-    /// Returns true if there are completions, or if the kernel flags deferred work. The flag can be
-    /// stale: the kernel sets it after queueing the work, which may be done by then, and it stays
-    /// set until there is more.
+    /// Returns true if there are completions or the kernel flags deferred work. The flag may be
+    /// stale, because the kernel can set it after the work is done, and it then stays set.
     pub fn may_have_completions(&mut self) -> bool {
         let submission = self.uring.submission();
         let due = submission.taskrun() || submission.cq_overflow();
@@ -284,8 +281,7 @@ impl Ring {
         completions
     }
 
-    /// Cancels all requests and waits for their last completions, so that the kernel no longer uses
-    /// our buffers. Returns false on a timeout.
+    /// Cancels all requests and waits until the kernel releases our buffers. False on a timeout.
     pub fn quiesce(&mut self) -> bool {
         let mut batch = [const { MaybeUninit::uninit() }; 64];
         let timeout = Timespec::new().sec(DROP_WAIT_MS / 1_000);

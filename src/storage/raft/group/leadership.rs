@@ -103,7 +103,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Responds to a leader that is choosing its successor.
+    /// Tells a leader that is choosing its successor whether this node is eligible.
     pub(super) fn handle_can_lead(&self) -> Response {
         match self.ineligibility_reason() {
             None => Response::Done,
@@ -195,7 +195,7 @@ impl<M: Machine> Inner<M> {
                 _ => {}
             }
         }
-        // An older release ignores the transfer, but heartbeats stop and an election follows.
+        // An older node ignores the transfer, but the heartbeats stop, which forces an election.
         match older {
             Some(node) if to.is_none() => Ok(node),
             Some(_) => Err(TransferError::Unsupported),

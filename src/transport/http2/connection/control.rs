@@ -1,4 +1,4 @@
-//! Control frames: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM, PRIORITY, GOAWAY.
+//! HTTP/2 control frames: SETTINGS, PING, WINDOW_UPDATE, RST_STREAM, PRIORITY and GOAWAY.
 
 use super::*;
 
@@ -69,9 +69,9 @@ impl<C: Default> Connection<C> {
         Ok(())
     }
 
-    /// Fails if the client has left too much output unread. Acknowledgements and HEADERS are not
-    /// flow-controlled, so only this check bounds them. The socket backlog is not counted: it was
-    /// checked while in `out`, and during a download DATA may fill both buffers.
+    /// Fails if `out` holds too much output that the client has not read. This is the only bound on
+    /// acks and HEADERS, which are not flow-controlled. The socket's backlog is not counted: it was
+    /// already checked while in `out`, and a download's DATA may fill both buffers.
     pub(super) fn check_unread_output(&self, out: &[u8]) -> Result<(), Reason> {
         let bound = limits::OUT_BYTES_MAX + limits::OUT_CONTROL_BYTES_MAX;
         if out.len() > bound { Err(Reason::Unread) } else { Ok(()) }
@@ -162,7 +162,7 @@ impl<C: Default> Connection<C> {
         if payload.len() < 8 {
             return Err(Reason::FrameSize);
         }
-        // Nothing to do: the client opens no more streams, and closes when its calls are done.
+        // GOAWAY needs no action: the client opens no more streams, and closes when it is done.
         self.limiter.take_token(FrameClass::Idle, core.now_ms)
     }
 

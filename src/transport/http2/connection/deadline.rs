@@ -3,8 +3,7 @@
 use super::*;
 
 impl<C: Default> Connection<C> {
-    /// When to call [`Connection::check_timeouts`] next, on the clock of [`Core::now_ms`]. `None`
-    /// if no timeout is running.
+    /// When to next call [`Connection::check_timeouts`], if ever, on the [`Core::now_ms`] clock.
     pub fn next_check(&self, core: &Core) -> Option<u32> {
         let limits = &core.limits;
         let mut due: Option<u32> = None;

@@ -17,7 +17,7 @@ use serde_json::json;
 /// Strings that occur only in the forbidden group: its name, resource names and contents.
 const SECRETS: [&str; 5] = ["zgroup", "zname", "zdeleted", "zcontent", "127.0.0.77"];
 
-/// The groups and names that requests target.
+/// The (group, name) pairs that the test requests are sent for.
 const TARGETS: [(&str, &str); 8] = [
     ("g", "own"),
     ("g", ""),
@@ -29,7 +29,7 @@ const TARGETS: [(&str, &str); 8] = [
     ("g", "zname"),
 ];
 
-/// Parameters that select other operations on the same route.
+/// Extra query strings that make the same route perform a different operation.
 const VARIANTS: [&str; 4] = ["", "search=blur&all=true", "exportV2=true&opType=D", "contents=true"];
 
 pub fn check_group_isolation(node: &AuthNode) {

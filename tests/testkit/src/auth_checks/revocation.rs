@@ -17,7 +17,7 @@ pub fn is_accepted(node: &AuthNode, token: &str) -> bool {
     node.send("GET", READ, token).status == 200
 }
 
-/// Returns true if the token is rejected for reading, for renewal and for setting a password.
+/// Whether the token is rejected for reads, for token renewal and for password changes.
 pub fn is_revoked(node: &AuthNode, name: &str, token: &str) -> bool {
     let set_password = format!("/v3/auth/user?username={name}&newPassword=stolen-secret");
     let requests = [("GET", READ), ("POST", "/v1/auth/login"), ("PUT", &set_password)];
@@ -91,7 +91,6 @@ impl Sessions {
     }
 }
 
-/// Opens a stream for each typed API method, and reads its first message.
 fn open_typed_streams(node: &AuthNode, methods: &[&str], token: &str) -> Vec<GrpcStream<()>> {
     let open = |method: &&str| {
         let path =
@@ -123,11 +122,11 @@ pub fn check_password_reset_and_deletion_revoke_tokens(node: &mut AuthNode) {
     node.admin_ok("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
     assert!(!is_accepted(node, &node.login("deleted", PASSWORD)), "no role is inherited");
     node.admin_ok("POST", "/v3/auth/role?role=other&username=deleted");
-    // A client may send its revoked token with the new password.
+    // A login with the new password must succeed even if it still carries the revoked token.
     let login =
         node.send("POST", "/v1/auth/login?username=reset&password=second-secret", &reset[0]);
     let renewed = login.json()["accessToken"].as_str().expect("a token").to_owned();
-    // Updating a switch must not overwrite the stored token revocation baselines.
+    // Updating a naming switch must not erase the stored record of revoked tokens.
     node.admin_ok("PUT", "/v3/admin/ns/ops/switches?entry=batch&value=true");
     for is_restarted in [false, true] {
         if is_restarted {

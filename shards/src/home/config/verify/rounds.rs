@@ -1,4 +1,4 @@
-//! Runs verification rounds, and sends the responses and notifications deferred until then.
+//! Checks in rounds that this node's configs are current, then sends the deferred listener output.
 
 use super::{DeferredResponse, Md5Mismatch, UnverifiedRecord};
 use crate::config::md5::Md5;
@@ -18,12 +18,12 @@ use nacre_proto::text::Text;
 use std::collections::BTreeSet;
 
 impl ConfigListeners {
-    /// Whether a client's copy, which differs from this node's config, could be the newer one.
+    /// Whether a client's differing copy of a config could be newer than this node's version.
     pub(crate) fn may_be_newer(&self, cx: &Context, copy: Option<Md5>) -> bool {
         cx.env.settings.configs_may_lag && copy.is_some()
     }
 
-    /// Queues a record for the next verification round. `keys` are its unverified configs.
+    /// Queues a listener or long poll whose configs (`keys`) must be checked for being current.
     pub(crate) fn queue_for_verification(
         &mut self,
         cx: &mut Context,
@@ -62,16 +62,16 @@ impl ConfigListeners {
         true
     }
 
-    /// Sends due responses, notifies verified clients, and starts a round if one is due. `left` is
-    /// the remaining work budget of this turn. If a connection slot is returned, the caller must
-    /// release that connection's withheld fuzzy watch deletions and call again.
+    /// Sends due responses, notifies verified clients, and starts a verification round if due.
+    /// `left` is this loop iteration's remaining work budget. If a connection slot is returned, the
+    /// caller must send that connection's withheld fuzzy watch deletions, then call again.
     pub(crate) fn advance_verification(
         &mut self,
         cx: &mut Context,
         left: &mut usize,
         turn: &mut Turn<'_>,
     ) -> Option<u32> {
-        // Responses come first, so that their listeners are not also sent a notification.
+        // Send deferred responses first, so that the listeners they update need no notification.
         while *left > 0 && self.verifier.is_response_due() {
             *left = left.saturating_sub(self.send_deferred_response(cx, turn));
         }
@@ -100,7 +100,7 @@ impl ConfigListeners {
         }
     }
 
-    /// Sends the oldest deferred response. Returns its number of listen entries.
+    /// Sends the oldest deferred listen response, and returns how many configs it covered.
     fn send_deferred_response(&mut self, cx: &mut Context, turn: &mut Turn<'_>) -> usize {
         let Some(response) = self.verifier.responses.pop_front() else { return 0 };
         let DeferredResponse { waiter, tag, mut differences, .. } = response;
@@ -188,7 +188,7 @@ fn move_all(from: &mut BTreeSet<UnverifiedRecord>, to: &mut BTreeSet<UnverifiedR
     if to.is_empty() { std::mem::swap(from, to) } else { to.extend(std::mem::take(from)) }
 }
 
-/// Copies the names of a listen entry exactly as the client sent them.
+/// Makes an owned copy of a listen entry, with its names exactly as the client sent them.
 fn to_owned_context(context: &ListenContext<'_>) -> ListenContext<'static> {
     let copy = |text: &Option<Text<'_>>| text.as_deref().map(|text| text.to_owned().into());
     let ListenContext { group, data_id, tenant, .. } = context;

@@ -21,7 +21,7 @@ impl ConnectionUsers {
         self.unchecked_slots > 0 || !self.to_reauthorize.is_empty()
     }
 
-    /// Schedules a check of all connections if any of their users is revoked.
+    /// Schedules a scan of all connections if any connected user has been revoked.
     pub(super) fn start_revocation_scan(&mut self, tables: &Tables, slots: u32) {
         let all = tables.identities().load();
         if self.users.values().any(|user| all.is_revoked(user)) {
@@ -31,8 +31,8 @@ impl ConnectionUsers {
 }
 
 impl Connections {
-    /// Schedules a reconnect. The Go and Rust SDKs repeat their registrations and subscriptions
-    /// only once per connection, so they would not recover after their next login.
+    /// Schedules a forced reconnect. The Go and Rust SDKs repeat registrations and subscriptions
+    /// only on a new connection, so logging in again would not restore the rejected ones.
     pub(crate) fn on_token_rejected(
         &mut self,
         env: &mut Env,
