@@ -1,4 +1,4 @@
-//! The remote commands against real servers.
+//! Tests of the CLI commands that use the HTTP API, against real servers.
 
 mod changes;
 mod cluster;

@@ -68,7 +68,7 @@ fn peer_message_corpus() -> Vec<Vec<u8>> {
         Request::Join { address: "a:1".to_owned(), was_member: true }.encode().to_vec(),
         Response::Failed("reason".to_owned()).encode().to_vec(),
     ];
-    // Every kind of message, with small numbers in all fields.
+    // Add every kind of message, with small numbers in all fields.
     corpus.extend((0..32).map(|kind| [&[kind][..], &[1, 0, 0, 0, 0, 0, 0, 0].repeat(12)].concat()));
     corpus
 }
@@ -108,7 +108,7 @@ fn command_corpus() -> Vec<Vec<u8>> {
     corpus
 }
 
-/// Applies a command, then loads the stored records, both intact and corrupted with its bytes.
+/// Applies fuzzed commands, then loads the stored records, both intact and corrupted by the input.
 #[test]
 fn fuzz_commands_and_records() {
     thread_local! {

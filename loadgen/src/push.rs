@@ -13,7 +13,6 @@ pub fn request_id(body: &[u8]) -> Option<&str> {
     std::str::from_utf8(&body[start..end]).ok()
 }
 
-/// Returns the bytes before and after the request id, which are the same for all subscribers.
 pub fn split_around_request_id(body: &[u8]) -> (&[u8], &[u8]) {
     match id_range(body) {
         Some((start, end)) => (&body[..start], &body[end..]),

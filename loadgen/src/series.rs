@@ -23,7 +23,6 @@ pub fn record(histogram: &mut Histogram<u64>, ns: u64) {
     histogram.saturating_record(ns.max(1));
 }
 
-/// One interval of a run: its start, its length, and its latencies.
 #[derive(Debug, Clone)]
 pub struct TimeSlice {
     /// Offset from the start of the measurement.
@@ -46,7 +45,7 @@ impl TimeSlice {
     }
 }
 
-/// Latencies of one kind: the total and a histogram per interval.
+/// A series of latency samples: one histogram for the whole run, and one per interval.
 #[derive(Debug)]
 pub struct Series {
     total: Histogram<u64>,

@@ -17,7 +17,7 @@ use crate::value::LIST_ITEMS_MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Module {
-    /// Connection, lock and unhandled requests; served in every function mode.
+    /// Connection, lock and unhandled requests; served whichever modules are enabled.
     Internal,
     Naming,
     Config,
@@ -101,8 +101,8 @@ macro_rules! requests {
                 }
             }
 
-            /// The type name of the response, failures included: SDKs cast to it. `ErrorResponse`
-            /// for kinds that are always rejected.
+            /// The response's type name, used for failures too because SDKs cast to it. It is
+            /// `ErrorResponse` for kinds that are always rejected.
             pub const fn response_kind(self) -> &'static str {
                 match self {
                     Kind::HealthCheck => "HealthCheckResponse",
@@ -133,7 +133,7 @@ macro_rules! requests {
                 }
             }
 
-            /// Extra JSON fields of a failed response. SDKs always read them, as Java primitives.
+            /// Extra JSON fields of a failed response, which SDKs always read as Java primitives.
             pub const fn failure_json_fields(self) -> &'static str {
                 match self {
                     $(Kind::$variant => $kept,)*
@@ -253,11 +253,9 @@ pub fn max_element_allocation(text: &[u8]) -> usize {
 impl Kind {
     /// An upper bound of the memory that [`Request::parse`] allocates for a body.
     pub fn max_parse_allocation(self, body: &[u8]) -> usize {
-        /// Memory of one map with the maximum number of entries.
         const FULL_MAP_BYTES: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
         let elements = max_element_allocation(body);
-        // Cap the estimate for a publish, whose commas are mostly inside the content string and so
-        // separate no elements.
+        // Cap the estimate for a config publish: most of its commas are inside the content string.
         body.len()
             + if self == Kind::ConfigPublish { elements.min(FULL_MAP_BYTES) } else { elements }
     }

@@ -2,7 +2,7 @@
 
 use crate::health::check::CheckCounters;
 
-/// Rejected calls by reason. Never reset.
+/// Counters of rejected calls, by reason. Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct RejectionCounters {
     /// Error 300: the node is starting.
@@ -63,7 +63,7 @@ pub struct ConfigCounters {
     pub notifications: DeliveryCounters,
     /// Connections closed because a notification failed too often.
     pub retries_exhausted: u64,
-    /// Notifications resent because the client acknowledged them without querying or listening.
+    /// Notifications resent because the client acknowledged them but did not query or listen again.
     pub repeated: u64,
     /// Notifications not sent again because of [`crate::limits::NOTIFICATION_REPEATS_MAX`].
     pub repeats_exhausted: u64,
@@ -92,7 +92,7 @@ pub struct ConfigCounters {
 /// Counters of a core's client connections (its `HomeState`). Never reset.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Gauge of set-up connections per module, in the order of
+    /// Established connections per module, in the order of
     /// [`crate::message::profile::Module::ALL`].
     pub modules: [u64; 5],
     pub pushes: DeliveryCounters,
@@ -105,7 +105,7 @@ pub struct Counters {
     /// Pushes and notifications withheld, and fuzzy watches ended, for lack of permission.
     pub withheld: u64,
     pub fuzzy_pushes: u64,
-    /// Detection requests sent to idle clients.
+    /// Liveness probes (detection requests) sent to idle clients.
     pub detections: u64,
     pub configs: ConfigCounters,
     pub rejections: RejectionCounters,
@@ -118,21 +118,20 @@ pub struct ServiceCounts {
     pub services: usize,
     /// Publications: one per (connection, service).
     pub publications: usize,
-    /// The number of instances in all publications.
     pub instances: usize,
     pub persistent: usize,
     /// Linked services in use by clients, and how many of them currently fall back to a source.
     pub linked: usize,
     pub fallbacks: usize,
-    /// Service names in the directories of the namespaces that this core holds.
+    /// Service names in the namespaces whose name directory is on this core.
     pub names: usize,
-    /// Fuzzy watch patterns in the directories of the namespaces that this core holds.
+    /// Fuzzy watch patterns in the namespaces whose name directory is on this core.
     pub patterns: usize,
     /// Instances that are kept alive by heartbeats.
     pub heartbeats: usize,
     /// Subscriptions of polling clients.
     pub pollers: usize,
-    /// Total instances that became unhealthy for lack of heartbeats; `expired` counts removed ones.
+    /// Instances that missed heartbeats: `timed_out` became unhealthy, `expired` were removed.
     pub timed_out: u64,
     pub expired: u64,
     /// Totals of UDP pushes sent and acknowledged, and of pollers dropped for missing acks.
@@ -165,15 +164,15 @@ pub struct ShardMetrics {
     /// Long-poll delivery records evicted because of [`crate::limits::POLL_RECEIPTS_MAX`].
     pub poll_receipts_evicted: u64,
     pub config_patterns: usize,
-    /// Pending config notifications: to single listeners, plus configs with a running fan-out.
+    /// Pending notifications to single listeners, plus configs whose listeners are being notified.
     pub notifications_waiting: usize,
-    /// Pending service pushes: to single subscribers, plus services with a running fan-out.
+    /// Pending pushes to single subscribers, plus services that are being pushed to all of theirs.
     pub pushes_waiting: usize,
     /// Trace events overwritten since the start.
     pub trace_lost: u64,
     pub requests_in_flight: usize,
     pub requests_queued: usize,
-    /// Counters since the start, and connections by module.
+    /// Counters of the core's client connections, and their number by module.
     pub home: Counters,
     /// Totals of the services that this core owns.
     pub owner: ServiceCounts,

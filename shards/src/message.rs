@@ -1,10 +1,10 @@
 //! The input of a shard, and the messages between cores.
 //!
 //! A [`CoreRequest`] goes from one core to another. A [`CoreReply`] is its response, or an
-//! unsolicited notice (the `*Notice` variants). The contract between home and owner cores:
+//! unsolicited notice. The contract between a client's home core and a service's owner core:
 //! - Every [`CoreRequest`] gets exactly one response ([`CoreReply::is_response`]). So a home core
 //!   that limits its requests in flight can never overflow the queue that brings the responses.
-//! - Responses and notices from an owner to a home core share one order.
+//! - Responses and notices from an owner to a home core arrive in the order sent.
 //! - The owner keeps a `Changed` as a dirty bit until the queue has capacity.
 
 pub mod body;
@@ -45,18 +45,17 @@ use nacre_proto::request::{Kind, Request};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-/// One input of a shard. Text borrows from the received bytes.
+/// One input event of a shard. Its strings borrow from the received bytes.
 #[derive(Debug)]
 pub enum Message<'a> {
-    /// The node has finished starting, and now accepts setups from SDKs.
+    /// The node has finished starting, and now accepts connection setup requests from SDKs.
     Started,
     /// The node is stopping: clients are notified, and disconnects no longer change service lists.
     Stopping,
-    /// A connection was accepted. `id_ms` is the unique millisecond part of its connection id.
+    /// A connection was accepted. `id_ms` is the unique timestamp in its connection id.
     Connected { conn: ConnKey, peer: SocketAddr, id_ms: u64 },
     /// Precedes `Disconnected` if the client did not close the connection itself.
     Aborted { conn: ConnKey },
-    /// The connection is closed, by either side.
     Disconnected { conn: ConnKey },
     /// The first message on the bidirectional stream. `client_ip` is from the payload's metadata.
     Setup { conn: ConnKey, client_ip: &'a str, setup: ConnectionSetupRequest<'a> },
@@ -68,7 +67,7 @@ pub enum Message<'a> {
         stream: u32,
         app: Option<&'a str>,
         tag: Option<&'a str>,
-        /// The authenticated user of a durable write or a service list.
+        /// The authenticated user, if the call is a durable write or lists services.
         author: Option<Box<str>>,
         request: Result<Option<Request<'a>>, String>,
     },
@@ -83,7 +82,6 @@ pub enum Message<'a> {
     Activity { conn: ConnKey },
     /// The client uses a generic gRPC service, such as health checking, which needs no setup.
     SetupNotRequired { conn: ConnKey },
-    /// `ServerCheckRequest`, which needs no setup.
     ServerCheck { conn: ConnKey, stream: u32 },
     /// A client's response to a push. Only the id and `result_code == 200` matter.
     Ack { conn: ConnKey, request_id: u64, accepted: bool },
@@ -93,17 +91,14 @@ pub enum Message<'a> {
     /// gets no pushes while congested, and the latest state on recovery.
     Congested { conn: ConnKey, congested: bool },
     /// A call of the HTTP API. It always gets one [`crate::message::effect::Effect::ApiReply`] with
-    /// the same ticket, in this turn or a later one.
+    /// the same ticket, in this event-loop iteration or a later one.
     ApiCall { ticket: u32, call: Call },
     /// A poller acknowledged the datagram with this number.
     DatagramAck { from: SocketAddr, number: u64 },
-    /// The result of an [`crate::message::effect::Effect::HealthCheck`].
     HealthChecked { ticket: ProbeId, outcome: ProbeOutcome },
-    /// A request from another core. The response is a [`CoreReply`] effect.
     CoreRequest { from: Core, core_request: CoreRequest },
-    /// A response or a change notification from another core.
     CoreReply { from: Core, core_reply: CoreReply },
-    /// On the Raft core: commands were applied and are visible to readers; precedes their
+    /// On the Raft core: commands were applied and are visible to readers. Precedes the commands'
     /// responses. `slots` hold the changed services. If `changes` and `slots` are empty, users,
     /// roles or permissions may have changed. `removals` record who removed configs, if known.
     Applied { changes: Arc<[ConfigChange]>, removals: Vec<Removal>, slots: Arc<[u32]> },
@@ -111,7 +106,7 @@ pub enum Message<'a> {
     Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
     /// On the Raft core: the result of one `Effect::ReadState` or `Effect::Lock`.
     StateRead { to: Core, waiter: Waiter, result: result::CallResult },
-    /// On the Raft core: becomes a [`CoreReply::LockNotice`] for the waiter's home core.
+    /// On the Raft core: a lock result to send to the waiter as a [`CoreReply::LockNotice`].
     LockNotice { waiter: Waiter, reply: Box<LockReply> },
 }
 
@@ -120,47 +115,45 @@ pub enum Message<'a> {
 pub enum CoreRequest {
     /// Replaces what this connection publishes for the service.
     Publish { waiter: Waiter, service: ServiceKey, publication: Box<Publication> },
-    /// Removes this connection's publication. Stream 0 means a disconnect, which is mandatory.
+    /// Removes this connection's publication. Never rejected on a disconnect (stream 0).
     Withdraw { waiter: Waiter, service: ServiceKey },
-    /// Marks this connection's publication of the service for retention. Mandatory.
+    /// Flags this connection's publication to be kept longer after a disconnect. Never rejected.
     Retain { conn: ConnKey, service: ServiceKey, reason: RetainReason },
-    /// Deregisters an address that this connection does not publish, but that its client may have
-    /// registered on an earlier connection.
+    /// Deregisters an address that the client may have registered on an earlier connection.
     Release { waiter: Waiter, service: ServiceKey, address: Box<(Box<str>, i32)> },
-    /// Reads the service's instances that match the filter.
     Query { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, purpose: QueryPurpose },
     /// Reads the current state, and atomically subscribes the requesting home core to its changes.
     /// `age_ms` is the age of the client's connection; `None` if the subscriber does not compare
     /// revisions across nodes.
     Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, age_ms: Option<u32> },
-    /// The home core has no subscriber of the service left. Mandatory.
+    /// The home core has no subscriber of the service left. Never rejected.
     NoSubscribers { service: ServiceKey },
     /// Executes a read-only call on behalf of a gRPC request. The reply is `Response`.
     Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseEncoder },
     /// To the directory core: starts a fuzzy watch.
     Watch { waiter: Waiter, watch: Box<Watch> },
-    /// To the directory core: ends a fuzzy watch. Stream 0 means a disconnect, which is mandatory.
+    /// To the directory core: ends a fuzzy watch. Never rejected on a disconnect (stream 0).
     Unwatch { waiter: Waiter, pattern: Box<str> },
     /// From an owner core to the directory core: a service got its first publisher, or was removed
-    /// by the cleaner. Mandatory. `listed`: the name appears in lists. `published`: the service has
-    /// a publisher now.
+    /// by the cleaner. Never rejected. `listed`: the name appears in lists. `published`: the
+    /// service has a publisher now.
     UpdateName { service: ServiceKey, listed: bool, published: bool },
-    /// A validated call of any API, to the core that holds its data.
+    /// A validated call from any API, sent to the core that holds the call's data.
     ApiCall { waiter: Waiter, call: Box<CheckedCall> },
     /// To the Raft core: reads the replicated state.
     ReadState { waiter: Waiter, query: Box<StateQuery> },
     /// To the Raft core: calls the lock service. The reply is `ApiReply`.
     Lock { waiter: Waiter, call: Box<LockCall> },
-    /// To the home side of any core: lists its listeners.
+    /// To any core: lists the config listeners of its clients.
     Listeners { waiter: Waiter, filter: Box<ListenerFilter>, from: u32 },
-    /// To the home side of any core: queries its config clients at one address for their metrics.
-    /// The reply is sent when all have responded, or after a second.
+    /// To any core: queries its config clients at one address for their metrics. The reply is sent
+    /// when all have responded, or after a second.
     QueryClients { waiter: Waiter, query: Box<ClientQuery> },
     /// To the Raft core: logs and applies a command. The reply is sent when that is done.
     Propose { waiter: Waiter, purpose: Purpose, command: Bytes },
     /// To any core: an inspection query. The reply is `ApiReply`.
     Inspection { waiter: Waiter, query: Box<Inspection> },
-    /// To the home side of any core: redirects clients to another server. The reply is `ApiReply`.
+    /// To any core: redirects its clients to another server. The reply is `ApiReply`.
     Reset { waiter: Waiter, reset: Box<Redirect> },
     /// A Distro replication request to an owner core. The reply is `ApiReply`; a poll for changes
     /// is held until there are some.
@@ -187,16 +180,15 @@ impl PartialEq for ResponseEncoder {
     }
 }
 
-/// A response to a [`CoreRequest`], or an unsolicited notice (the `*Notice` variants).
+/// A response to a [`CoreRequest`], or an unsolicited notice such as `Changed`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreReply {
-    /// The response to a call, ready to be sent to the client.
     Response { waiter: Waiter, body: Body },
-    /// The response to a `Query` for a service in which the requesting home core is interested. No
-    /// state older than `revision` may be pushed to that connection afterwards.
+    /// The response to a `Query` for a service that the requesting home core subscribes to. No
+    /// state older than `revision` may be pushed to the querying connection afterwards.
     Queried { waiter: Waiter, service: ServiceKey, revision: u64, body: Body },
     /// The response to a `Publish` that the memory budget or a quota does not allow. `unpublished`
-    /// is the key of the request, if the connection publishes nothing for that service.
+    /// is the requested service, if the connection has no earlier publication of it.
     Rejected {
         waiter: Waiter,
         kind: Kind,
@@ -228,7 +220,6 @@ pub enum CoreReply {
     },
     /// A service name appeared or disappeared. The home core notifies its fuzzy watchers.
     NameChanged { service: ServiceKey, change: NameChange },
-    /// The response to a `Propose`.
     Proposed { waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
     /// The Raft core applied commands, and the shared tables already reflect them.
     ConfigChangeNotice { changes: Arc<[ConfigChange]> },
@@ -239,8 +230,8 @@ pub enum CoreReply {
 }
 
 impl CoreReply {
-    /// Returns true for a response to a [`CoreRequest`]. Other messages wait at the sender until
-    /// the queue has capacity.
+    /// Returns true for a response to a [`CoreRequest`], and false for an unsolicited notice, which
+    /// waits at the sending core until the queue has capacity.
     pub fn is_response(&self) -> bool {
         !matches!(
             self,

@@ -1,5 +1,4 @@
-//! Routes that belong to no resource type: capabilities, review pipelines and agent discovery
-//! (unsupported).
+//! AI routes without a resource type: capabilities, review pipelines, unsupported agent discovery.
 
 use crate::Verb::{Any, Get};
 use crate::{Context, Error, Response, Result, Route};

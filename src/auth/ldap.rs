@@ -33,7 +33,6 @@ pub enum LdapOutcome {
     Unreachable,
 }
 
-/// The directory client of a node, shared by its LDAP logins.
 #[derive(Debug)]
 pub struct LdapDirectory {
     config: LdapConfig,
@@ -43,7 +42,7 @@ pub struct LdapDirectory {
     /// The index of the server that responded last, which is tried first.
     preferred: AtomicUsize,
     logins: AtomicUsize,
-    /// Errors that do not mark a server as down are not logged before this time.
+    /// Until this time, errors that do not mark a server as down are not logged.
     quiet_until_ms: AtomicU64,
 }
 
@@ -69,7 +68,7 @@ impl LdapDirectory {
         }
     }
 
-    /// Returns `None` if too many logins are in progress.
+    /// Reserves a slot for one login. Returns `None` if too many logins are in progress.
     pub fn try_acquire_permit(self: &Arc<Self>) -> Option<LoginPermit> {
         let permit = LoginPermit(self.clone());
         (self.logins.fetch_add(1, Relaxed) < DIRECTORY_LOGINS_MAX).then_some(permit)
@@ -108,7 +107,6 @@ impl LdapDirectory {
         LdapOutcome::Unreachable
     }
 
-    /// Starts a [`DIRECTORY_BACKOFF_MS`] backoff unless one is running. Returns true if started.
     fn start_backoff(&self, until_ms: &AtomicU64) -> bool {
         let now_ms = self.epoch.elapsed_ms();
         let later = |until_ms| (until_ms <= now_ms).then_some(now_ms + DIRECTORY_BACKOFF_MS);
@@ -122,7 +120,7 @@ impl LoginPermit {
         // Reject empty passwords, which bind as anonymous (RFC 4513, 5.1.2). Reject long values
         // too: the server would close the connection, which would look like an outage.
         let is_too_long = name.len().max(password.len()) > DIRECTORY_TEXT_BYTES_MAX;
-        // Directories ignore surrounding spaces, so each variant would become another local user.
+        // LDAP ignores surrounding spaces, so each padded name would become another local user.
         if name.is_empty() || name.trim() != name || password.is_empty() || is_too_long {
             return LdapOutcome::Rejected;
         }

@@ -23,7 +23,6 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-/// Maximum number of unfinished jobs: queued or in progress.
 const UNFINISHED_MAX: usize = PASSWORD_JOBS_MAX + PROVIDER_JOBS_MAX + DIRECTORY_LOGINS_MAX + 2;
 
 #[derive(Debug, Clone)]
@@ -176,7 +175,7 @@ fn execute_password_job(
 #[derive(Default)]
 struct RecentComparisons {
     hashers: [ahash::RandomState; 2],
-    /// The keyed digest of an attempt, its time, and whether it matched.
+    /// For each recent attempt: its keyed digest, its time, and whether the password matched.
     results: VecDeque<([u64; 2], u64, bool)>,
 }
 
@@ -213,7 +212,6 @@ fn check_password(
     }
 }
 
-/// Starts a thread that checks the attempt in the directory and sends the result.
 fn spawn_ldap_check(
     attempt: PasswordAttempt,
     directory: &Arc<LdapDirectory>,
@@ -250,7 +248,7 @@ impl PasswordAttempt {
     }
 }
 
-/// The main loop of the identity provider's thread. Checks the age of its keys once per `every`.
+/// The main loop of the OIDC thread. Checks the age of the provider's keys once per `every`.
 pub fn run_oidc_worker(
     inbox: JobQueue,
     throttle: &LoginThrottle,
@@ -281,8 +279,7 @@ fn exchange_code(
     throttle: &LoginThrottle,
     provider: &mut OidcClient,
 ) -> Result<Claims, Denial> {
-    // Drop jobs that have waited too long, or each queued login would add its timeout to the wait
-    // of the next.
+    // Drop a job that has waited too long; otherwise the timeouts of queued logins would add up.
     if provider.now_ms() >= now_ms + PROVIDER_TIMEOUT_MS {
         return Err(Denial::IdpUnreachable);
     }
@@ -314,8 +311,7 @@ impl WorkerClient {
         Self { jobs, results, receiver: arrived, received_count: 0, last_ticket: 0 }
     }
 
-    /// Submits a job and returns its ticket, or `None` if the queue is full or the thread has
-    /// ended.
+    /// Submits a job and returns its ticket; `None` if the queue is full or the worker has ended.
     pub fn submit(&mut self, work: AuthJob) -> Option<u64> {
         let queue = match work {
             AuthJob::Check(_) | AuthJob::Hash(_) => &self.jobs.passwords,

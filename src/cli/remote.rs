@@ -1,5 +1,4 @@
-//! Runs the commands that use a server's HTTP API, and supplies their credentials and format
-//! checks.
+//! Runs the CLI commands that use a server's HTTP API, with credentials and a format checker.
 
 use crate::cli::command::Command;
 use crate::cli::prompt;

@@ -1,4 +1,4 @@
-//! The addresses of one service, prepared for responses.
+//! A service's instance addresses, prepared for DNS responses.
 
 use super::zone::{Zone, encode_name, write_address_labels};
 use serde::Deserialize;
@@ -108,7 +108,6 @@ struct InstanceJson<'a> {
 }
 
 impl ServiceRecords {
-    /// Builds the records from a service's JSON list of enabled instances.
     pub fn parse(list: &[u8], changed_ms: u64) -> Result<Self, serde_json::Error> {
         let InstanceList { hosts } = serde_json::from_slice(list)?;
         let hosts: Vec<InstanceJson<'_>> =

@@ -46,16 +46,14 @@ pub struct Importer {
     /// If set, only the services that `ServiceDiscovery` resources select are imported.
     pub discovery: Option<DiscoveryState>,
     pub deletions: DeletionGuard,
-    /// Whether any service was reconciled in this term.
+    /// Whether any service was reconciled in the current leader term.
     pub has_synced: bool,
 }
 
 pub struct DiscoveryState {
     pub api: Api,
-    /// The time of the next status update, if one is scheduled.
     pub status_update_ms: Option<u64>,
-    /// The errors of the last status update, by resource. `failures` counts consecutive failed
-    /// updates.
+    /// The errors of the last status update, by resource. `failures` counts failures in a row.
     pub errors: BTreeMap<String, ApiError>,
     pub failures: u32,
     pub problems: Vec<Problem>,
@@ -210,7 +208,6 @@ impl Importer {
         }
     }
 
-    /// Reconciles the services that are due, concurrently and step by step.
     fn reconcile_due(&mut self) -> Result<(), Stopped> {
         let mut pending = self.next_batch();
         for _ in 0..STEPS_MAX {
@@ -255,7 +252,7 @@ impl Importer {
             replies.iter().zip(creates).map(|(reply, is_create)| call_error(reply, is_create));
         let mut unfinished = Vec::new();
         for (object, count) in in_flight {
-            // Consume all of this service's results, so that the iterator is at the next service's.
+            // Consume all of this service's results, to reach those of the next service.
             let object_errors: Vec<_> = errors.by_ref().take(count).flatten().collect();
             match object_errors.first() {
                 Some(reason) => self.record_failure(object, reason),
@@ -265,7 +262,6 @@ impl Importer {
         Ok(unfinished)
     }
 
-    /// The next step for a Kubernetes Service, which may have been deleted.
     fn next_step(&mut self, object: &str) -> Step {
         let desired = self.desired_service(object);
         let desired_key = desired.as_ref().and_then(steps::service_key);

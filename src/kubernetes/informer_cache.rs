@@ -18,7 +18,7 @@ pub struct InformerCache {
     unlisted: BTreeMap<usize, Option<String>>,
     /// The work queue: the due time in milliseconds of each object, by `namespace/name`.
     pub due: BTreeMap<String, u64>,
-    /// Objects that became due before their namespace was listed.
+    /// Objects whose reconciliation is deferred until their namespace has been fully listed.
     deferred: BTreeSet<String>,
     /// Objects that failed to reconcile: the number of consecutive failures, and the last error.
     pub failures: BTreeMap<String, (u32, String)>,

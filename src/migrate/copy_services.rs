@@ -18,20 +18,20 @@ const CHUNK_SERVICES: usize = 200;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ServiceDiff {
-    /// Services with persistent instances or settings, by state.
+    /// How many services with persistent instances or settings are equal, missing or differing.
     pub equal: u64,
     pub missing: u64,
     pub differing: u64,
-    /// Persistent instances of those services.
+    /// The number of persistent instances in the compared services.
     pub instances: u64,
     pub ephemeral: u64,
-    /// Ephemeral instances that are offline or have a non-default weight.
+    /// The number of ephemeral instances that are offline or have a non-default weight.
     pub overridden: u64,
     /// The persistent instances of the source.
     pub items: Vec<Item>,
     /// The `items` that the target lacks.
     pub absent: Vec<Item>,
-    /// The names of the first differing services.
+    /// The names of the first few services that differ.
     pub examples: Vec<String>,
 }
 
@@ -112,7 +112,7 @@ fn compare_service(service: &Service, existing: Option<&Service>) -> DiffState {
 }
 
 /// Returns whether the target's service is a subset of the source's, with no conflicting values.
-/// `None` if the source's service has nothing to copy.
+/// Returns `None` if the source's service has nothing to copy.
 pub fn is_target_compatible(
     source: &Server,
     target: &Server,

@@ -9,8 +9,7 @@ pub fn catch_client_panic<T>(call: impl FnOnce() -> Result<T, SqlError>) -> Resu
         .map_err(|panicked| SqlError::ConnectionLost(panicked.to_string()))?
 }
 
-/// Wraps a session to catch driver panics. Closes it when the connection is lost, because its state
-/// is then unknown.
+/// Wraps a session to catch driver panics. Drops it after a lost connection: its state is unknown.
 pub struct IsolatedSession(Option<Box<dyn Session>>);
 
 impl IsolatedSession {

@@ -242,7 +242,7 @@ fn is_rustls_error(error: &io::Error) -> bool {
 
 struct TranslatedStatement {
     text: String,
-    /// For each placeholder, the index of its value.
+    /// For each `?` in `text`, the index of the caller's value to bind to it.
     order: Vec<usize>,
 }
 
@@ -297,7 +297,6 @@ fn from_mysql_value(received: mysql::Value) -> Value {
     }
 }
 
-/// Classifies an error by MySQL's and MariaDB's server error codes.
 fn classify_error(error: Error) -> SqlError {
     if is_tls_error(&error) {
         return SqlError::Setup(format!("failed to establish TLS: {error}"));

@@ -18,7 +18,7 @@ struct RecordedRow {
     key: Option<ConfigKey>,
 }
 
-/// A paged scan of one table. Remembers the last fingerprint of each row.
+/// A paged scan of one table. Detects changes by remembering each row's fingerprint.
 #[derive(Debug)]
 pub struct TableScan {
     table: &'static str,
@@ -29,7 +29,6 @@ pub struct TableScan {
     missing: HashMap<u64, Instant>,
     /// The last id that was compared; 0 starts a new pass.
     cursor: u64,
-    /// True if the current pass runs without pauses.
     is_urgent: bool,
 }
 
@@ -44,7 +43,6 @@ impl TableScan {
         (self.cursor, self.is_urgent) = (0, true);
     }
 
-    /// Finishes the current pass without pauses.
     pub fn set_urgent(&mut self) {
         self.is_urgent = true;
     }

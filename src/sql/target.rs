@@ -78,7 +78,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Multi-host modes of the MySQL and MariaDB drivers. nacre always uses the first writable host.
 const MULTI_HOST_MODES: [&str; 4] = ["loadbalance:", "replication:", "sequential:", "failover:"];
 
-/// Parameters that tune the Java driver's internals, or select behaviour that is fixed here.
+/// JDBC parameters that are ignored: they tune the Java driver, or set behaviour fixed in nacre.
 const NO_OP_PARAMS: &[&str] = &[
     "allowLoadLocalInfile",
     "allowMultiQueries",
@@ -126,7 +126,7 @@ fn affects_security(name: &str, value: &str) -> bool {
     let (name, value) = (name.to_ascii_lowercase(), value.to_ascii_lowercase());
     match (&*name, &*value) {
         (_, "false") | ("gssencmode" | "channelbinding", "disable" | "allow" | "prefer") => false,
-        // No version before TLS 1.2 is ever negotiated.
+        // Only TLS 1.2 or later is negotiated, so a list that allows 1.2 can be ignored.
         ("enabledtlsprotocols" | "enabledsslprotocolsuites" | "tlsversions", versions) => {
             !versions.contains("tlsv1.2")
         }
@@ -240,7 +240,7 @@ impl DatabaseTarget {
             _ if is("socketTimeout") => {
                 set_timeout(&mut self.response_timeout, self.platform, name, value)?
             }
-            // PostgreSQL's JDBC driver ignores both, so Nacos does too.
+            // PostgreSQL's JDBC driver ignores these two parameters, so they apply only to MySQL.
             Platform::MySql if is("serverTimezone") || is("connectionTimeZone") => {
                 let allowed = "a time zone such as Asia/Shanghai, UTC or GMT%2B8";
                 self.zone = match value {
@@ -295,7 +295,7 @@ fn set_timeout(
     Ok(())
 }
 
-/// Splits at the commas outside of parentheses.
+/// Splits a host list at the commas outside of parentheses.
 fn split_hosts(hosts: &str) -> impl Iterator<Item = &str> {
     let mut is_inside = false;
     hosts.split(move |character| {

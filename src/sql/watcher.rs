@@ -55,7 +55,7 @@ pub struct TableWatcher {
     restore_detector: RestoreDetector,
     config_problems: BTreeMap<ConfigKey, String>,
     account_problems: Vec<String>,
-    /// The time until which empty tables are attributed to a restore.
+    /// Until this time, an empty table is assumed to be caused by a database restore.
     restore_until: Option<Instant>,
 }
 
@@ -105,7 +105,7 @@ impl TableWatcher {
         self.compare_small_tables(session, (now, false), sink)
     }
 
-    /// Reads `config_info` page by page, except for the configs in `separate`, which it extends.
+    /// Reads `config_info` in pages. Skips the configs in `separate`, and may add more to it.
     fn load_configs(
         &mut self,
         session: &mut dyn Session,
@@ -156,7 +156,7 @@ impl TableWatcher {
         Ok(())
     }
 
-    /// The configs with a deletion under `''` in the last [`DELETION_SEARCH_ROWS`] rows of history.
+    /// Finds configs deleted under tenant `''` in the last [`DELETION_SEARCH_ROWS`] history rows.
     fn read_nacos_2_deletions(
         &self,
         session: &mut dyn Session,
@@ -177,7 +177,7 @@ impl TableWatcher {
         self.grays.restart();
     }
 
-    /// Starts the restore grace period. A missing table suggests that a restore has dropped it.
+    /// Starts the grace period for a database restore, which is suspected if a table is missing.
     pub fn suspect_restore(&mut self, now: Instant) {
         self.restore_until = Some(now + RESTORE_GRACE);
     }
@@ -342,7 +342,7 @@ impl TableWatcher {
         entry.to_stored_row()
     }
 
-    /// Records the result of our own transaction, and returns the rows to serve.
+    /// Records the result of this node's own transaction, and returns the rows to serve.
     pub fn record_write(
         &mut self,
         mut rows: Vec<StoredRow>,
@@ -364,7 +364,7 @@ impl TableWatcher {
     fn read_history(&mut self, session: &mut dyn Session) -> Result<(), SqlError> {
         let last = read_last_history_id(session)?;
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
-            // Skip to the end of history: it was restored or emptied, or a full scan is cheaper.
+            // Rescan instead of reading history: it was restored or emptied, or is too far ahead.
             self.tail = HistoryTail { last, seen: BTreeSet::new() };
             self.resync();
         }
@@ -392,7 +392,7 @@ impl TableWatcher {
         Ok(())
     }
 
-    /// Reads the small tables and reports their changes, unless an account table awaits a restore.
+    /// Reports changes of namespaces, quotas and accounts, unless accounts are being restored.
     fn compare_small_tables(
         &mut self,
         session: &mut dyn Session,

@@ -33,7 +33,6 @@ use std::time::Duration;
 /// How often expired config history is deleted; the same as in Nacos.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
-/// How often the size of the history index is compared with its memory limit.
 const INDEX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const DAY_MS: u64 = 86_400_000;
@@ -43,7 +42,6 @@ const NO_PEERS_LISTED: &str = "the data directory belongs to a cluster, but no o
                         list all members in nacos.member.list or conf/cluster.conf, or use an \
                         empty data directory to run a standalone node";
 
-/// The delay before a rejected proposal of the token signing key is retried.
 const KEY_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub struct StoreThreads {
@@ -70,7 +68,7 @@ pub fn check_no_interrupted_restore(settings: &Settings) -> Result<(), FatalErro
     Err(FatalError::new(exit::DATA, message))
 }
 
-/// Call this on the main thread, because threads inherit their creator's CPU affinity.
+/// Starts the store's threads. Call it on the main thread: threads inherit the CPU affinity.
 pub fn start_store_threads(settings: &Settings, key: &DataKey) -> io::Result<StoreThreads> {
     let dir = settings.data.join(raft::DIR);
     raft::files::ballast::create_or_release(&dir)?;
@@ -128,7 +126,7 @@ pub async fn open_raft_group(
     if cluster.is_none() && group.has_other_voters().await? {
         return Err(StoreError::Rejected(NO_PEERS_LISTED.to_owned()));
     }
-    // Loading sends requests to the other cores, which exit on shutdown, so it must be cancelled.
+    // Cancel loading on shutdown: it waits for the other cores, which exit then.
     let loaded = run_unless_stopped(stop, async {
         let mut has_restored = saved.load().await;
         if let Some(node) = &cluster
@@ -158,7 +156,7 @@ pub async fn open_raft_group(
     Ok(())
 }
 
-/// Rejects an external database if it would switch off approval policies or links.
+/// Fails if switching to an external database would disable stored approval policies or links.
 fn check_database_compatibility(replica: &Replica) -> Result<(), StoreError> {
     let namespaces = Vec::from_iter(replica.state().namespaces_requiring_embedded_store());
     if namespaces.is_empty() {
@@ -196,7 +194,7 @@ async fn try_store_signing_key(replica: &ReplicaHandle, policy: &AuthPolicy) -> 
     }
     if let Some(group) = replica.group() {
         let key = policy.keys.key_to_propose();
-        // The first key that any node stores wins. `is_available` detects a rejected write.
+        // The first key that any node stores wins. If this write fails, `is_available` is false.
         let _ = group
             .propose_and_wait(Command::Identity(IdentityChange::InitKey { key: &key }).encode())
             .await;
@@ -216,7 +214,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
         if durable.database().is_some() && !epoch.has_unconfirmed_jump() {
             let now_ms = clock.tick().now.unix_ms;
             let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));
-            // A rejected sweep is repeated at the next interval.
+            // Ignore a failure: the history sweep runs again at the next interval.
             let _ = durable.execute(Command::SweepHistory { before_ms }.encode()).await;
             continue;
         }
@@ -244,7 +242,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
     }
 }
 
-/// On the leader, deletes the oldest history while its index exceeds its share of the memory limit.
+/// On the leader, deletes the oldest config history while its index exceeds its memory budget.
 pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::CoreMetricsHandle) {
     while durable.database().is_none() {
         executor::sleep(INDEX_CHECK_INTERVAL).await;

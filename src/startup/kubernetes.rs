@@ -18,7 +18,7 @@ pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::Ra
 
 #[cfg(feature = "kubernetes")]
 impl Kubernetes {
-    /// Starts the sync's threads. Call it on the main thread before the cores start.
+    /// Starts the Kubernetes sync threads. Call it on the main thread before the cores start.
     pub fn start(
         settings: &Settings,
         tables: &Arc<Tables>,
@@ -46,7 +46,7 @@ impl Kubernetes {
         Some(Box::new(move || counts.problems.confirm_deletions()))
     }
 
-    /// Starts the core's side of the sync. Call it on the Raft core.
+    /// Starts the part of the Kubernetes sync that runs on the Raft core. Call it on that core.
     pub fn serve(
         self,
         replica: &Rc<ReplicaHandle>,
@@ -58,7 +58,7 @@ impl Kubernetes {
     }
 }
 
-/// No-op stubs. Without the `kubernetes` feature, the settings reject the sync.
+/// No-op stubs for builds without the `kubernetes` feature, where the sync cannot be enabled.
 #[cfg(not(feature = "kubernetes"))]
 impl Kubernetes {
     pub fn start(

@@ -14,12 +14,11 @@ pub const EXEMPT_BYTES: usize = 4 << 10;
 const UPLOADS_MAX: u64 = 32_768;
 
 /// An upload may always grow while all other uploads use at most this share of the heap limit. The
-/// share doubles for uploads of up to [`heap::UNCHECKED_BYTES`], so large uploads cannot displace
-/// small ones.
+/// share doubles for uploads up to [`heap::UNCHECKED_BYTES`], so large ones cannot starve them.
 const GUARANTEED_PERCENT: u64 = 6;
 
-/// Share of the heap limit that all uploads may use while heap usage is below
-/// [`OPPORTUNISTIC_HEAP_PERCENT`], which is lower than the level at which state stops growing.
+/// Share of the heap limit that all uploads together may use while heap usage is below
+/// [`OPPORTUNISTIC_HEAP_PERCENT`]. That is below the level at which new state is rejected.
 const OPPORTUNISTIC_PERCENT: u64 = 25;
 const OPPORTUNISTIC_HEAP_PERCENT: u64 = 60;
 
@@ -27,7 +26,6 @@ static UPLOADS: AtomicU64 = AtomicU64::new(0);
 static UPLOAD_BYTES: AtomicU64 = AtomicU64::new(0);
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
-/// Accounts for one unfinished body until it is dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Upload {
     bytes: u64,

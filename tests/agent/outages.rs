@@ -99,7 +99,7 @@ fn service_lost_by_server_does_not_block_updates_of_its_group() {
     change_instance(&empty, "POST", "127.0.0.1", 3);
     let agent = home.start(line);
     home.wait_for_file("ports", "13");
-    // The agent would log the data loss only once the server stops withholding the empty list.
+    // If the server had withheld the empty list, the agent would have logged a data loss first.
     let log = agent.log();
     let before_update = log.split("file written").next().unwrap();
     assert!(!before_update.contains("may have lost its data"), "{log}");

@@ -25,7 +25,6 @@ fn release(http: &Http, key: &str, version: &str, template: &str) -> u16 {
     )
 }
 
-/// Runs `work` with the index and a client of each node, concurrently.
 fn on_each_node<T: Send>(nodes: &[Http], work: impl Fn(usize, &Http) -> T + Sync) -> Vec<T> {
     let work = &work;
     thread::scope(|scope| {
@@ -111,7 +110,7 @@ fn check_deletion_keeps_later_version(nodes: &[Http]) {
             is_deleted.store(true, SeqCst);
             was_repeated
         });
-        // A deletion that was retried after an election may have been applied after the release.
+        // A deletion that was retried after an election may have deleted the new version.
         if was_repeated[0] {
             release(&nodes[1], "reused", "1", &template);
         }

@@ -15,12 +15,11 @@ use std::time::Instant;
 
 pub const WRITERS: usize = 4;
 const READERS: usize = 2;
-/// Keys whose value every writer swaps (CAS).
+/// The number of keys that all writers update with compare-and-swap.
 const SHARED_KEYS: usize = 2;
-/// Number of configs that exist in all rounds: first one per writer, then the shared ones.
+/// Number of configs that exist in every round: one per writer, followed by the shared configs.
 const CONFIGS: usize = WRITERS + SHARED_KEYS;
-/// Number of keys that exist in all rounds: the [`CONFIGS`], then an instance key and a metadata
-/// key per writer.
+/// Number of keys in every round: the [`CONFIGS`], then each writer's instance and metadata keys.
 pub const KEYS: usize = CONFIGS + 2 * WRITERS;
 
 pub fn key_name(key: usize) -> String {
@@ -52,7 +51,6 @@ pub struct NewKey {
 }
 
 impl NewKey {
-    /// Whether `found` is a valid query result after the round, given the write outcomes.
     pub fn allows(&self, found: Option<u64>) -> bool {
         let may_be_removed = matches!(self.removed, Some(Outcome::Done | Outcome::Unknown(_)));
         match found {
@@ -69,7 +67,7 @@ impl NewKey {
 pub struct Context {
     pub address: SocketAddr,
     pub started: Instant,
-    /// The last number used for a value.
+    /// The last number that a writer used as a value.
     pub numbers: AtomicU64,
     stopped: AtomicBool,
 }
@@ -121,7 +119,6 @@ impl ClientRound {
         Self { context, threads }
     }
 
-    /// Stops the clients once the server is killed, and collects their operations.
     pub fn stop(self) -> Observations {
         self.context.stopped.store(true, Ordering::Release);
         let mut all = Observations::default();
@@ -189,7 +186,7 @@ impl Writer {
         observations
     }
 
-    /// Writes a new value to `key` and records the operation. False if the server is gone.
+    /// Writes a new value to `key` and records the operation. Returns false if the server is gone.
     fn write(&self, seen: &mut Observations, key: usize, condition: Option<(u64, &str)>) -> bool {
         let number = self.context.next_number();
         let begin = self.context.now();

@@ -1,5 +1,5 @@
-//! Time zones and clocks. A Nacos server polls for rows with `gmt_modified >=` the time of its last
-//! poll in the zone of its URL, and ignores a row that is older than the one in its cache.
+//! Tests of time zones and clocks. Nacos polls for rows whose `gmt_modified` is at or after its
+//! last poll, in its JDBC URL's time zone, and ignores a row older than its cached one.
 
 use crate::database::support::*;
 use nacre_testkit::database::Kind;

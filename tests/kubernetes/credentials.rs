@@ -1,4 +1,4 @@
-//! Credentials: rotation, impersonation and `exec` plugins.
+//! Tests of Kubernetes credentials: rotation, impersonation and `exec` plugins.
 
 use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
 use crate::kubernetes::incoming::{IMPORT, wait_for_instances};

@@ -25,7 +25,6 @@ const ENDPOINTS: [(&str, &str); 16] = [
     ("GET", "/nacos/v3/client/ns/instance/list"),
 ];
 
-/// Queries that every route in `ENDPOINTS` must reject.
 fn bad_queries() -> Vec<String> {
     let long = "x".repeat(2_000);
     vec![

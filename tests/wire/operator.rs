@@ -140,7 +140,7 @@ fn admin_socket_is_private_and_tolerates_bad_clients() {
     }
     let response = raw_socket_request(&data, &vec![b'x'; 80 * 1_024]);
     assert!(response.is_empty() || response.contains("exceeds 65536 bytes"), "{response}");
-    // Eight idle connections occupy all slots for a while, so the next one is rejected.
+    // Eight idle connections fill the admin socket for a while, so the ninth is rejected.
     let connect = || UnixStream::connect(&path).expect("connect to the socket");
     let silent: Vec<_> = (0..8).map(|_| connect()).collect();
     let response = raw_socket_request(&data, b"\"status\"\n");
@@ -199,7 +199,6 @@ fn users_are_managed_on_a_running_and_on_a_stopped_node() {
     let list = user(&["list", "--json"], "").json();
     assert_eq!(list["users"][1]["roles"][0], "ROLE_ADMIN", "{list}");
     assert!(server.terminate().success());
-    // On a stopped node the commands read and change its files.
     let text = user(&["list"], "").expect_ok();
     assert!(text.contains("dev") && text.contains("nacos  ROLE_ADMIN"), "{text}");
     user(&["password", "nacos"], "third-secret\n").expect_ok();
@@ -263,7 +262,7 @@ fn trace_shows_pushes_and_acknowledgements() {
     let last = one["tellings"].as_array().expect("tellings").last().expect("one").clone();
     assert_eq!((&last["what"], &last["outcome"]), (&json!("pushed"), &json!("acknowledged")));
     let other = subscriber_row(silent_id, &report);
-    // On a slow machine, the unacknowledged push may already have timed out and be in retry.
+    // On a slow machine, the unacknowledged push may have timed out and be awaiting a retry.
     let is_open = other["state"] == "waiting" || other["state"] == "repeats";
     assert!(is_open, "{other}");
     let deliveries = other["tellings"].as_array().expect("tellings");
@@ -304,8 +303,7 @@ fn trace_shows_config_listeners_and_their_md5() {
     run_tool(&data, &["trace", "config", "nothing"]).assert_exit(1, "not found; 0 listeners");
 }
 
-/// The expected exit code and message for a missing, an empty, a corrupt and a stopped node's data
-/// directory, in that order.
+/// The expected exit code and message for each data directory: missing, empty, corrupt, stopped.
 type ExpectedExits = [(i32, &'static str); 4];
 
 const NEEDS_RUNNING_NODE: ExpectedExits =

@@ -42,7 +42,6 @@ fn node_reports_the_open_file_limit_and_keeps_serving() {
     until_metric(&server, OPEN_FILES_SERIES, (256 - served) as f64);
 }
 
-/// Asserts that small writes are served, and that a large one succeeds once `uploads` is dropped.
 fn assert_writes_not_blocked(server: &Server, uploads: impl Sized) {
     until_metric(server, UPLOADS_SERIES, 1.0);
     assert_eq!(publish(server, "other", "small", &"x".repeat(2_000)).status, 200);

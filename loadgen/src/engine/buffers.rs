@@ -6,7 +6,7 @@ use std::alloc::{Layout, alloc_zeroed, dealloc, handle_alloc_error};
 use std::io;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Buffers per ring. One loop iteration uses a few hundred at most; more would hurt cache locality.
+/// Buffers per ring. An event-loop iteration uses a few hundred at most; more hurt cache locality.
 pub(super) const COUNT: u16 = 1_024;
 
 /// Bytes per buffer: enough for several responses, or for one push of ten instances.
@@ -26,7 +26,6 @@ pub(super) struct BufferRing {
 }
 
 impl BufferRing {
-    /// Allocates the buffers without registering them.
     pub(super) fn new() -> Self {
         // SAFETY: both layouts have a non-zero size; failure is handled.
         let (entries, memory) =
@@ -37,7 +36,6 @@ impl BufferRing {
         Self { entries: entries.cast(), memory, tail: 0 }
     }
 
-    /// Registers the ring and gives all buffers to the kernel.
     pub(super) fn register(&mut self, submitter: &Submitter<'_>) -> io::Result<()> {
         // SAFETY: the ring memory is page-aligned, of the stated length, and lives in `self`,
         // which `Ring` drops after its io_uring.
@@ -51,7 +49,6 @@ impl BufferRing {
         Ok(())
     }
 
-    /// The bytes that the kernel wrote into a buffer.
     pub(super) fn get(&self, id: u16, len: usize) -> &[u8] {
         assert!(id < COUNT && len <= BUFFER_BYTES, "the kernel names only buffers it was given");
         // SAFETY: in bounds by the assertion; the kernel has handed this buffer back and does not
@@ -73,7 +70,6 @@ impl BufferRing {
         self.tail = self.tail.wrapping_add(1);
     }
 
-    /// Makes all returned buffers visible to the kernel.
     pub(super) fn publish(&self) {
         // SAFETY: the tail is a field of the first entry, aligned and alive; only the kernel
         // reads it, and this thread alone writes.

@@ -31,9 +31,9 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub connections: usize,
-    /// Closed loop: requests in progress, over all connections.
+    /// The number of concurrent requests over all connections, in closed-loop mode.
     pub in_flight: usize,
-    /// Open loop: requests per second, on each connection in turn.
+    /// Requests per second in open-loop mode, distributed round-robin over the connections.
     pub rate: Option<usize>,
     /// Request and response sizes; both must be at least 1.
     pub request_bytes: usize,
@@ -71,7 +71,6 @@ struct EchoState {
     connected: usize,
     lost: u64,
     reasons: BTreeMap<String, u64>,
-    /// Whether each response starts the next request.
     closed_loop: bool,
     in_flight: u64,
     /// Start and end of the measurement, in ns; only responses within it are recorded.
@@ -155,7 +154,6 @@ impl EchoDriver {
         Ok(Self { engine, load, schedule, request_bytes, epoch: clock::now(), now_ns: 0 })
     }
 
-    /// Opens all connections, a limited number at a time. Fails if one fails or progress stalls.
     fn connect_all(&mut self, target: &Target) -> io::Result<()> {
         let connections = self.load.conns.len();
         let sources = SourceAddresses::new(target.address.ip(), connections, &target.bind);
@@ -183,7 +181,6 @@ impl EchoDriver {
         Ok(())
     }
 
-    /// Runs the event loop until `end_ns`, or until all connections are closed.
     fn run_until(&mut self, end_ns: u64) -> io::Result<()> {
         while self.now_ns < end_ns && self.load.connected > 0 && !interrupt::is_interrupted() {
             while let Some((number, intended_ns)) = self.schedule.pop_due(self.now_ns) {
@@ -197,7 +194,6 @@ impl EchoDriver {
         Ok(())
     }
 
-    /// Stops starting requests and waits for the outstanding responses.
     fn drain_in_flight(&mut self) -> io::Result<()> {
         self.load.closed_loop = false;
         let end_ns = self.now_ns + DRAIN_TIMEOUT.as_nanos() as u64;
@@ -207,7 +203,6 @@ impl EchoDriver {
         Ok(())
     }
 
-    /// One event-loop iteration: sends all batches, waits at most `wait`, and handles the events.
     fn run_once(&mut self, wait: Duration) -> io::Result<()> {
         let Self { engine, load, .. } = self;
         while let Some(at) = load.dirty.pop() {
@@ -252,7 +247,7 @@ impl EchoState {
         }
     }
 
-    /// Handles an event of a connection. An error closes the connection.
+    /// Handles a socket event. Returning an error closes the connection.
     fn on_event(&mut self, at: u32, event: SocketEvent<'_>, now_ns: u64) -> Result<(), String> {
         let conn = &mut self.conns[at as usize];
         match event {
@@ -276,7 +271,7 @@ impl EchoState {
         Ok(())
     }
 
-    /// Counts the responses in received bytes. In a closed loop each starts the next request.
+    /// Counts the responses in received bytes. In a closed loop, each starts a new request.
     fn on_received(&mut self, at: u32, bytes: usize, now_ns: u64) -> Result<(), String> {
         let conn = &mut self.conns[at as usize];
         if bytes > conn.expected_bytes(self.response_bytes) {
@@ -298,7 +293,6 @@ impl EchoState {
         Ok(())
     }
 
-    /// Removes a connection and its requests in progress.
     fn on_lost(&mut self, at: u32, reason: String) {
         let conn = &mut self.conns[at as usize];
         if !std::mem::replace(&mut conn.closed, true) {

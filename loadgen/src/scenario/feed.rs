@@ -7,7 +7,7 @@ use nacre_proto::client::{Instance, Map, NamedMessage};
 
 const SERVICE_DIGITS: usize = 7;
 
-/// Number of digits of the sequence number in an instance's metadata. Each registration bumps it.
+/// Digits of the sequence number in an instance's metadata. Each registration increments it.
 const SEQUENCE_DIGITS: usize = 12;
 
 pub const SEQUENCE_KEY: &str = "seq";
@@ -18,12 +18,10 @@ pub fn service_name(run: &str, service: usize) -> String {
     format!("{run}-{service:0SERVICE_DIGITS$}")
 }
 
-/// The sequence number as it appears in metadata.
 pub fn format_sequence(sequence: u64) -> String {
     format!("{sequence:0SEQUENCE_DIGITS$}")
 }
 
-/// Parses the service number at the end of a name from [`service_name`].
 pub fn service_number(name: &str) -> Option<usize> {
     name.get(name.len().checked_sub(SERVICE_DIGITS)?..)?.parse().ok()
 }
@@ -61,11 +59,10 @@ pub fn register_request(run: &str, service: usize, instance: Instance) -> Instan
     }
 }
 
-/// Supplies a run's requests: fixed messages in rotation, or writes that differ each time.
 pub enum RequestSource {
-    /// The same messages in rotation, independent of the client.
+    /// Fixed messages that all clients send in rotation.
     Cycle(Vec<Vec<u8>>),
-    /// Each client registers its own services, round-robin.
+    /// Registrations: each client cycles through its own services.
     Register(WriteRequests),
 }
 
@@ -81,21 +78,19 @@ pub struct WriteRequests {
 }
 
 impl WriteRequests {
-    /// Creates a generator of registrations, with the services divided among the clients.
     pub fn for_services(run: &str, services: usize, clients: usize) -> Self {
         let message = Shared::encode(&register_request(run, 0, instance(0, 0, 0)));
         Self::from_template(message, &service_name(run, 0), services, clients)
     }
 
-    /// Creates a generator of config publishes, with the configs divided among the clients.
     pub fn for_configs(run: &str, configs: usize, clients: usize, content_bytes: usize) -> Self {
         let padding = "x".repeat(content_bytes.saturating_sub(SEQUENCE_DIGITS));
         let message = wire::publish(run, 0, format_sequence(0) + &padding);
         Self::from_template(message, &wire::data_id(run, 0), configs, clients)
     }
 
-    /// Creates a generator from a template message. Each request overwrites the number at the end
-    /// of `name` and the sequence number.
+    /// Creates a generator from a template message. Each request overwrites the template's sequence
+    /// number and the number at the end of `name`.
     pub(super) fn from_template(
         message: Vec<u8>,
         name: &str,
@@ -138,7 +133,7 @@ impl WriteRequests {
 }
 
 impl RequestSource {
-    /// The next message of this client; `number` counts the calls of the run.
+    /// Returns this client's next request message; `number` counts all calls of the run.
     pub fn next_message(&mut self, client: u32, number: u64) -> &[u8] {
         match self {
             Self::Cycle(messages) => &messages[number as usize % messages.len()],

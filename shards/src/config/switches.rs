@@ -18,9 +18,9 @@ const BYTES_MAX: usize = 4_096;
 pub struct PollSwitches {
     /// `fixedDelayTime`: a long poll completes this many milliseconds before the client's timeout.
     pub early_ms: i64,
-    /// `MIN_LONG_POOLING_TIMEOUT`: minimal hold time of a poll, ms.
+    /// `MIN_LONG_POOLING_TIMEOUT`: the minimum time for which a long poll is held, in ms.
     pub hold_ms_min: i64,
-    /// `fixedPolling` with `fixedPollingInertval`: hold time of all polls, ms.
+    /// The hold time of all long polls in ms: `fixedPollingInertval`, if `fixedPolling` is on.
     pub fixed_ms: Option<i64>,
 }
 

@@ -41,8 +41,8 @@ enum ReportKey {
 struct Incoming {
     peer: PeerId,
     slots: SlotRange,
-    /// Slots received in full on this link. If such a slot still differs, it holds a publication
-    /// that this node rejects, for example because two other nodes have the same HTTP client.
+    /// Slots received in full on this link. If such a slot still differs, the peer has a
+    /// publication that this node rejects, such as an HTTP client that two other nodes both claim.
     repaired: BTreeSet<u16>,
 }
 
@@ -51,7 +51,7 @@ struct Outgoing<W> {
     slots: SlotRange,
     queue: Queue,
     waiter: Option<W>,
-    /// The slots whose digests are in the message in flight.
+    /// The slots whose digests were sent in the message that is in flight.
     compared_slots: Option<DigestSlots>,
     /// The slots that are being sent again, and the position of the next page.
     repair: Option<(Vec<u16>, u32)>,
@@ -106,8 +106,8 @@ impl<W> CoreLinks<W> {
         self.reports.insert(ReportKey::Outgoing(link), LinkReport::Closed { link, is_overflow });
     }
 
-    /// Closes all outgoing links if the core has stalled since the last call. Clients may have
-    /// moved and removed instances meanwhile, which the queued changes would list again.
+    /// Closes all outgoing links if the core has stalled since the last call. Their queued changes
+    /// could revive instances that clients have meanwhile deregistered through other nodes.
     pub fn close_if_stalled(&mut self, stalled_ms: u64) {
         if std::mem::replace(&mut self.stalled_ms, stalled_ms) != stalled_ms {
             while let Some(&link) = self.outgoing.keys().next() {
@@ -120,7 +120,7 @@ impl<W> CoreLinks<W> {
         self.is_stopping = true;
     }
 
-    /// Records the response to a link's last message, and the task that waits for the next one.
+    /// Records the response to a link's last message, and the task waiting for its next message.
     pub fn wait_for_message(&mut self, link: u32, response: Option<Bytes>, waiter: W) {
         self.is_ready = true;
         let Some(outgoing) = self.outgoing.get_mut(&link) else {
@@ -136,7 +136,7 @@ impl<W> CoreLinks<W> {
         let report = LinkReport::Compared { link, mismatched: slots.len() };
         self.reports.insert(ReportKey::Outgoing(link), report);
         outgoing.is_synced |= slots.is_empty();
-        // A stopping node skips repairs: they could restore instances that a moved client removed.
+        // A stopping node skips repairs: they could revive instances since deregistered elsewhere.
         let is_skipped = slots.is_empty() || self.is_stopping && outgoing.is_synced;
         if !is_skipped && outgoing.repair.is_none() && !outgoing.queue.is_stale_comparison(compares)
         {
@@ -153,7 +153,7 @@ impl<W> CoreLinks<W> {
         std::mem::take(&mut self.wants_digests)
     }
 
-    /// Queues changes and the digests of this core. They are packed once for each range of slots.
+    /// Queues this core's changes and digests on its links, encoding them once per slot range.
     pub fn queue_changes(&mut self, items: &Items, digests: Option<&Digests>) {
         let mut parts: BTreeMap<SlotRange, Option<QueueEntry>> = BTreeMap::new();
         let mut full = Vec::new();
@@ -172,7 +172,6 @@ impl<W> CoreLinks<W> {
         self.is_ready = true;
     }
 
-    /// Whether [`Self::queue_repair_page`] or [`Self::take_replies`] may have work.
     pub fn has_work(&self) -> bool {
         self.is_ready || self.wants_digests
     }
@@ -186,7 +185,7 @@ impl<W> CoreLinks<W> {
         })
     }
 
-    /// Queues a repair page after the changes that it includes. `next` locates the next page.
+    /// Queues a page of repair data behind the changes it includes. `next` locates the next page.
     pub fn queue_repair_page(&mut self, now_ms: u64, link: u32, items: &Items, next: Option<u32>) {
         let Some(outgoing) = self.outgoing.get_mut(&link) else { return };
         outgoing.queue.push(QueueEntry::page(items));
@@ -208,7 +207,7 @@ impl<W> CoreLinks<W> {
         }
     }
 
-    /// Admits a connection, replacing the peer's earlier connections for these slots.
+    /// Admits a peer's connection, replacing its earlier connections for these slots.
     pub fn admit(&mut self, peer: PeerId, connection: u64, slots: SlotRange) {
         self.incoming.retain(|_, link| link.peer != peer || !link.slots.overlaps(slots));
         self.incoming.insert(connection, Incoming { peer, slots, repaired: BTreeSet::new() });

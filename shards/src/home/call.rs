@@ -150,8 +150,7 @@ impl HomeState {
         };
         connection.record_activity(turn.run_time_ms);
         let kind = request.kind();
-        // Until the log is replayed, "no such config" would be wrong, and clients would delete
-        // their cached content.
+        // Before the log is replayed, a false "no such config" would make clients drop their cache.
         if kind.module() == Module::Config && !self.cx.env.tables.is_ready() {
             self.cx.env.counters.rejections.starting += 1;
             return self.cx.conns.respond(waiter, starting_error(), turn);

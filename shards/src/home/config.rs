@@ -4,7 +4,7 @@
 //!
 //! * A client's copy is compared with the tables and registered in one step, so no change is lost.
 //! * A client whose copy may be newer than the tables is not notified until a verification round
-//!   has confirmed that they are current.
+//!   has confirmed that the tables are current.
 
 pub mod api;
 pub mod call;

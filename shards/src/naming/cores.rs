@@ -2,7 +2,7 @@
 
 use crate::key::Core;
 
-/// A set of cores. Up to 64 cores without a heap allocation.
+/// A set of cores. It needs no heap allocation for up to 64 cores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CoreSet {
     low: u64,
@@ -13,7 +13,6 @@ pub struct CoreSet {
 const _: () = assert!(size_of::<CoreSet>() <= 24);
 
 impl CoreSet {
-    /// Adds a core. Returns true if it was not in the set.
     pub fn insert(&mut self, core: Core) -> bool {
         let (word, bit) = self.word_and_bit(core, true).expect("room was made");
         let new = *word & bit == 0;

@@ -9,7 +9,7 @@ use std::ops::BitOr;
 const FLAGS_MARKER: u32 = 0xfc00_0000;
 const COUNTER_MASK: u32 = 0x00ff_ffff;
 
-/// Replicated flags that describe the client of a publication.
+/// Flags that describe a publication's client. They are replicated within its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Flags(u32);
 

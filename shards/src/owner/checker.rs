@@ -32,7 +32,7 @@ use std::net::{IpAddr, SocketAddr};
 /// Minimum delay of the first check, as in Nacos.
 const FIRST_CHECK_MS: u32 = 2_000;
 
-/// Retry delay, plus up to as much jitter, when a host has [`CHECKS_PER_HOST_MAX`] probes running.
+/// Delay of a probe whose host has [`CHECKS_PER_HOST_MAX`] running. Jitter adds up to as much.
 const POSTPONE_DELAY_MS: u64 = 128;
 
 /// The [`CheckedInstance::revision`] of ephemeral instances.
@@ -52,7 +52,7 @@ pub struct CheckedInstance<'a> {
     pub ip: &'a str,
     pub port: i32,
     pub check_port: i32,
-    /// The kind of probe; `None` if its cluster's checker is unusable.
+    /// The kind of probe; `None` if the health checker of the instance's cluster is unusable.
     pub probe: Option<Probe>,
     /// The health status in the replicated state.
     pub healthy: bool,
@@ -61,7 +61,7 @@ pub struct CheckedInstance<'a> {
 }
 
 pub struct CheckContext<'a> {
-    /// Running time of the process, ms.
+    /// Milliseconds for which the process has been running.
     pub now_ms: u64,
     /// Total time for which the process did not run, ms.
     pub stalled_ms: u64,
@@ -89,7 +89,7 @@ struct Record {
     ip: Box<str>,
     due_ms: u64,
     revision: u64,
-    /// Interval to the next check: Nacos' "normalized round trip".
+    /// Time until the next check, adapted as in Nacos (its "normalized round trip").
     interval_ms: u32,
     generation: u32,
     tick: Tick,
@@ -97,18 +97,17 @@ struct Record {
     /// Index into [`Scheduler::probes`].
     probe: u32,
     check_port: u16,
-    /// Number of consecutive results that contradict `healthy`.
+    /// Number of consecutive probe results that disagree with `healthy`.
     streak: u16,
-    /// Run time in seconds at which the instance became unhealthy; 0 if it was added unhealthy.
+    /// Process uptime in seconds when the instance became unhealthy; 0 if it was added unhealthy.
     unhealthy_s: u32,
     state: State,
     last: Option<ProbeOutcome>,
     healthy: bool,
-    /// True while the record is queued in [`Scheduler::updates`].
     is_update_queued: bool,
 }
 
-// A core may hold a hundred thousand records. The address takes about 16 more bytes.
+// Keep records small: a core may hold 100,000. Each address takes about 16 more bytes.
 const _: () = assert!(size_of::<Record>() <= 96);
 
 /// The health check state of one instance, for operators. Times exclude process stalls.
@@ -142,7 +141,6 @@ impl Record {
     }
 }
 
-/// The status of an ephemeral instance after a check.
 #[derive(Debug, PartialEq, Eq)]
 pub struct EphemeralCheckResult {
     pub service: ServiceKey,
@@ -154,18 +152,17 @@ pub struct EphemeralCheckResult {
 #[derive(Debug)]
 pub struct Scheduler {
     records: Slab<Record>,
-    /// Index of `records` by (service, ip, port).
     index: RecordIndex,
     /// Interned probes; most instances share the same one.
     probes: Interner<Option<Probe>>,
-    /// Due records with their generations, in order. May contain removed ones.
+    /// The queue of records due for a probe, as (index, generation). Some may have been removed.
     queue: VecDeque<(u32, u32)>,
     in_flight: Slab<RunningProbe>,
     grpc_in_flight: usize,
     ephemeral_count: usize,
     /// Number of probes in flight by host.
     hosts: HashMap<IpAddr, usize, RandomState>,
-    /// Records whose health must be changed, with their generations.
+    /// The records with a health change to propose, as (index, generation).
     updates: VecDeque<(u32, u32)>,
     generation: u32,
     rng: u64,
@@ -174,7 +171,7 @@ pub struct Scheduler {
 }
 
 impl Scheduler {
-    /// `seed` initialises the random delays, so that simulations are reproducible.
+    /// Creates a scheduler. `seed` fixes the random delays, so that simulations are reproducible.
     pub fn new(hasher: RandomState, seed: u64) -> Self {
         Self {
             records: Slab::default(),
@@ -250,7 +247,7 @@ impl Scheduler {
         true
     }
 
-    /// Interns an instance's probe. Returns its index, which must be released, and the port.
+    /// Interns an instance's probe. Returns its index, to be released later, and the check port.
     fn intern_probe(&mut self, instance: &CheckedInstance<'_>) -> (u32, u16) {
         let port = u16::try_from(instance.check_port).ok();
         let probe = instance.probe.clone().filter(|_| port.is_some());
@@ -360,7 +357,6 @@ impl Scheduler {
         }
     }
 
-    /// Handles an instance's timer: queues the instance for [`Self::start_probes`] if it is due.
     pub fn on_timer(&mut self, at: u32, tick: Tick, context: &mut CheckContext<'_>) {
         let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) else {
             return;
@@ -595,7 +591,7 @@ impl Scheduler {
     }
 }
 
-/// Nacos' adaptive interval: tracks the probe's duration; failures move it towards the maximum.
+/// Adapts the check interval to the probe's duration, as Nacos does. Failures lengthen it.
 fn next_interval(
     bounds: CheckInterval,
     interval_ms: u32,

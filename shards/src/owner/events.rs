@@ -1,4 +1,4 @@
-//! Journal events of the owner core, computed as the difference before and after a change.
+//! Records an owner core's instance and config events, by diffing state before and after a change.
 
 use crate::config::table::Tables;
 use crate::durable::state::{Author, ConfigChange, Removal};
@@ -28,7 +28,6 @@ fn all_hosts(service: &Service) -> Vec<Host> {
     service.hosts().map(|host| host.into_owned()).collect()
 }
 
-/// The key of an instance within its service.
 fn address(host: &Host) -> (&str, i32, &str) {
     (host.ip(), host.port(), host.cluster())
 }
@@ -63,7 +62,7 @@ pub struct EventRecorder {
     /// The journal; `None` while there is no reader.
     journal: Option<Box<Journal>>,
     pub readers_rejected: u64,
-    /// The number of reads whose position had already been overwritten.
+    /// The number of journal reads whose position had already been overwritten.
     pub readers_behind: u64,
 }
 
@@ -72,12 +71,12 @@ impl EventRecorder {
         Self { core, hasher, journal: None, readers_rejected: 0, readers_behind: 0 }
     }
 
-    /// Copies a client's instances before a change. Returns `None` while there is no reader.
+    /// Copies a client's instances before a change. `None` while the event journal has no reader.
     pub fn snapshot(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| published_hosts(service, publisher))
     }
 
-    /// Copies all instances of a service before its replicated state changes, if there is a reader.
+    /// Copies a service's instances before a replicated change, if the event journal has a reader.
     pub fn snapshot_all(&self, service: &Service) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| all_hosts(service))
     }
@@ -90,7 +89,6 @@ impl EventRecorder {
         self.journal.as_ref().map_or(0, |journal| journal.event_count())
     }
 
-    /// Drops the journal when it has had no reader for long enough.
     pub fn tick(&mut self, now_ms: u64) {
         self.journal.take_if(|journal| !journal.tick(now_ms));
     }
@@ -169,7 +167,7 @@ impl EventRecorder {
             let Some((gray, newest)) = all.max_by_key(|(_, variant)| variant.modified_ms) else {
                 continue;
             };
-            // Skip the event if the change only removed a variant; that was recorded above.
+            // Skip the event if only a formal or gray version was removed; that was recorded above.
             if removed_ms.is_some_and(|at_ms| newest.modified_ms < at_ms) {
                 continue;
             }
@@ -180,7 +178,7 @@ impl EventRecorder {
         }
     }
 
-    /// Handles a read, creating the journal if needed. `None` if [`Self::drain`] replies later.
+    /// Handles a read of the journal, creating it if needed. `None` if the reply is sent later.
     pub(crate) fn read(
         &mut self,
         now: Now,

@@ -10,7 +10,7 @@ use crate::message::result::{CallError, CallResult, ErrorKind};
 use crate::naming::host::{HeartbeatTimes, Host};
 use nacre_proto::code::Code;
 
-/// The address of the calling client, if a single node is responsible for the call.
+/// The client's address, if the call must be executed by the node responsible for that client.
 pub fn client_address(call: &CheckedCall) -> Option<(&str, i32)> {
     match call {
         CheckedCall::Register { host, .. } => Some((host.ip(), host.port())),
@@ -24,10 +24,10 @@ pub fn client_address(call: &CheckedCall) -> Option<(&str, i32)> {
 const REGISTER: u8 = 1;
 const DEREGISTER: u8 = 2;
 const HEARTBEAT: u8 = 3;
-/// Older nodes reject this opcode, in which case the mirrored instance expires instead.
+/// Older nodes reject this opcode; the instance mirrored from another server then expires.
 const DEREGISTER_MIRROR: u8 = 4;
 
-/// Encodes a call for which [`client_address`] returns a client.
+/// Encodes a call for forwarding. [`client_address`] must return `Some` for the call.
 pub fn encode_call(call: &CheckedCall) -> Vec<u8> {
     let mut writer = Writer::with_capacity(160);
     match call {

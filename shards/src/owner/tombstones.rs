@@ -18,14 +18,14 @@ fn tombstone_key(service: &ServiceKey, ip: &str, port: i32) -> u64 {
 }
 
 impl Tombstones {
-    /// Records that all registrations up to `end` are removed.
+    /// Records that this address's registrations up to `end` have been deregistered.
     pub fn insert(
         &mut self,
         now_ms: u64,
         (service, ip, port): (&ServiceKey, &str, i32),
         end: Registration,
     ) {
-        // Beyond the limit, a peer's stale instance stays listed until it misses heartbeats.
+        // If the queue is full, a peer's stale instance stays listed until it misses heartbeats.
         if self.queue.len() < DISTRO_CHANGES_MAX {
             let hash = tombstone_key(service, ip, port);
             let until_ms = now_ms + TOMBSTONE_TTL_MS;
@@ -36,7 +36,6 @@ impl Tombstones {
     }
 
     pub fn last(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<Registration> {
-        // Fast path: there are usually no tombstones.
         let hash = (!self.ended.is_empty()).then(|| tombstone_key(service, ip, port))?;
         self.ended.get(&hash).map(|(last, _)| *last)
     }
@@ -45,7 +44,7 @@ impl Tombstones {
         while let Some((until_ms, hash)) = self.queue.front()
             && *until_ms <= now_ms
         {
-            // The tombstone may have been renewed since.
+            // The tombstone may have been renewed since this queue entry was added.
             if self.ended.get(hash).is_some_and(|(_, until_ms)| *until_ms <= now_ms) {
                 self.ended.remove(hash);
             }

@@ -30,7 +30,7 @@ impl UnsavedPublications {
         self.limit = UNSAVED_CHANGES_MIN.max(publications / 4);
     }
 
-    /// Must be called whenever a publication is added, changed, renamed or removed.
+    /// Records a change. Call it whenever a publication is added, changed, renamed or removed.
     pub(super) fn record(&mut self, service: &ServiceKey, client: ClientKey) {
         let Some(changes) = &mut self.changes else { return };
         if changes.len() < self.limit {
@@ -40,7 +40,7 @@ impl UnsavedPublications {
         }
     }
 
-    /// Takes a page of unsaved changes; each item has the current state of its publication.
+    /// Dequeues a page of unsaved changes, each encoded with its publication's current state.
     pub(super) fn take_unsaved(&mut self, services: &Services, hasher: &RandomState) -> Reply {
         let Some(changes) = &mut self.changes else { return Reply::Done };
         let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);

@@ -1,4 +1,4 @@
-//! The checks at the end of a run.
+//! The checks of the cores' state at the end of a simulation run.
 
 use crate::key::ServiceKey;
 use crate::sim::client::{Op, Session, matches};
@@ -7,7 +7,7 @@ use crate::sim::shadow::ExpectedServices;
 use crate::sim::world::World;
 use std::collections::BTreeSet;
 
-/// Describes any work that is still in progress. A run is finished when this returns `None`.
+/// Describes any work still in progress. A simulation run is finished when this returns `None`.
 pub fn pending_work(world: &World) -> Option<String> {
     if !world.log.is_idle() {
         return Some("commands are waiting in the log".to_owned());
@@ -28,7 +28,6 @@ pub fn pending_work(world: &World) -> Option<String> {
     None
 }
 
-/// Compares what all clients received with the expected state.
 pub fn verify_final_state(world: &World) -> Result<(), String> {
     let online = || world.clients.iter().flatten();
     let truth = ExpectedServices::new(online().map(|online| &online.expected));
@@ -114,7 +113,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that the cores hold no more and no less than the connected clients need.
+/// Checks that the cores hold exactly the state that the connected clients need.
 fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     let online = world.clients.iter().flatten().count();
     let all: Vec<_> = world.servers.iter().map(|server| server.shard.metrics()).collect();

@@ -15,8 +15,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Environment variable with the path of the file to validate. A `$NACRE_FILE` argument is expanded
-/// too.
+/// Environment variable with the path of the file to validate; also expanded as an argument.
 const CANDIDATE_VARIABLE: &str = "NACRE_FILE";
 
 pub struct FileUpdater<'a> {
@@ -37,8 +36,7 @@ impl<'a> FileUpdater<'a> {
         let (inputs, source) =
             (render::inputs(context, file), render::least_reliable_source(context, file));
         let may_fall_back = *context.may_fall_back.borrow();
-        // Do not overwrite the file with data from the cache or a node without a quorum, which may
-        // be older.
+        // Do not overwrite the file with possibly older data from the cache or a quorum-less node.
         if file.path.exists() && !context.store.supersedes(&inputs, &self.written_inputs) {
             let is_equal = self.matches_file(&inputs).await;
             if is_equal {
@@ -89,7 +87,7 @@ impl<'a> FileUpdater<'a> {
             self.validate(command, &staging.candidate).await?;
         }
         let written = atomic::run_blocking(move || replacement.prepare()).await?;
-        // A child that is about to start reads the file anyway.
+        // A child process that has not started yet needs no reload: it will read the new file.
         let is_read = context.settings.child.is_none() || *context.is_active.borrow();
         let reloader = self.reloader.filter(|_| is_read);
         // Do not await before `request_reload`, or the reloader could remove this marker.

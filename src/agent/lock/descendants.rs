@@ -81,7 +81,7 @@ fn children_by_parent() -> io::Result<HashMap<Pid, Vec<Pid>>> {
 /// The state, parent, process group, session, terminal and foreground group of a process. Empty
 /// if the process does not exist.
 pub fn read_proc_stat(pid: &str) -> Vec<String> {
-    // The name before these fields may contain any bytes.
+    // The process name, which precedes these fields, may contain any bytes.
     let stat = fs::read(format!("/proc/{pid}/stat")).unwrap_or_default();
     let fields = stat.rsplit(|&byte| byte == b')').next().unwrap_or_default();
     String::from_utf8_lossy(fields).split_whitespace().take(6).map(str::to_owned).collect()

@@ -41,8 +41,8 @@ pub(super) async fn watch_config(watch: Watch) {
         let request = WatchConfigRequest { key: key.clone(), after_md5: String::new(), cached_md5 };
         let result = context.client.call_streaming(connection, WATCH_CONFIG, &request, &read).await;
         let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
-        // Query only if nothing is known. If the config is known to be absent, even from the cache,
-        // this server could return stale content.
+        // Query only if the agent knows nothing about the config. If it is known to be absent, even
+        // from the cache, this server could return stale content.
         let is_known = store::source(slot).is_some_and(|it| it != Source::Unconfirmed);
         if is_rejected && !is_known && md5().is_none() {
             let request = GetConfigRequest { key: key.clone() };

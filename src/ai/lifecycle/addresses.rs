@@ -25,7 +25,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(())
     }
 
-    /// Removes the addresses that a version no longer has, and then its service if that is empty.
+    /// Removes the addresses that a version no longer has, then their service if it is empty.
     pub(super) async fn remove_service(
         &self,
         pass: &mut ReconcilePass<'_>,

@@ -55,18 +55,17 @@ pub(super) async fn authorize(
     Ok(claims)
 }
 
-/// Whether a request has no credentials and its route allows that.
 fn is_anonymous(route: &Route, input: &Input<'_>) -> bool {
     route.operation.allows_anonymous && input.credentials() == nacre_auth::Credentials::default()
 }
 
-/// The source of a request, as sent to the policy service.
+/// The source address and protocol of a request, as sent to the policy service.
 pub(super) fn origin(input: &Input<'_>) -> (IpAddr, Protocol) {
     (input.source, Protocol::Http)
 }
 
 /// Queries the policy service for the allowed namespaces, if a request accesses resources beyond
-/// its target. By default, a handler sees no resource that the policy service controls.
+/// its target. Without that query, a handler sees no resource that the policy service controls.
 ///
 /// # Errors
 /// Too many checks are pending at the policy service.
@@ -85,8 +84,8 @@ pub(super) async fn query_namespace_access(
     api.authenticator.namespace_access(input.claims.as_deref(), origin(input), actions).await
 }
 
-/// Whether authentication is on for this requirement. On the console's port, the console's switch
-/// also covers all routes that require a permission under another switch (`auth.md` 1).
+/// Whether authentication is on for this requirement. On the console's port, console authentication
+/// also applies to every route that requires a permission (`auth.md` 1).
 fn is_auth_enabled(api: &Api, required: RequiredAuth) -> bool {
     let by_console = api.is_console && api.authenticator.is_enabled_for(Scope::Console);
     match required {
@@ -105,7 +104,7 @@ pub(super) fn requires_auth(api: &Api, scope: route::Scope) -> bool {
 fn auth_scope(scope: route::Scope) -> Scope {
     match scope {
         route::Scope::Open => Scope::Clients,
-        // No nacre node calls the inner paths, so they require an administrator.
+        // nacre nodes never call Nacos' node-to-node paths, so these require an administrator.
         route::Scope::Admin | route::Scope::Inner => Scope::Admin,
         route::Scope::Console => Scope::Console,
     }

@@ -44,7 +44,6 @@ pub(super) fn finish_request<T>(request: &Request, outcome: &RpcResult<T>) {
 }
 
 impl Caller<'_> {
-    /// Passes the result of authorization, a user or a denial, to the current audited request.
     pub(super) fn audit_authorization(
         &self,
         action: Action,

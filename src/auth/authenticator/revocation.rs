@@ -1,5 +1,5 @@
-//! Revocation of tokens without a credential claim, and of streams and long polls that outlive
-//! their authentication.
+//! Revokes tokens that carry no fingerprint of the user's credential, and ends streams and long
+//! polls that outlive their authentication.
 
 use super::Authenticator;
 use crate::baselines::{Baselines, UnboundTokens};
@@ -19,7 +19,7 @@ pub(super) struct RevocationWatchers {
 }
 
 impl Authenticator {
-    /// Rejects a revoked token. Binds a token without a credential claim to the current credential.
+    /// Rejects a revoked token. Binds one that names no credential to the user's current one.
     pub(super) fn bind_credential(
         &self,
         mut claims: Claims,
@@ -50,7 +50,7 @@ impl Authenticator {
         if is_valid { Ok(claims) } else { Err(Denial::Revoked) }
     }
 
-    /// Checks that an authenticated user has not been deleted or given a new password since.
+    /// Checks that a user has not been deleted or given a new password since authentication.
     pub fn check_not_revoked(&self, user: &Subject) -> Result<(), Denial> {
         if self.identities().load().is_revoked(user) { Err(Denial::Revoked) } else { Ok(()) }
     }
@@ -71,8 +71,8 @@ impl Authenticator {
         IdentitiesChanged { authenticator: self, epoch, waker_key: None }
     }
 
-    /// Wakes the watchers if the identity table has changed, and returns their number. Every core
-    /// runs this after a change, because the change notifies each shard.
+    /// Wakes the revocation watchers if the identity table has changed, and returns their number.
+    /// Every core calls this after a change, because each shard is notified of it.
     pub(super) fn wake_watchers(&self) -> usize {
         let RevocationWatchers { wakers, epoch } = &self.0.watchers;
         let wakers = wakers.borrow();

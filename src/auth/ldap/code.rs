@@ -37,7 +37,6 @@ impl DirectoryError {
     }
 }
 
-/// Whether a bind accepted the password. Fails if the result code is inconclusive.
 pub fn is_bind_accepted(code: u32) -> Result<bool, DirectoryError> {
     match code {
         SUCCESS => Ok(true),
@@ -73,7 +72,7 @@ pub fn is_search_complete(code: u32) -> Result<bool, DirectoryError> {
 mod tests {
     use super::*;
 
-    /// The result of a code: `+` yes, `-` no, `?` inconclusive, `!` down.
+    /// Maps the outcome of a result code to `+` (yes), `-` (no), `?` (inconclusive) or `!` (down).
     fn outcome_symbol(outcome: Result<bool, DirectoryError>) -> char {
         match outcome {
             Ok(true) => '+',
@@ -126,7 +125,7 @@ mod tests {
             (69, "objectClassModsProhibited", '-', '?'),
             (71, "affectsMultipleDSAs", '-', '?'),
             (80, "other", '?', '?'),
-            // Not in the RFC: other codes that servers may send.
+            // Servers may also send codes that the RFC does not define.
             (4_096, "unknown", '-', '?'),
         ] {
             let actual =

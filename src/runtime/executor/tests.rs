@@ -95,7 +95,7 @@ fn reader_and_writer_wait_independently() {
         let writing = spawn(async move { writer.writable().await });
         sleep(SHORT_SLEEP).await;
         assert!(!reading.is_finished() && !writing.is_finished());
-        // The writer's wait must survive an event of the reader.
+        // The writer must keep waiting when the socket becomes readable.
         theirs.write_all(b"x").unwrap();
         reading.await.unwrap();
         assert!(!writing.is_finished());

@@ -11,7 +11,7 @@ use nacre_shards::durable::command::{Command, Publish};
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState};
 use nacre_shards::key::ConfigKey;
 
-/// Locks all configs and evaluates the whole batch, then performs its writes one by one.
+/// Locks the batch's configs and validates the whole batch, then performs its writes one by one.
 pub fn execute_batch(
     session: &mut dyn Session,
     scratch: &mut ScratchState,

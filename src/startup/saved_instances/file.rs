@@ -19,7 +19,6 @@ const HEADER: &[u8] = b"nacre instances 1\n";
 /// Size of a chunk's header: the payload's length and checksum.
 const FRAME_BYTES: usize = 8;
 
-/// Creates or truncates the file, and writes only the header.
 pub fn create(path: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(FILE_MODE).open(path)?.write_all(HEADER)
@@ -59,7 +58,6 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
     Ok(unsaved::compact(&items))
 }
 
-/// Encrypts the chunks of a file that was written in plaintext.
 pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
     // An unreadable file needs no encryption: it is never loaded, and a snapshot replaces it.
@@ -81,7 +79,7 @@ fn encode_chunk(payload: &[u8]) -> Vec<u8> {
     [&length.to_le_bytes(), &checksum.to_le_bytes(), payload].concat()
 }
 
-/// The payloads of the chunks before the first one that is incomplete or fails its checksum.
+/// Returns the chunks' payloads, up to the first chunk that is incomplete or corrupt.
 fn parse_chunks(bytes: Vec<u8>) -> io::Result<Vec<Bytes>> {
     let mut bytes = Bytes::from(bytes);
     if !bytes.starts_with(HEADER) {

@@ -43,7 +43,6 @@ impl DataKey {
         Ok(Self::from_bytes(bytes))
     }
 
-    /// Builds a key from raw bytes; `None` if the length is wrong.
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
         Some(Self::from_bytes(bytes.try_into().ok()?))
     }

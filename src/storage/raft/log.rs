@@ -30,14 +30,12 @@ struct LogInner {
     progress: Rc<WriteProgress>,
 }
 
-/// Tracks the log thread's pending writes, and when it last finished one or became busy.
 #[derive(Debug, Default)]
 struct WriteProgress {
     pending: Cell<usize>,
     last_progress_at: Cell<Option<Instant>>,
 }
 
-/// A guard that counts one write as pending until it is dropped.
 struct PendingWrite(Rc<WriteProgress>);
 
 impl Drop for PendingWrite {
@@ -170,7 +168,7 @@ impl RaftLog {
         PendingWrite(progress.clone())
     }
 
-    /// The highest index to purge so that at most `keep_bytes` of entries remain.
+    /// The index up to which the log must be purged to leave at most `keep_bytes` of entries.
     pub fn purge_index_for_size(&self, keep_bytes: u64) -> Option<u64> {
         let state = self.0.state.borrow();
         let mut left: u64 = state.sizes.iter().map(|bytes| u64::from(*bytes)).sum();

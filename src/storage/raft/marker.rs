@@ -6,8 +6,8 @@ use std::path::Path;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Marker {
-    /// The node has found an existing cluster and is not a voter yet. It never bootstraps, and a
-    /// membership without it does not mean that it was removed.
+    /// The node has found an existing cluster but is not a voter yet. It must not bootstrap, and
+    /// must not treat its absence from the membership as a removal.
     Joining,
     /// The node is the first member of a bootstrapped, restored or recovered cluster. With a member
     /// list, it serves only after enough of the listed nodes have joined it.

@@ -15,7 +15,7 @@ pub enum BodyError {
     TooLong,
     /// The body does not match its declared framing, or the client disconnected.
     Incomplete,
-    /// The core's body budget, the limit on unfinished uploads or memory is exhausted. Send 503.
+    /// The core's body budget, the node's upload limit or its memory is used up. Respond with 503.
     OverBudget,
 }
 

@@ -1,4 +1,4 @@
-//! Lock clients for both APIs.
+//! Test clients for the Nacos lock API and the typed gRPC lock API.
 
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile};
@@ -38,7 +38,6 @@ impl TypedClient {
         call
     }
 
-    /// Makes a unary call. Returns the response, or the gRPC status and its message.
     fn call<R: Message + Default>(
         &self,
         method: &str,

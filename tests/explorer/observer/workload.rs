@@ -15,20 +15,20 @@ const NEW_CONTENT: &str = "v2";
 pub const DEAD_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The delay of the providers' second port change. By then, blocking a control connection has also
-/// closed its core links.
+/// The delay until the providers change ports a second time. It is long enough for a blocked
+/// control connection to have closed its core links too.
 const SECOND_MOVE_DELAY: Duration = Duration::from_secs(7);
 const INSTANCE_NOT_FOUND: i64 = 20_404;
 
 #[derive(Debug, Clone, Copy)]
 pub enum Service {
-    /// Registered before the fault.
+    /// The providers register before the fault.
     Live,
-    /// Registered before the fault, and replaced by another port twice during it.
+    /// The providers register before the fault, and change their port twice during it.
     Moved,
-    /// Registered and disabled before the fault.
+    /// The providers register before the fault, and are disabled before it too.
     Disabled,
-    /// Registered during the fault, and disabled if the node accepts writes.
+    /// The providers register during the fault, and are then disabled if the node accepts writes.
     DisabledLater,
     /// HTTP providers that have sent heartbeats to every node, and stop when the fault begins.
     Dead,
@@ -145,7 +145,6 @@ impl Workload {
         Ok(())
     }
 
-    /// Moves the providers to their final ports once the fault has taken full effect.
     pub fn move_again_if_due(&mut self) -> Result<(), String> {
         if self.has_moved_twice || self.fault_at.elapsed() < SECOND_MOVE_DELAY {
             return Ok(());
@@ -154,7 +153,6 @@ impl Workload {
         self.register(Service::Moved, final_port)
     }
 
-    /// The members whose gRPC provider still has its connection.
     pub fn connected_providers(&self) -> Vec<usize> {
         (0..self.providers.len()).filter(|&member| !self.providers[member].is_closed()).collect()
     }
@@ -229,7 +227,6 @@ impl WorkloadClient {
         }
     }
 
-    /// Publishes the new content to both configs and returns its MD5.
     fn update_configs(&self, member: usize) -> Option<String> {
         let (server, data_ids) = (&self.servers[member], self.data_ids());
         data_ids.iter().try_for_each(|data_id| server.publish(data_id, NEW_CONTENT)).ok()?;
@@ -240,7 +237,7 @@ impl WorkloadClient {
         let count = self.servers.len();
         while !self.progress().has_fault && !self.progress().is_stopped {
             let is_accepted = |server| {
-                // A slow round must not keep the dead providers alive after the fault has begun.
+                // Check before each heartbeat, so that `Dead` providers stop once the fault begins.
                 let heartbeat = |service| {
                     let has_fault = self.progress().has_fault;
                     !has_fault && self.send_heartbeat(server, member, service).is_ok()

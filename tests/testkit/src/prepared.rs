@@ -13,7 +13,6 @@ pub fn has_tool(tool: &str) -> bool {
     prepare("tools", tool)
 }
 
-/// Whether the driver of an SDK can run here; see [`has_tool`].
 pub fn has_sdk(sdk: &str) -> bool {
     prepare("sdk", sdk)
 }

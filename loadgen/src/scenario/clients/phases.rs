@@ -11,7 +11,7 @@ use std::time::Duration;
 pub(in crate::scenario) struct PhaseSettings {
     /// Clients to connect before the memory baseline, so that the server's pools are allocated.
     pub(in crate::scenario) warmup_clients: usize,
-    /// Pause before each measurement.
+    /// The pause before each measurement, which lets the server settle.
     pub(in crate::scenario) settle: Duration,
     pub(in crate::scenario) hold: Duration,
 }
@@ -21,8 +21,8 @@ pub(in crate::scenario) struct ConnectedGroup {
     pub(in crate::scenario) drive: EventLoop,
 }
 
-/// Connects this thread's share of the clients, and reports the CPU time and memory per client.
-/// Each thread has its own services. With a cluster target, the clients fail over between nodes.
+/// Connects this thread's share of the clients, and reports CPU time and memory per client. Threads
+/// use separate services. Against a cluster, the clients fail over between nodes.
 pub(in crate::scenario) fn connect(
     settings: GroupSettings,
     phases: &PhaseSettings,
@@ -63,7 +63,6 @@ pub(in crate::scenario) fn connect(
 }
 
 impl ConnectedGroup {
-    /// Runs the measurement phase, then checks the instance lists and reports all results.
     pub(in crate::scenario) fn run_measurement(
         &mut self,
         phases: &PhaseSettings,

@@ -44,12 +44,10 @@ impl<'a> Pacer<'a> {
         Self { plan, schedule, next_client: 0, backlog: VecDeque::new() }
     }
 
-    /// Scheduled calls that have not started yet.
     pub(super) fn backlog_len(&self) -> u64 {
         self.backlog.len() as u64
     }
 
-    /// Drives the planned load until `end_ns`, or until every client is disconnected.
     pub(super) fn run_until(
         &mut self,
         end_ns: u64,
@@ -78,7 +76,6 @@ impl<'a> Pacer<'a> {
         Ok(())
     }
 
-    /// Starts the calls that are due; skips connections without capacity.
     fn start_due_calls(&mut self, drive: &mut EventLoop, load: &mut UnaryWorkload) {
         let mut full = 0;
         while let Some(&intended_ns) = self.backlog.front() {
@@ -110,7 +107,7 @@ pub(super) struct UnaryWorkload {
     /// The clients whose closed-loop call could not start for lack of capacity.
     blocked: VecDeque<u32>,
     acks_missed: u64,
-    /// Latencies in this time span are recorded.
+    /// Only latencies between these two times, in ns, are recorded.
     pub(super) window: (u64, u64),
     /// Valid responses since the counter was last reset.
     pub(super) succeeded: u64,
@@ -118,7 +115,7 @@ pub(super) struct UnaryWorkload {
 }
 
 impl UnaryWorkload {
-    /// Creates a workload of `feed`'s requests. In a closed loop, each response starts a new call.
+    /// Creates a workload. With `closed_loop`, each response starts a new call.
     pub(super) fn new(feed: RequestSource, checker: ResponseChecker, closed_loop: bool) -> Self {
         Self {
             feed,
@@ -151,7 +148,6 @@ impl UnaryWorkload {
         self.responded + self.failed
     }
 
-    /// Starts the calls of the closed loop, distributed over the connections.
     pub(super) fn start_closed_loop(
         &mut self,
         drive: &mut EventLoop,
@@ -182,7 +178,6 @@ impl UnaryWorkload {
         started
     }
 
-    /// Starts the next closed-loop call on the connection whose call has just ended.
     fn start_next_call(&mut self, cx: &mut EventContext<'_>) {
         if !self.closed_loop || self.stopping || self.started >= self.limit {
             return;
@@ -195,7 +190,6 @@ impl UnaryWorkload {
         }
     }
 
-    /// Stops starting calls and waits for those in progress.
     pub(super) fn drain_in_flight(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         self.stopping = true;
         let end_ns = drive.now_ns() + DRAIN_TIMEOUT.as_nanos() as u64;
@@ -205,7 +199,6 @@ impl UnaryWorkload {
         Ok(())
     }
 
-    /// Returns an error if a connection was lost or a call failed during the preparation.
     pub(super) fn check_preparation(&self, drive: &EventLoop) -> io::Result<()> {
         let (lost, reasons) = drive.lost_connections();
         if lost > 0 || self.failed > 0 {

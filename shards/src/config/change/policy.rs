@@ -140,7 +140,7 @@ impl<'a> Review<'a> {
         self.check_state_and_actor(self.change.state == ChangeState::Draft, actor)
     }
 
-    /// Checks an action against the state and the policies. The caller checks permissions.
+    /// Checks that the change's state and policies allow an action. Permissions are not checked.
     pub fn check_action(&self, action: ChangeAction, actor: &Actor) -> Result<(), ActionError> {
         use ChangeAction::*;
         let Change { state, progress, .. } = self.change;

@@ -53,7 +53,6 @@ fn names_with_common_prefix_are_contiguous() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
-    /// Uses small and large batches, and checks that earlier clones do not change.
     #[test]
     fn name_index_behaves_like_a_btree_set(
         batches in proptest::collection::vec(

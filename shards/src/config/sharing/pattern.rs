@@ -26,7 +26,6 @@ pub fn overlap(left: &str, right: &str) -> bool {
     }
 }
 
-/// The text before the first `*`, and after the last.
 fn prefix_and_suffix(pattern: &str) -> Option<(&str, &str)> {
     Some((pattern.split_once('*')?.0, pattern.rsplit_once('*')?.1))
 }

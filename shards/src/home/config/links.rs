@@ -21,7 +21,7 @@ const NAMES_PER_TURN: usize = 2_048;
 #[derive(Debug)]
 enum NotifyJob {
     Source(ConfigKey),
-    /// Switches to the current sharing rules. Queued at most once.
+    /// Switches the notifier to the latest sharing rules. At most one such job is queued.
     Rules,
     /// Rechecks listened and polled configs from this index on, after the sharing rules changed.
     Listeners {
@@ -34,7 +34,7 @@ enum NotifyJob {
 
 #[derive(Debug, Default)]
 pub(crate) struct LinkNotifier {
-    /// The sharing rules as of the last [`NotifyJob::Rules`].
+    /// The sharing rules that the last [`NotifyJob::Rules`] job applied.
     rules: Arc<Rules>,
     has_queued_rules: bool,
     jobs: VecDeque<NotifyJob>,
@@ -171,8 +171,7 @@ impl LinkNotifier {
     }
 }
 
-/// Records the linked names that fuzzy watchers are about to receive, to recheck them when the
-/// sharing rules change.
+/// Records the linked names sent to fuzzy watchers, to recheck them when sharing rules change.
 fn record_watched_names(home: &mut HomeState, changes: &[ConfigChange]) {
     let watched: BTreeSet<_> = home.config_watches.patterns().namespaces().collect();
     for ConfigChange { key, presence, .. } in changes {
@@ -186,7 +185,7 @@ fn record_watched_names(home: &mut HomeState, changes: &[ConfigChange]) {
     }
 }
 
-/// Returns `change`, or `None` if the served config has since been recreated or deleted again.
+/// Returns `change`, or `None` if a later creation or deletion of the config has undone it.
 fn change_if_current(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
     let exists = tables.for_default_client(key.name()).is_some();
     (exists == (change == NameChange::Added)).then_some(change)

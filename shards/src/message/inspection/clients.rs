@@ -9,7 +9,6 @@ pub struct Cursor {
     pub(crate) part: u8,
     pub(crate) slot: u32,
     pub(crate) offset: u32,
-    /// Rows to skip before the first one that is returned.
     pub(crate) skip: u32,
 }
 

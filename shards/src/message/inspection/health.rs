@@ -1,4 +1,4 @@
-//! The source of each instance's health, for operators.
+//! What determines each instance's health, as reported to operators.
 
 use crate::health::check::{ProbeOutcome, SkipReason};
 use crate::key::ConnKey;
@@ -6,7 +6,7 @@ use crate::key::ConnKey;
 /// What determines an instance's health, as far as this node knows. Times are Unix milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthSource {
-    /// The instance lives as long as this connection.
+    /// The instance stays healthy and registered as long as this connection is open.
     Connection(ConnKey),
     /// The instance's client sends heartbeats to this node.
     Heartbeats { last_ms: u64, unhealthy_ms: Option<u64> },

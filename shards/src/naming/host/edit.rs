@@ -84,8 +84,8 @@ impl Host {
         host
     }
 
-    /// Appends the response of `GET /ns/instance` (`http-api.md` 3.1, 5). `service_key` is the API
-    /// version's key for the service's name.
+    /// Appends the response of `GET /ns/instance` (`http-api.md` 3.1, 5). `service_key` is the JSON
+    /// key of the service's name, which depends on the API version.
     pub fn write_detail_json(&self, service_key: &str, grouped: &GroupedName, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"");
         out.extend_from_slice(service_key.as_bytes());

@@ -1,7 +1,6 @@
 use super::*;
 use std::collections::BTreeMap;
 
-/// A core's checks with a simulated clock; tests supply the results of probes.
 struct Fixture {
     checks: Scheduler,
     wheel: Wheel,
@@ -82,7 +81,6 @@ impl Fixture {
         out
     }
 
-    /// Advances the clock until a probe starts, and asserts that it is the only one.
     fn await_next_probe(&mut self) -> ProbeRequest {
         let mut started = self.run_until(self.now_ms + 60_000);
         assert_eq!(started.len(), 1, "{started:?}");
@@ -107,7 +105,7 @@ impl Fixture {
 #[test]
 fn health_changes_after_the_threshold_in_both_directions() {
     use ProbeOutcome::*;
-    // (initial health, probe outcomes, change after the last outcome; none is expected earlier)
+    // Each row: initial health, probe outcomes, and the change expected only after the last.
     let table: &[(bool, &[ProbeOutcome], Option<bool>)] = &[
         (true, &[Passed], None),
         (true, &[TimedOut, TimedOut], None),
@@ -282,7 +280,7 @@ fn probe_timeout_during_stall_is_ignored() {
     for (outcome, expected) in [
         (ProbeOutcome::TimedOut, None),
         (ProbeOutcome::Failed, None),
-        // A refused connection counts, however late it was read.
+        // A refused connection counts as a failure, even if it was noticed only after a stall.
         (ProbeOutcome::Refused, Some(false)),
     ] {
         let mut bench = Fixture::new();
@@ -323,7 +321,6 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
     assert_eq!(bench.run_until(60_000), []);
     let counters = bench.checks.counters();
     assert_eq!((counters.checked, counters.unchecked), (0, [2, 1, 2]));
-    // The cluster switches to a supported checker.
     bench.probe = Some(Probe::Connect);
     bench.put("10.0.0.9", 80, true);
     assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
@@ -438,7 +435,7 @@ fn state_reports_last_outcome_and_unhealthy_time() {
     assert_eq!(fixture.run_probe(ProbeOutcome::Refused), Some(false));
     let (outcome, began_ms) = state(&fixture).last.unwrap();
     assert_eq!((outcome, began_ms), (ProbeOutcome::Refused, fixture.now_ms - 1));
-    // The health change is committed.
+    // Simulate the commit of the proposed health change.
     let since_ms = fixture.now_ms / 1_000 * 1_000;
     fixture.put("10.0.0.1", 80, false);
     assert_eq!(state(&fixture).unhealthy_ms, Some(since_ms));

@@ -51,7 +51,6 @@ fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
     context!(owner, now(0)).remove_publication(id, client(slot), Cause::Request);
 }
 
-/// Returns the node's outgoing changes since the last call, and its digests.
 fn take_changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
     let waiter = Waiter::for_internal_request(Home(Core(0)));
     owner.services.exchange_mut().unwrap().request_comparison();
@@ -149,7 +148,7 @@ fn purge_removes_only_clients_of_lost_node() {
     assert_eq!(CORES.owner(&service(1)), Owner(Core(0)));
 }
 
-/// The purge arrives before this core is notified that the peer has departed.
+/// The purge request arrives before this core is notified that the peer has departed.
 #[test]
 fn purge_of_moved_clients_keeps_instances_not_registered_elsewhere() {
     let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
@@ -347,7 +346,7 @@ fn slot_purge_removes_only_peer_instances_and_triggers_repair() {
     assert_eq!(apply(&mut remote, take_changes(&mut local)), [slot]);
 }
 
-/// Returns a node whose peer has dropped `clients` HTTP clients without sending tombstones.
+/// Returns a node whose peer has dropped `clients` HTTP clients without deregistering them.
 fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
     let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     for port in 1..=clients as i64 {
@@ -469,7 +468,7 @@ fn revision_is_raised_while_peers_may_list_more_linked_sources() {
     let link = examples::link(header("g"), &[["public", "base"]]);
     edit(&mut owner, 0, Edit::PutLink { link });
     publish(&mut owner, 1, 1, 80);
-    // Another node includes the source for 30 s after the registration.
+    // For 30 s after the registration, another node may still list the linked source.
     for (at_ms, revised_ms) in [(20_000, 20_000), (60_000, 60_000), (70_000, 60_000)] {
         assert_eq!(subscribe(&mut owner, at_ms, 0).revision, now(revised_ms).unix_ms);
     }
@@ -513,7 +512,6 @@ fn isolated_node_raises_an_old_revision_only_after_the_partition() {
     assert_eq!(owner.service(&service(1)).unwrap().revision, now(604_000).unix_ms);
 }
 
-/// Collects the items of all pages of a snapshot, or of the unsaved changes.
 fn read_all_pages(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> Items {
     let (mut all, mut next) = (Items::new(), Some(0));
     while let Some(from) = next {

@@ -31,19 +31,19 @@ const SWEEP_TICKS_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct LinkedServices {
     version: u64,
-    /// The linked services by source.
+    /// For each source service, the linked services that use it.
     dependents: BTreeMap<ServiceKey, BTreeSet<ServiceId>>,
     /// The sweep queue, which holds exactly the services that have a [`LinkedState`].
     sweep: VecDeque<ServiceId>,
-    /// Service table slots that the current rescan has yet to check against changed rules.
+    /// The service table slots not yet checked against the changed sharing rules.
     rescan: std::ops::Range<u32>,
-    /// The rules have changed since the current pass began.
+    /// The sharing rules have changed since the current rescan began.
     needs_rescan: bool,
     /// Monotonic time of the last rule change.
     pub rules_changed_ms: Option<u64>,
-    /// A linked name may have appeared or vanished.
+    /// The name of a linked service may have appeared in or vanished from service lists.
     names_changed: bool,
-    /// The number of services that were using a fallback at their last sweep.
+    /// The number of services that were falling back to a source at their last sweep.
     pub fallbacks: usize,
 }
 
@@ -62,7 +62,7 @@ impl ServiceTable {
         &self.changes.sharing
     }
 
-    /// Finds a service for a client's read, so that its view includes its sources.
+    /// Finds a service that a client reads, and attaches its linked sources.
     pub fn find_for_client(
         &mut self,
         now: Now,
@@ -78,7 +78,7 @@ impl ServiceTable {
             Some(self.services.get_or_create(key, now.unix_ms).0)
         })?;
         self.attach_sources(now, id);
-        // Extend the view's lifetime only within the memory budget; else the next sweep frees it.
+        // Extend the view's lifetime only if the memory budget allows; else a sweep frees it.
         if let Some(part) = &mut self.services.get_mut(id)?.linked
             && part.selection.is_active()
             && env.tables.budget().can_add_watches(0, 1)
@@ -88,7 +88,7 @@ impl ServiceTable {
         Some(id)
     }
 
-    /// The instances and sources that a client's read would use now. Has no side effects.
+    /// Returns the instances and sources that a client would read now, without side effects.
     pub fn preview_sources(&self, now: Now, key: &ServiceKey) -> ServiceSources {
         let service = self.service(key);
         let own: Vec<_> = service.iter().flat_map(|it| it.hosts()).map(Cow::into_owned).collect();
@@ -108,7 +108,7 @@ impl ServiceTable {
     pub fn attach_sources(&mut self, now: Now, id: ServiceId) {
         let Some(service) = self.services.get_mut(id) else { return };
         let sharing = &self.changes.sharing;
-        // Only equality matters, so the truncation is harmless.
+        // The epoch is only compared for equality, so truncating it is harmless.
         let epoch = sharing.rules.epoch() as u32;
         if std::mem::replace(&mut service.rules_epoch, epoch) == epoch {
             return;
@@ -162,7 +162,7 @@ impl ServiceTable {
             let ids = self.links.dependents.get(key).into_iter().flatten().copied();
             let copy = new.copies.get(key);
             for id in ids.collect::<Vec<_>>() {
-                // Apply the current rules first, so that outdated ones propagate no change.
+                // Apply the current rules first, so that no change spreads via an outdated link.
                 self.attach_sources(now, id);
                 let Some(service) = self.services.get_mut(id) else { continue };
                 let Some(LinkedState { selection, .. }) = service.linked.as_deref_mut() else {
@@ -180,7 +180,7 @@ impl ServiceTable {
         }
     }
 
-    /// Does a batch of the work caused by changed rules and exports. Returns true if blocked.
+    /// Applies a batch of changes to sharing rules and exports. Returns true if work is blocked.
     pub(super) fn drain_sharing(
         &mut self,
         now: Now,
@@ -217,7 +217,7 @@ impl ServiceTable {
         }
     }
 
-    /// Ends fallbacks that are no longer needed, counts the others, and frees unused state.
+    /// Ends unneeded fallbacks to sources, counts the remaining ones, and frees unused state.
     pub(super) fn sweep_linked_services(&mut self, now: Now) {
         let count = self.links.len();
         for _ in 0..count.min(SERVICES_PER_TURN.max(count.div_ceil(SWEEP_TICKS_MAX))) {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const NAMESPACES: [&str; 3] = ["a", "b", "c"];
 pub const GROUPS: [&str; 2] = ["G", "H"];
 
-/// Number of distinct service and config names. An instance's port / 10 is the index of its name.
+/// Number of distinct service and config names. An instance's port / 10 is its name's index.
 pub const NAMES: usize = 12;
 
 pub fn name_parts(name: usize) -> Parts<'static> {
@@ -17,10 +17,10 @@ pub fn name_parts(name: usize) -> Parts<'static> {
 #[derive(Debug, Default)]
 pub struct Model {
     records: Vec<Edit>,
-    /// The health of each registered port.
+    /// For each registered port, whether its instance is healthy.
     pub instances: BTreeMap<usize, bool>,
     pub formal: BTreeMap<usize, String>,
-    /// The content of each name's beta release, which matches the simulated clients.
+    /// The content of each config's beta release, whose rule matches all simulated clients.
     pub beta: BTreeMap<usize, String>,
 }
 

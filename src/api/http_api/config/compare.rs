@@ -31,7 +31,6 @@ struct Comparison {
     rows_max: usize,
 }
 
-/// Returns one page of the configs that differ between two namespaces or exist in only one.
 pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let reader = ReadAccess::new(api, input);
     reader.require_namespace(input, namespace(input))?;
@@ -157,7 +156,6 @@ impl Comparison {
     }
 }
 
-/// The key by which configs of the two namespaces are matched.
 fn group_and_data_id(key: &ConfigKey) -> (&str, &str) {
     let name = key.name();
     (name.group, name.data_id)
@@ -167,7 +165,7 @@ fn formal_variant(entry: Option<&Entry>) -> Option<&Variant> {
     entry?.formal.as_ref()
 }
 
-/// Encrypted contents are compared after decryption, because each has its own key.
+/// Compares two contents. Encrypted ones are decrypted first, because each has its own key.
 fn has_same_content(
     data_id: &str,
     left: Option<&Variant>,

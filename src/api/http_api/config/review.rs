@@ -1,7 +1,7 @@
 //! Previews a publish (`/v3/console/nacre/review`): the current version, syntax problems, the diff,
 //! and a three-way merge if another user has published meanwhile.
 //!
-//! A review runs on the core's helper thread and takes a search permit.
+//! A review runs on the core's helper thread, and counts against the limit on concurrent searches.
 
 mod changes;
 
@@ -26,8 +26,8 @@ const TEXT_BYTES_MAX: usize = 1024 * 1024;
 /// Maximum history versions searched for the merge base.
 const HISTORY_SEARCH_MAX: usize = 500;
 
-/// Limits on the count and total size of the distinct formal versions read when promoting a gray
-/// release. Beyond either limit, every change in the release is a conflict.
+/// Limits on the number and total size of the distinct non-gray versions read to preview a gray
+/// release's promotion. Beyond either limit, every change in the release is a conflict.
 const REPLACED_VERSIONS_MAX: usize = 32;
 const REPLACED_BYTES_MAX: usize = 4 * TEXT_BYTES_MAX;
 
@@ -52,9 +52,9 @@ struct ReviewInput {
     base: Option<MergeBase>,
 }
 
-/// Handles a review. If `before` is given, `content` is compared with it instead of the published
-/// text. The merge base is the text `base`, the version `baseMd5`, or the version at the start of
-/// the gray release `grayName`.
+/// Previews a publish. `content` is compared with `before` if given, else with the published text.
+/// The merge base is the text `base`, the version `baseMd5`, or the version at the start of the
+/// gray release `grayName`.
 pub async fn review_publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
     let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
@@ -170,7 +170,7 @@ async fn gray_release_merge_base(
         row.operation == Operation::Insert && row.gray.as_ref().is_some_and(|it| *it.name == *name)
     };
     let Some(start) = rows.iter().position(is_start) else { return Ok(None) };
-    // Each later history row of the formal config holds the content that it replaced.
+    // Each later history row of the non-gray config holds the content that its change replaced.
     let mut changes = rows[..start].iter().rev().filter(|row| row.gray.is_none());
     let text = match changes.next() {
         None => Some(plaintext_content(entry)?),
@@ -188,7 +188,7 @@ async fn gray_release_merge_base(
     Ok(Some(MergeBase { text, replaced }))
 }
 
-/// The contents of history rows; `None` if one is gone, or if they exceed the limits.
+/// Loads the contents of history rows; `None` if a row is gone or the contents exceed the limits.
 async fn load_history_contents(
     api: &Api,
     key: &ConfigKey,

@@ -1,4 +1,4 @@
-//! Registers and deregisters instances.
+//! Registers and deregisters instances for the Consul API.
 
 use super::ConsulSettings;
 use super::instance::{self, CLUSTER_PREFIX, ID_KEY, OWNER_KEY, REGISTERED_KEY, TAGS_KEY};
@@ -25,8 +25,8 @@ use std::pin::pin;
 /// Size limit of a registration. Dapr's has about 400 bytes.
 pub const BODY_BYTES_MAX: usize = 64 * 1024;
 
-/// A service with this many clusters reuses those without instances. Cluster settings are removed
-/// only with their service, and `dapr run` picks a new check port at each start.
+/// Once a service has this many clusters, empty ones are reused. They would otherwise pile up:
+/// settings are removed only with the service, and each `dapr run` picks a new check port.
 const CLUSTER_REUSE_THRESHOLD: usize = 256;
 
 /// Errors that resolve once a leader is elected.
@@ -101,7 +101,7 @@ async fn write_registration(
         };
         api.call_write(Call::SetCluster { name: instance::service_name(key), cluster }).await?;
     }
-    // Remove this sidecar's instance at its previous app port, whose check would keep passing.
+    // Remove this sidecar's old instance at another port, or its check would keep passing.
     for host in entry.instances.iter().map(|it| &it.host) {
         if host.ip() == ip && host.port() != port && has_id(host) {
             api.call_write(instance::deregister_call(key, host)).await?;
@@ -110,7 +110,6 @@ async fn write_registration(
     Ok(())
 }
 
-/// Waits until this node has applied every acknowledged write (a read barrier).
 pub async fn wait_for_acked_writes(api: &Api) -> Result<(), CallError> {
     if let Some(barrier) = &api.read_barrier {
         barrier.wait().await?;
@@ -137,8 +136,8 @@ fn has_same_check(cluster: &Cluster, registration: &Registration) -> bool {
         && *cluster.checker == registration.checker
 }
 
-/// The cluster for a registration's check. Its name is derived from the check, so that concurrent
-/// registrations on different nodes do not overwrite each other's check.
+/// Chooses the cluster that stores a registration's health check. The name is derived from the
+/// check, so that concurrent registrations on different nodes cannot overwrite each other's check.
 fn choose_cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
     let Registration { check_port, checker, .. } = registration;
     let digest = instance::digest(format!("{check_port} {checker}").as_bytes());
@@ -157,13 +156,12 @@ fn choose_cluster_name(entry: Option<&Entry>, registration: &Registration) -> St
             return unused[index].name.to_string();
         }
     }
-    // The derived name may have been reused for another check.
+    // Append a number if another check's cluster already has the derived name.
     let names = (1..).map(|attempt| format!("{derived}-{attempt}"));
     let mut names = std::iter::once(derived.clone()).chain(names);
     names.find(|name| entry.cluster(name).is_none()).expect("the clusters are finite")
 }
 
-/// Removes the instance that this user has registered under an ID.
 pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError> {
     let api = request.api;
     let (any_service, owner) = (request.service_key("any")?, instance::owner_id(request.user()));

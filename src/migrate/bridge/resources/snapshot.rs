@@ -1,4 +1,4 @@
-//! A snapshot of one namespace's AI resources on both servers, and copying a resource between them.
+//! Snapshots one namespace's AI resources on both servers, and copies resources between them.
 
 use super::super::journal::Digest;
 use super::plan::ConfigDigests;
@@ -34,7 +34,7 @@ impl<'a> Snapshot<'a> {
         let layouts = [layout(sides[0])?, layout(sides[1])?];
         let mut resources = BTreeMap::<ResourceId, [Vec<ConfigRow>; 2]>::new();
         for (at, layout) in layouts.iter().enumerate() {
-            // A deleted resource needs a baseline too.
+            // Include resources that have only a record, because deletions need a baseline too.
             for id in layout.records.keys() {
                 resources.entry(id.clone()).or_default();
             }
@@ -56,8 +56,8 @@ impl<'a> Snapshot<'a> {
         Ok(Self { sides, namespace: namespace.to_owned(), layouts, resources })
     }
 
-    /// Returns true if a config is copied only as part of its resource. A config in the prompt
-    /// index group counts only if it has an owner, because applications use that group too.
+    /// Returns true if a config is copied only as part of an AI resource. A config in the prompt
+    /// index group counts only if a resource owns it, because applications use that group too.
     pub fn is_resource_config(&self, name: &Name) -> bool {
         let Name { group, data_id, .. } = name;
         self.is_owned(name)
@@ -79,8 +79,8 @@ impl<'a> Snapshot<'a> {
         nacre_runtime::escape::line(&title).to_string()
     }
 
-    /// Whether both servers store records. Nacos stores only the online versions of public MCP
-    /// servers and agent cards.
+    /// Whether both servers are nacre, and so store the full records of AI resources. Nacos stores
+    /// only the online versions of public MCP servers and agent cards.
     fn both_store_records(&self) -> bool {
         self.sides.iter().all(|side| side.is_nacre())
     }
@@ -94,7 +94,7 @@ impl<'a> Snapshot<'a> {
             .is_some_and(|it| it["scope"] == "PRIVATE" && !ai_layout::is_tombstone(it))
     }
 
-    /// Why the resource of one server cannot be copied to the other.
+    /// Returns why the resource on server `at` cannot be copied to the other server, if it cannot.
     pub fn omission_reason(&self, at: usize, id: &ResourceId) -> Option<&'static str> {
         if self.both_store_records() || !self.layouts[at].titles.contains_key(id) {
             None
@@ -129,13 +129,12 @@ impl<'a> Snapshot<'a> {
         configs.map(|row| &row.name).find(|name| WriteStage::new(name) == WriteStage::Index)
     }
 
-    /// The revision of the resource's index on the old server, or 0 if that server is not Nacos.
+    /// The revision of the resource's index config on the old server; 0 if that is not Nacos.
     pub fn nacos_revision(&self, id: &ResourceId) -> Result<u64, HttpError> {
         let index = self.index_name(id).filter(|_| !self.sides[0].is_nacre());
         index.map_or(Ok(0), |name| Ok(self.sides[0].latest_revision(name)?.number))
     }
 
-    /// Whether a server has recorded a deletion of the resource.
     pub fn has_deleted(&self, at: usize, id: &ResourceId) -> Result<bool, HttpError> {
         if let Some(record) = self.record(at, id) {
             return Ok(ai_layout::is_tombstone(record));
@@ -144,8 +143,8 @@ impl<'a> Snapshot<'a> {
             .map_or(Ok(false), |name| Ok(self.sides[at].latest_revision(name)?.is_deletion))
     }
 
-    /// Whether the state on a server is older than the baseline, as after a restore or a stale
-    /// read. A resource that is missing without a recorded deletion is older too.
+    /// Whether the resource on server `at` is older than the last synced version, as after a
+    /// restore or a stale read. Also true if it is missing without a recorded deletion.
     pub fn is_outdated(
         &self,
         at: usize,
@@ -163,7 +162,7 @@ impl<'a> Snapshot<'a> {
         let Some(index) = self.index_name(id) else { return Ok(false) };
         let found = self.sides[at].latest_revision(index)?;
         let is_lost = self.config_row(at, index).is_none() && !found.is_deletion;
-        // Revision 0 does not indicate a rollback, because old history rows expire.
+        // A revision of 0 only means that old history rows have expired, not a rollback.
         Ok(is_lost || (at == 0 && (1..nacos_revision).contains(&found.number)))
     }
 
@@ -188,8 +187,8 @@ impl<'a> Snapshot<'a> {
         Ok(replaced.into())
     }
 
-    /// Copies a resource from server `from` to the other server. The record is written after its
-    /// contents, and exists as long as any config in Nacos' layout does.
+    /// Copies a resource from server `from` to the other server. The resource's record is written
+    /// after its contents, and is not removed before its configs in Nacos' layout.
     pub fn copy_resource(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
         let (to, desired) = (1 - from, self.portable_configs(from, id));
         let (source, target) = (self.sides[from], self.sides[to]);
@@ -232,8 +231,8 @@ impl<'a> Snapshot<'a> {
         })
     }
 
-    /// Builds the tombstone that replaces a record which the source lacks. The registry then serves
-    /// the resource from Nacos' layout.
+    /// Builds the tombstone for a target's record that the source lacks. The AI registry then
+    /// serves the resource from its configs in Nacos' layout.
     fn build_tombstone(&self, at: usize, id: &ResourceId) -> Result<Config, HttpError> {
         let mut record = self.record(at, id).cloned().unwrap_or_default();
         let is_online = rows(&record, &["versions"]).iter().all(|it| it["status"] == "online");

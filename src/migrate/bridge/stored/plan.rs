@@ -1,4 +1,4 @@
-//! Plans the action for one item, from [`decide`] and evidence that only the bridge has.
+//! Plans how to sync one item between two servers, using [`decide`] and the bridge's own evidence.
 
 use crate::bridge::access::ItemState;
 use crate::bridge::conflicts;
@@ -11,19 +11,18 @@ use nacre_reconcile::{ClusterId, Conflict, Decision, Observation, Replica, decid
 
 pub const MASS_DELETION: &str = "paused: more deletions than --max-deletions allows";
 
-/// What is known about an item besides its two versions.
 pub struct ItemEvidence<'a> {
     pub entry: Option<&'a Entry>,
     pub old_cluster: Option<ClusterId>,
-    /// An earlier read returned the same versions.
+    /// An earlier read of the item returned the same versions on both servers.
     pub is_stable: bool,
-    /// For each server, true if it has not restarted since it last had the baseline's version.
+    /// For each server, true if it has not restarted since it last held the last synced version.
     pub has_stayed_up: [bool; 2],
-    /// The histories show that the change does not descend from the baseline.
+    /// Set if the config histories show that the change was not based on the last synced version.
     pub lineage_conflict: Option<Conflict>,
     /// An import has copied the item, so both servers once had it.
     pub is_imported: bool,
-    /// The item's deletion awaits confirmation.
+    /// The item's deletion is paused until a user confirms it.
     pub is_paused: bool,
     /// The server whose version a user wants to keep.
     pub request: Option<Replica>,
@@ -31,7 +30,7 @@ pub struct ItemEvidence<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WriteReason {
-    /// The baseline shows that the write loses no change.
+    /// Comparing with the last synced version shows that the write loses no change.
     Baseline,
     /// `--conflict overwrite` resolves the conflict.
     Overwrite,
@@ -46,7 +45,7 @@ pub enum ItemPlan {
         write_reason: WriteReason,
     },
     Conflict(String),
-    /// The observation may be a stale read.
+    /// Read the item again before acting, because the observed versions may be stale.
     ReadAgain,
 }
 
@@ -70,7 +69,7 @@ pub fn plan_item(
         false => write_target(item, states, observed, evidence),
     };
     let may_overwrite = options.overwrite && !is_replayed(winner);
-    // With `overwrite`, a one-way mode reverts changes on its target, but keeps target-only items.
+    // With `overwrite`, a one-way sync reverts changes on its target, but keeps extra items there.
     let is_reverted =
         |target| !options.mode.writes_to(target) && observed.version(winner).digest.is_some();
     let (target, write_reason) = match target {
@@ -78,7 +77,7 @@ pub fn plan_item(
         Err(reason) if !may_overwrite => return ItemPlan::Conflict(reason),
         _ => (winner.other(), WriteReason::Overwrite),
     };
-    // Instances need a second read: their lists lag behind writes, and no revision reveals that.
+    // Read instances twice: their lists lag behind writes, and have no revision to detect that.
     let needs_second_read =
         write_reason == WriteReason::Overwrite || matches!(item, Item::Instance(..));
     if evidence.is_paused && observed.version(target.other()).digest.is_none() {
@@ -90,7 +89,7 @@ pub fn plan_item(
     }
 }
 
-/// Returns the server to write to, or the reason for the conflict. The two versions must differ.
+/// Picks the server to overwrite when an item's two versions differ, or explains the conflict.
 fn write_target(
     item: &Item,
     states: &[ItemState; 2],
@@ -98,11 +97,11 @@ fn write_target(
     evidence: &ItemEvidence<'_>,
 ) -> Result<Replica, String> {
     let is_same_old = |entry: &Entry| entry.old_cluster == evidence.old_cluster;
-    // Ignore a journal entry that was recorded for two other servers at the same addresses.
+    // Ignore a journal entry from an earlier pair of servers that had the same addresses.
     let entry =
         evidence.entry.filter(|it| is_same_old(it) || it.baseline.cluster == observed.cluster);
     let decision = match entry {
-        // The old server is a nacre that was restored or replaced.
+        // The migration's old server is a nacre that was restored or replaced since the last sync.
         Some(entry) if !is_same_old(entry) => match observed.remote.digest {
             None => Decision::Copy { to: Replica::Remote },
             Some(_) => Decision::Conflict(Conflict::RolledBack(Replica::Remote)),

@@ -53,7 +53,7 @@ pub async fn send_all(
     future::or(sending, driving).await
 }
 
-/// Passes messages to `apply` and sends its responses, until the link fails or it returns `None`.
+/// Passes each message to `apply` and sends its result, until the link fails or it gives `None`.
 pub async fn receive_all(
     io: impl AsyncRead + AsyncWrite + Unpin,
     mut apply: impl AsyncFnMut(Bytes) -> Option<Bytes>,

@@ -20,7 +20,7 @@ pub fn check_duplicate_keys(content: &str) -> Result<(), Problem> {
     let mut reader = serde_json::Deserializer::from_str(content);
     UniqueKeysVisitor.deserialize(&mut reader).map_err(|error| {
         let (line, end) = locate_error(content, &error);
-        // The parser has stopped just after the key.
+        // The parser has stopped just after the duplicate key.
         let key = line[..end].trim_end().strip_suffix('"').unwrap_or(&line[..end]);
         let is_escaped = |at: usize| {
             let slashes = key[..at].bytes().rev().take_while(|byte| *byte == b'\\').count();
@@ -31,7 +31,7 @@ pub fn check_duplicate_keys(content: &str) -> Result<(), Problem> {
     })
 }
 
-/// The line of an error, and the offset in it at which parsing stopped.
+/// Returns the line that contains an error, and the offset in that line where parsing stopped.
 fn locate_error<'a>(content: &'a str, error: &serde_json::Error) -> (&'a str, usize) {
     let line = content.split('\n').nth(error.line().saturating_sub(1)).unwrap_or_default();
     (line, line.floor_char_boundary(error.column()))
@@ -44,7 +44,6 @@ fn to_problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
     Problem { line: error.line().max(1), column, reason }
 }
 
-/// Parses and discards a value, rejecting duplicate keys.
 struct UniqueKeysVisitor;
 
 impl<'de> DeserializeSeed<'de> for UniqueKeysVisitor {

@@ -1,4 +1,4 @@
-//! Encodes webhook events, on the core that applies the write. Each takes a few microseconds.
+//! Encodes webhook events, in a few microseconds each, on the core that applies the write.
 
 use super::{Format, Settings};
 use nacre_proto::code::Code;
@@ -22,7 +22,7 @@ const DATE_CHARS: usize = 19;
 pub struct Event {
     /// The event ID, which stays the same across retries.
     pub id: String,
-    /// One line of JSON.
+    /// The event as one line of JSON.
     pub body: String,
 }
 
@@ -60,7 +60,7 @@ pub fn from_write(write: &WriteResult<'_>, settings: &Settings) -> Vec<Event> {
     commands.into_iter().zip(later).filter_map(|it| from_command(it, write, settings)).collect()
 }
 
-/// Builds the event for one command. `later` is the number of writes that follow it in its batch.
+/// Builds the event for one command. `later` is the number of later writes in its batch.
 fn from_command(
     (command, later): (Command<'_>, u64),
     write: &WriteResult<'_>,
@@ -123,7 +123,7 @@ fn from_command(
     Some(Event { id, body: body.to_string() })
 }
 
-/// Builds the event for a state transition of a config change. It includes no config contents.
+/// Builds the webhook event for a step in a change's review. It includes no config contents.
 pub fn from_transition(review: &Review<'_>, event: &ChangeEvent, settings: &Settings) -> Event {
     let (change, kind) = (review.change, event.kind.name());
     let configs = change.names().map(|it| json!({ "group": it.group, "dataId": it.data_id }));
@@ -183,7 +183,7 @@ fn config_change<'a>(command: &Command<'a>) -> Option<ConfigChange<'a>> {
     })
 }
 
-/// The `action` field of the event, as Nacos' webhook plugin names it.
+/// The value of the event's `action` field, using the names of Nacos' webhook plugin.
 fn action_name(is_removal: bool, purpose: Purpose) -> &'static str {
     match (is_removal, purpose) {
         (false, Purpose::Http) => "publishOrUpdateByHttp",
@@ -199,7 +199,6 @@ fn error_message(code: Code, text: &str) -> String {
     if text.is_empty() { code.text().to_owned() } else { text.to_owned() }
 }
 
-/// Truncates to `units_max` UTF-16 units, at a character boundary.
 fn truncate_utf16(text: &str, units_max: usize) -> &str {
     if text.len() <= units_max {
         return text;

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-/// Maximum time that one tick adds. Any excess was a stall, in which clients could not renew.
+/// The most time that one tick may add. Any more was a stall, in which clients could not renew.
 const TICK_MAX: Duration = Duration::from_millis(500);
 
 /// Delay before an expiry that was not committed is proposed again.
@@ -22,14 +22,14 @@ const EXPIRIES_PER_TICK_MAX: usize = 512;
 pub struct LeaseTimers {
     /// The elapsed monotonic time, excluding stalls.
     now: Duration,
-    /// Lease timers have been started for all claims with a lower version.
+    /// Lease timers have been started for all lock claims with a version below this one.
     next_version: u64,
     /// A min-heap of (deadline, claim version). Entries of ended claims are removed lazily.
     deadlines: BinaryHeap<Reverse<(Duration, u64)>>,
 }
 
 impl LeaseTimers {
-    /// Advances the time, and returns the versions of the claims that have expired.
+    /// Advances the time, and returns the versions of the lock claims that have expired.
     pub fn tick(&mut self, elapsed: Duration, locks: &LockTable) -> Vec<u64> {
         self.now += elapsed.min(TICK_MAX);
         for (version, timeout_ms) in locks.timeouts_from(self.next_version) {
@@ -64,7 +64,6 @@ mod tests {
     use nacre_shards::durable::state::ReplicatedState;
     use std::sync::Arc;
 
-    /// Acquires or renews a lease of 2 s.
     fn acquire_lease(state: &mut ReplicatedState) {
         let operation = LockOperation::Acquire(Acquire {
             target: LockTarget { lock_type: LockType::Mutex, name: "k", owner: "a" },

@@ -33,7 +33,7 @@ pub struct DiskFaults {
     pub calls_left: Option<u64>,
     /// Writes that make a file longer than this many bytes fail with a full disk.
     pub file_bytes_max: Option<u64>,
-    /// Writes until the disk is full, even for overwriting; `None`: no limit.
+    /// The number of writes before the disk is full, even for overwrites; `None`: no limit.
     pub writes_left: Option<u64>,
     pub sync: Option<io::ErrorKind>,
     /// The number of fsyncs before a single one fails; `None`: none fails.
@@ -41,7 +41,7 @@ pub struct DiskFaults {
     pub write: Option<io::ErrorKind>,
     /// Free bytes that the file system reports; `None`: plenty.
     pub free_bytes: Option<u64>,
-    /// Fsync reports success and does nothing.
+    /// If true, fsync reports success but writes nothing.
     pub skips_fsync: bool,
     pub sync_ms: u64,
     /// Mutating calls so far.
@@ -64,12 +64,10 @@ struct SimFile {
 }
 
 impl SimFile {
-    /// The file's state after a reboot.
     fn from_bytes(bytes: Vec<u8>) -> Self {
         Self { current: bytes.clone(), durable: bytes, ..Self::default() }
     }
 
-    /// Simulates a successful fsync: all pending writes reach the disk.
     fn complete_sync(&mut self) {
         for op in std::mem::take(&mut self.pending) {
             apply_torn_write(&mut self.durable, &op, 100, &mut SeededRng(0));
@@ -105,7 +103,6 @@ impl SimFile {
         }
     }
 
-    /// Drops cached pages that were never written: reads return what is on the disk.
     fn drop_cache(&mut self) {
         for page in std::mem::take(&mut self.unwritten) {
             let begin = page * PAGE_BYTES;
@@ -154,7 +151,6 @@ impl SimFiles {
         self.with_faults(|faults| faults.calls_left == Some(0))
     }
 
-    /// Counts one mutating call; fails if the power is off.
     fn count_call(&self) -> io::Result<()> {
         self.with_faults(|faults| {
             match &mut faults.calls_left {
@@ -192,7 +188,6 @@ impl SimFiles {
         sim.files.iter().map(entry).collect()
     }
 
-    /// Flips bits of one byte of a file, bypassing the store.
     pub fn flip_bits(&self, name: &str, at: usize, mask: u8) {
         let file = self.file(name).expect("a file of that name");
         let mut file = file.lock().unwrap();
@@ -200,7 +195,6 @@ impl SimFiles {
         file.durable[at] ^= mask;
     }
 
-    /// Sets one byte of a file, bypassing the store.
     pub fn set_byte(&self, name: &str, at: usize, to: u8) {
         let file = self.file(name).expect("a file of that name");
         let mut file = file.lock().unwrap();
@@ -213,7 +207,7 @@ impl SimFiles {
         self.0.lock().unwrap().files.insert(name.to_owned(), file);
     }
 
-    /// A copy of this disk, cached pages included.
+    /// Returns a copy of this disk, including its cached pages.
     pub fn deep_clone(&self) -> SimFiles {
         let sim = self.0.lock().unwrap();
         let copied = |(name, file): (&String, &Arc<Mutex<SimFile>>)| {
@@ -223,7 +217,6 @@ impl SimFiles {
         SimFiles(Arc::new(Mutex::new(SimDisk { files, faults: DiskFaults::default() })))
     }
 
-    /// Removes a file, bypassing the store.
     pub fn delete_file(&self, name: &str) {
         self.0.lock().unwrap().files.remove(name);
     }

@@ -42,7 +42,7 @@ impl Admission {
 }
 
 impl<M: Machine> Inner<M> {
-    /// Allows `address` to join. Runs on every member, because any of them may be the leader then.
+    /// Allows `address` to join. Runs on every member, since any may be leader when it joins.
     pub(super) fn invite(
         &self,
         raft: &OpenRaft<M>,
@@ -90,7 +90,7 @@ impl<M: Machine> Inner<M> {
         let mut replaced =
             self.admission.invited.borrow().get(&address).cloned().unwrap_or_default();
         replaced.retain(|other| *other != node && members.get_node(other).is_some());
-        // Replace other members at this address: unless they moved, they lost their data.
+        // Replace other members still at this address: they are this node before it lost its data.
         let is_lost =
             |other: &u64| *other != node && self.peers.resolve_address(*other, &address) == address;
         replaced.extend(nodes_at(members, &address).into_iter().filter(is_lost));
@@ -100,8 +100,8 @@ impl<M: Machine> Inner<M> {
         self.promote(raft, node, replaced).await
     }
 
-    /// Finds a member whose address another member has taken over. Where addresses are reused, the
-    /// node that lost this member's data rejoins from a different address.
+    /// Finds a member whose address another member has taken over. Where addresses are reassigned,
+    /// a node that lost its data rejoins at a different address, and should replace this member.
     fn find_member_with_reused_address(&self, members: &Membership) -> Option<u64> {
         let seen = |node: u64| match node == self.identity.node {
             true => Some(now()),
@@ -188,7 +188,7 @@ impl<M: Machine> Inner<M> {
         Ok(Response::Done)
     }
 
-    /// Promotes a learner once it has stored every entry committed before its request.
+    /// Makes a learner a voter once it has stored all entries committed before it asked to join.
     async fn promote(&self, raft: &OpenRaft<M>, node: u64, replaced: BTreeSet<u64>) -> Outcome {
         let committed = self.applied.last_applied().index();
         let has_data = |node: u64| Self::matched_index(raft, node) >= committed;
@@ -238,8 +238,8 @@ impl<M: Machine> Inner<M> {
         self.change_voters(raft, BTreeSet::new(), removed, Vec::new()).await
     }
 
-    /// Promotes and removes members, together with other `changes`, if a quorum of the resulting
-    /// voters responds. Only new responses count, because a member may have just failed.
+    /// Promotes and removes voters, along with other `changes`, if a quorum of the resulting voters
+    /// responds. Earlier responses do not count, because a member may have failed since.
     async fn change_voters(
         &self,
         raft: &OpenRaft<M>,

@@ -1,4 +1,4 @@
-//! Handles the requests of other members.
+//! Handles the Raft requests of other cluster members.
 
 use super::{Group, Inner, OpenRaft, ProposeError};
 use crate::raft::encoding::Totals;
@@ -106,7 +106,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Returns false if the member `node` is known to be at another address. The sender may then be
-    /// a clone of it, and must not be elected under its id.
+    /// a clone of that member, and must not be elected under its id.
     fn is_at_address(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
         let members = Self::effective_membership(raft);
         let recorded = members.membership().get_node(&node);

@@ -16,7 +16,6 @@ async fn make_backup() -> (RestoreMeta, Vec<Bytes>) {
         group.propose_and_wait(set_command(&[(&format!("k{number}"), &long)])).await.unwrap();
     }
     let mut copied = group.copy_state().await.unwrap();
-    // Later writes are not part of the backup.
     group.propose_and_wait(set_command(&[("later", "x")])).await.unwrap();
     group.checkpoint().await.unwrap();
     let mut chunks = Vec::new();

@@ -3,7 +3,7 @@
 /// The number of entries; dynamic indices follow.
 pub const LEN: usize = 61;
 
-/// Name and value of index 1 to [`LEN`].
+/// The name and value of each entry, from index 1 to [`LEN`].
 pub static ENTRIES: [(&str, &str); LEN] = [
     (":authority", ""),
     (":method", "GET"),

@@ -83,7 +83,6 @@ fn metrics_result_omits_unresponsive_client() {
     assert_eq!(core.advance(CLIENT_QUERY_TIMEOUT_MS - 50), []);
     assert_eq!(collected_responses(&core.advance(100)), [b"second"]);
     assert_eq!(respond(&mut core, sent[0], "late"), []);
-    // Without clients at the address the reply is immediate.
     assert!(collected_responses(&query_clients(&mut core, "192.0.2.3", None)).is_empty());
 }
 

@@ -1,4 +1,4 @@
-//! TLS 1.3 after the server has released its rustls connection.
+//! Tests of TLS 1.3 sessions after the server has released its rustls connection.
 
 use super::*;
 use crate::tls::session::records::{CONTROL_RECORDS_MAX, key_and_iv};
