@@ -3,13 +3,13 @@
 /// `resultCode` of a success.
 pub const RESULT_OK: i32 = 200;
 
-/// `resultCode` of a failure. The reason is in `errorCode`.
+/// The `resultCode` of a failed request. The reason is in `errorCode`.
 pub const RESULT_FAIL: i32 = 500;
 
-/// Declares the codes: doc, name, number, and Nacos' default text ("" if it has none).
+/// Declares the error codes, each with its doc, name, number and Nacos' default text (or "").
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $number:literal, $text:literal;)*) => {
-        /// `errorCode` of a response, and `code` of HTTP results.
+        /// An error code: the `errorCode` of a gRPC response, or the `code` of an HTTP result.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
         #[repr(i32)]
         pub enum Code { $($(#[$doc])* $name = $number,)* }
@@ -17,7 +17,6 @@ macro_rules! codes {
         impl Code {
             pub const ALL: &[Code] = &[$(Code::$name),*];
 
-            /// The code with this number; `None` if Nacos does not use it.
             pub const fn from_number(number: i32) -> Option<Code> {
                 match number {
                     $($number => Some(Code::$name),)*
@@ -51,7 +50,7 @@ codes! {
 
     /// Never sent by a server: the client itself rejects a parameter.
     ClientInvalidParam = -400, "";
-    /// A registration or subscription on a connection that was not set up as a naming client.
+    /// The client registered or subscribed on a connection that was not set up for naming.
     ClientDisconnect = -401, "";
     /// Defined by the protocol, but never sent by a server.
     ClientNotFound = -404, "";
@@ -70,9 +69,9 @@ codes! {
     InvalidParam = 400, "";
     /// Permission denied. The client logs in again.
     NoRight = 403, "";
-    /// The named object does not exist (MCP servers).
+    /// The named object does not exist. Used for MCP servers.
     NotFound = 404, "";
-    /// The object exists already (MCP versions).
+    /// The object already exists. Used for versions of MCP servers.
     Conflict = 409, "";
     /// Used by HTTP only.
     ConfigAlreadyExists = 410, "";
@@ -113,7 +112,7 @@ codes! {
     GrayRuleFormatInvalid = 20_011, "gray rule format invalid";
     GrayRuleVersionInvalid = 20_012, "gray rule version invalid";
     GrayNameUnrecognized = 20_013, "gray name not recognized";
-    /// An approval policy forbids a direct write. Not a code of Nacos.
+    /// An approval policy forbids a direct write. Nacos does not have this code.
     ApprovalRequired = 20_100, "approval required";
 
     ServiceNameError = 21_000, "service name error";

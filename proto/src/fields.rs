@@ -8,7 +8,7 @@ const GROUP_DEPTH_MAX: u32 = 100;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Field<'a> {
     pub number: u32,
-    /// `None` when the field is not length-delimited; the messages of Nacos have no such fields.
+    /// The field's value; `None` if not length-delimited, which never occurs in Nacos' messages.
     pub bytes: Option<&'a [u8]>,
 }
 
@@ -16,7 +16,7 @@ pub struct Field<'a> {
 pub struct Fields<'a>(pub &'a [u8]);
 
 impl<'a> Fields<'a> {
-    /// The next field. Values that are not length-delimited are skipped.
+    /// Returns the next field. Values that are not length-delimited are skipped.
     #[inline]
     #[expect(clippy::should_implement_trait, reason = "it is fallible")]
     pub fn next(&mut self) -> Result<Option<Field<'a>>, PayloadError> {

@@ -11,7 +11,6 @@ pub fn words(list: &str) -> impl Iterator<Item = &str> + Clone {
     list.split(is_separator).filter(|word| !word.is_empty())
 }
 
-/// Like [`words`], but yields the whole trimmed input if it contains no words.
 pub fn words_or_whole_input(list: &str) -> impl Iterator<Item = &str> {
     words(list).chain(words(list).next().is_none().then(|| list.trim()))
 }

@@ -13,15 +13,14 @@ pub const RECORDS_MAX: usize = 10_000;
 pub struct ListenRecord<'a> {
     pub data_id: &'a str,
     pub group: &'a str,
-    /// Empty when the client has no content.
+    /// The MD5 of the client's copy of the config; empty if it has no copy.
     pub md5: &'a str,
-    /// Empty when the record has no tenant.
+    /// The config's namespace; empty if the record has none.
     pub tenant: &'a str,
 }
 
-/// Parses the decoded `Listening-Configs`. Ignores anything after the last record separator, as
-/// Nacos does. `None` if there is no record, too many of them, or one with fewer than three or more
-/// than four fields.
+/// Parses the URL-decoded `Listening-Configs`. Like Nacos, ignores text after the last separator.
+/// Returns `None` for no or too many records, or for one that has neither three nor four fields.
 pub fn parse(text: &str) -> Option<Vec<ListenRecord<'_>>> {
     let (lines, _rest) = text.rsplit_once(RECORD_SEPARATOR)?;
     let mut records = Vec::new();
@@ -37,7 +36,7 @@ pub fn parse(text: &str) -> Option<Vec<ListenRecord<'_>>> {
     Some(records)
 }
 
-/// Appends a URL-encoded changed config to a poll response. An empty `tenant` is omitted.
+/// Appends the URL-encoded key of a changed config to a poll response, omitting an empty `tenant`.
 pub fn write_changed_config(out: &mut String, data_id: &str, group: &str, tenant: &str) {
     write_url_encoded(out, data_id);
     out.push_str("%02");
@@ -85,7 +84,7 @@ mod tests {
         let one = record("j14.yaml", "DEFAULT_GROUP", "c32ab5951a0460cb3dd1724bdc4f00f2", "");
         let text = "j14.yaml\u{2}DEFAULT_GROUP\u{2}c32ab5951a0460cb3dd1724bdc4f00f2\u{1}";
         assert_eq!(parse(text), Some(vec![one]));
-        // Python sends an empty tenant.
+        // The Python SDK sends an empty tenant field.
         let python = "j14.yaml\u{2}DEFAULT_GROUP\u{2}c32ab5951a0460cb3dd1724bdc4f00f2\u{2}\u{1}";
         assert_eq!(parse(python), Some(vec![one]));
         let two = "a\u{2}g\u{2}\u{1}b\u{2}g\u{2}m\u{2}dev\u{1}cut\u{2}off";

@@ -3,7 +3,6 @@
 
 pub mod fields;
 
-/// Description of a decoding failure, for logs.
 pub type DecodeError = &'static str;
 
 const VARINT_BYTES_MAX: u32 = 10;
@@ -37,7 +36,7 @@ impl Writer {
         self.bytes(text.as_bytes());
     }
 
-    /// Writes bytes without their length.
+    /// Writes `bytes` without a length prefix.
     pub fn raw(&mut self, bytes: &[u8]) {
         self.0.extend_from_slice(bytes);
     }
@@ -102,7 +101,6 @@ impl<'a> Reader<'a> {
         bytes.try_into().map_err(|_| "truncated data")
     }
 
-    /// Fails if any input is left unread.
     pub fn finish(self) -> Result<(), DecodeError> {
         if self.0.is_empty() { Ok(()) } else { Err("unexpected trailing bytes") }
     }

@@ -53,7 +53,7 @@ pub enum Table {
     Cluster = 11,
     /// Holders and waiters of locks, and the counter of fencing tokens.
     Lock = 12,
-    /// Per config, the MD5 last applied by each source (such as a Git directory); also apply logs.
+    /// Per config, the MD5 last applied by each source (e.g. Git), and each source's apply log.
     Baseline = 13,
     Change = 14,
     ApiToken = 15,
@@ -84,13 +84,13 @@ impl Table {
     pub const DISK_ONLY: Table = Table::HistoryRow;
 }
 
-/// One record of the applied state, as in a checkpoint or snapshot. The storage adds a checksum.
-/// Key and value are versioned by the encoding of their table.
+/// One record of the applied state, as stored in a checkpoint or snapshot. The storage layer adds a
+/// checksum. Each table's encoding versions its own keys and values.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub table: Table,
     pub key: Bytes,
-    /// `None`: the record was deleted.
+    /// The record's value; `None` if the record was deleted.
     pub value: Option<Bytes>,
 }
 

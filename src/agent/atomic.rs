@@ -15,7 +15,7 @@ const SUFFIX: &str = ".tmp";
 const DEFAULT_MODE: u32 = 0o640;
 
 const ACL_XATTR: &str = "system.posix_acl_access";
-/// Linux' limit for any extended attribute.
+/// The maximum ACL size, which is Linux's size limit for any extended attribute.
 const ACL_BYTES_MAX: usize = 64 << 10;
 
 /// The mode and owner of a file. Unset fields are copied from the replaced file.
@@ -32,10 +32,10 @@ pub struct FileReplacement {
     old: FileAttributes,
 }
 
-/// A fully written and synced temporary file, ready to replace the target.
+/// A fully written and synced temporary file, ready to replace its target file.
 pub struct PreparedFile {
     file: File,
-    /// The temporary name; `None` until the commit if the file system supports `O_TMPFILE`.
+    /// The temporary file's name. With `O_TMPFILE`, this is `None` until the commit.
     name: Option<TempPath>,
     target: PathBuf,
 }
@@ -73,7 +73,7 @@ pub fn parent_dir(path: &Path) -> &Path {
 }
 
 impl FileReplacement {
-    /// Returns `None` if the target already has this content and these attributes.
+    /// Plans a file replacement; `None` if `target` already has this content and these attributes.
     pub fn new(
         target: &Path,
         content: Vec<u8>,
@@ -113,11 +113,11 @@ impl FileReplacement {
         Ok(PreparedFile { file, name, target })
     }
 
-    /// Gives a new file the content, the owner, the mode, and the ACL of `acl_source`.
+    /// Writes the content to `file`, sets its owner and mode, and copies the ACL of `acl_source`.
     pub fn write_to(&self, mut file: &File, acl_source: Option<&Path>) -> io::Result<()> {
         file.write_all(&self.content)?;
         if let Some((user, group)) = self.requested.owner.or(self.old.owner) {
-            // Only root may keep another user as the owner, but a group member may keep the group.
+            // Only root may give the file to another user; otherwise try to keep just the group.
             match fchown(file, Some(user), Some(group)) {
                 Err(_) if self.requested.owner.is_none() => drop(fchown(file, None, Some(group))),
                 result => result?,
@@ -137,7 +137,7 @@ fn copy_acl(source: &Path, file: &File) -> Result<(), Errno> {
     let mut acl = vec![0; ACL_BYTES_MAX];
     match getxattr(source, ACL_XATTR, &mut acl[..]) {
         Ok(length) => fsetxattr(file, ACL_XATTR, &acl[..length], XattrFlags::empty()),
-        // The new file may have inherited the directory's default ACL.
+        // The source has no ACL, so remove any that the new file inherited from its directory.
         Err(Errno::NODATA) => match fremovexattr(file, ACL_XATTR) {
             Err(Errno::NODATA | Errno::NOTSUP) => Ok(()),
             result => result,

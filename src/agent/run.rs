@@ -15,7 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::{sleep, timeout};
 
-/// How long startup waits for a reachable but unresponsive server, in request timeouts.
+/// Startup waits this many request timeouts for a server that is reachable but unresponsive.
 const STARTUP_TIMEOUTS: u32 = 3;
 
 pub fn run(options: Options) -> Result<u8, Error> {
@@ -42,7 +42,7 @@ pub fn block_on(main: impl Future<Output = Result<u8, Error>>) -> Result<u8, Err
 
 async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
     if settings.once.is_some() {
-        // Ignore the child and services, so an init container can share the application's settings.
+        // Ignore the child command and services, so an init container can reuse the app's settings.
         (settings.child, settings.services) = (None, Vec::new());
     }
     let (context, signals) = (Rc::new(Context::new(settings)), Signals::install()?);
@@ -68,7 +68,7 @@ fn start_client(context: &Rc<Context>) -> io::Result<()> {
     if connection.exposes_credentials() {
         tracing::warn!(target: LOG, "credentials are sent without TLS");
     }
-    // Adopts orphans, so that zombies do not keep a process group alive.
+    // Adopt and reap orphaned processes, so that zombies do not keep a process group alive.
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
     let (sigchld, shared) = (signal(SignalKind::child())?, context.clone());
     let startup_timeout = connection.timeout * STARTUP_TIMEOUTS;

@@ -76,7 +76,7 @@ async fn fetch_tools(cx: &Context, transport: &str, base: &str) -> Result<Vec<Va
     Ok(fetch::run(server, Some(allowed.collect()), list).await?)
 }
 
-/// Resolves `endpoint` against `base`. Only the path and the query can change.
+/// Resolves `endpoint` against `base`. `endpoint` can replace only the path and the query.
 fn server_url(base: &str, endpoint: Option<&str>) -> Result<Endpoint> {
     let invalid = |error| Error::invalid(format!("invalid `baseUrl` or `endpoint`: {error}"));
     let mut url = Endpoint::parse(base.trim()).map_err(invalid)?;

@@ -3,9 +3,8 @@ use std::cmp::Ordering;
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum VersionRank<'a> {
     Text,
-    /// A numbered version such as `v7`.
     Numbered(u64),
-    /// The version core, whether it is a release, and the pre-release identifiers.
+    /// A semantic version: its `x.y.z`, whether it is a release, and its pre-release identifiers.
     Semantic([u64; 3], bool, Vec<Identifier<'a>>),
 }
 
@@ -19,7 +18,7 @@ fn parse_number(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
 
-/// The numbers of `x.y.z`, with or without a pre-release or build suffix.
+/// Parses the numbers of `x.y.z`, ignoring any pre-release or build suffix.
 pub fn semver_core(version: &str) -> Option<[u64; 3]> {
     let numbers: Option<Vec<u64>> =
         version.split(['-', '+']).next()?.split('.').map(parse_number).collect();

@@ -1,4 +1,4 @@
-//! Loads the settings from the command line, the environment and the files.
+//! Loads the settings from the command line, environment variables and settings files.
 
 use crate::cli::command::Command;
 use crate::settings::source::SettingError;
@@ -16,7 +16,7 @@ fn settings_error(errors: Vec<SettingError>) -> FatalError {
 
 const DEFAULT_FILE: &str = "application.properties";
 
-/// Nacos' list of members, which is in the same directory as its properties file.
+/// The name of Nacos' member list file, which is in the same directory as its properties file.
 const MEMBERS_FILE: &str = "cluster.conf";
 
 pub fn load_settings(
@@ -95,7 +95,7 @@ fn read_sources_and_settings(
     };
     let mut settings = Settings::read(&sources).map_err(settings_error)?;
     if let Some(failure) = unread {
-        // The member file may be partially written, but is optional if the settings list members.
+        // `cluster.conf` may be half-written; that is only a warning if the settings list members.
         if settings.cluster.is_none() {
             return Err(failure);
         }

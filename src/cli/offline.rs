@@ -95,7 +95,6 @@ pub fn run(
     Ok(ExitCode::from(exit))
 }
 
-/// Splits the values of a repeatable flag, each of which may be a list.
 fn split_lists(values: &[String]) -> Vec<String> {
     values.iter().flat_map(|value| list::words_or_whole_input(value)).map(str::to_owned).collect()
 }
@@ -168,8 +167,8 @@ fn check_data_dir_exists(path: &Path) -> Result<(), CommandError> {
     )))
 }
 
-/// Runs a command on a node. `kms` loads `nacre.data.kms` lazily, because most commands need no
-/// settings and must work with invalid ones.
+/// Runs a command that administers a node. `kms` loads `nacre.data.kms` lazily, because most
+/// commands need no settings and must work even if the settings are invalid.
 fn run_node_command(
     tool: &NodeCommand,
     path: &Path,
@@ -259,7 +258,7 @@ fn lock_directory(path: &Path) -> Result<LockedDirectory, CommandError> {
     LockedDirectory::open(path).map_err(|unusable| CommandError::cannot_run(unusable.0))
 }
 
-/// Sends a request to the directory's node, or serves it from the files if none is running.
+/// Sends a request to the node running on this data directory, or else serves it from the files.
 fn send_request(
     path: &Path,
     request: &Request,
@@ -416,7 +415,7 @@ fn run_restore(backup: &Path, path: &Path, options: restore::RestoreOptions<'_>)
     Ok((restore::restore(backup, (&manifest, key), data.path(), options)?, EXIT_OK))
 }
 
-/// Suppresses the message of panics caused by corrupt files, which the check reports itself.
+/// Suppresses the messages of panics caused by corrupt files, which the file check reports itself.
 fn silence_check_panics() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {

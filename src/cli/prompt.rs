@@ -11,7 +11,7 @@ const LINE_BYTES_MAX: u64 = 1_024;
 /// The character that Ctrl-C produces when terminal signals are disabled.
 const INTERRUPT: char = '\u{3}';
 
-/// Reads a new password. At a terminal it must be entered twice.
+/// Reads a new password. On a terminal, the user must enter it twice.
 pub fn prompt_new_password() -> io::Result<String> {
     let input = io::stdin();
     if !input.is_terminal() {

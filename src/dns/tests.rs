@@ -1,4 +1,4 @@
-//! Tests complete responses of one core, with a mock shard.
+//! Tests the DNS responses of one core end to end, with a mock shard.
 
 use super::limits::{NAMES_MAX, REFUSED_PER_SECOND_MAX};
 use super::response_writer::{TYPE_A, TYPE_AAAA, TYPE_NS, TYPE_SOA};
@@ -47,7 +47,7 @@ fn encode_query(name: &str, kind: u16) -> Vec<u8> {
     bytes
 }
 
-/// The UDP response. `Err` holds the name that needs a lookup, or `None` if the query is dropped.
+/// Returns the UDP response. `Err` holds the name to look up, or `None` if the query is dropped.
 fn respond_udp(dns: &Dns, query: &[u8], from: &str) -> Result<Vec<u8>, Option<Box<ServiceLabels>>> {
     let mut out = [0; DATAGRAM_BYTES_MAX];
     match dns.respond((query, from.parse().unwrap()), Transport::Udp, false, &mut out) {
@@ -128,7 +128,6 @@ fn a_node_with_incomplete_lists_responds_with_servfail() {
     assert_eq!(rcode_and_answers(&response), (2, 0));
 }
 
-/// Mocks a shard without services, and counts its calls.
 async fn mock_shard(shard_client: ShardClient, calls: Rc<Cell<usize>>) {
     loop {
         while let Some((ticket, call)) = shard_client.take_call() {

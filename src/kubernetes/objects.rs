@@ -1,5 +1,5 @@
-//! The fields of Kubernetes objects that are cached. The types of `k8s_openapi` would keep all
-//! fields in memory, each as an `Option`.
+//! The cached fields of Kubernetes objects. These types replace those of `k8s_openapi`, which would
+//! keep all fields in memory, each as an `Option`.
 
 use super::configurations::SyncStatus;
 use base64::Engine;
@@ -50,7 +50,7 @@ pub struct Metadata {
     pub annotations: BTreeMap<String, String>,
 }
 
-/// `v1` `Service`.
+/// The cached fields of a Kubernetes `Service` (`v1`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Service {
@@ -63,7 +63,7 @@ pub struct Service {
 pub struct ServiceSpec {
     #[serde(deserialize_with = "null_as_default")]
     pub ports: Vec<Port>,
-    /// `IPv4` and `IPv6`; the first is the primary family.
+    /// The Service's IP families, `IPv4` and/or `IPv6`; the first is the primary one.
     #[serde(deserialize_with = "null_as_default")]
     pub ip_families: Vec<String>,
     #[serde(deserialize_with = "null_as_default")]
@@ -81,7 +81,7 @@ pub struct Port {
     pub app_protocol: String,
 }
 
-/// `discovery.k8s.io/v1` `EndpointSlice`.
+/// The cached fields of a Kubernetes `EndpointSlice` (`discovery.k8s.io/v1`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct EndpointSlice {
@@ -107,11 +107,11 @@ pub struct Endpoint {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Conditions {
-    /// `None` means that the endpoint is ready.
+    /// Whether the endpoint is ready; `None` counts as ready.
     pub ready: Option<bool>,
 }
 
-/// `nacos.io/v1` `ServiceDiscovery`.
+/// The cached fields of a `ServiceDiscovery` custom resource (`nacos.io/v1`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct ServiceDiscovery {
@@ -161,7 +161,7 @@ pub struct NacosServer {
     pub namespace: String,
 }
 
-/// `nacos.io/v1` `DynamicConfiguration`.
+/// The cached fields of a `DynamicConfiguration` custom resource (`nacos.io/v1`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct DynamicConfig {
@@ -211,7 +211,7 @@ pub struct ConfigurationStatus {
     pub sync_strategy_status: Strategy,
 }
 
-/// `v1` `ConfigMap` or `Secret`.
+/// The cached fields of a Kubernetes `ConfigMap` or `Secret` (`v1`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KeyValueObject {
@@ -227,7 +227,6 @@ pub struct KeyValueObject {
     pub kind: String,
 }
 
-/// The label that links an EndpointSlice to its Service.
 pub const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
 /// Deserializes `null` as the default value; Go may serialize empty lists and maps as `null`.
@@ -249,8 +248,8 @@ pub fn is_base64(text: &str) -> bool {
     STANDARD.decode(text).is_ok()
 }
 
-/// Extracts the metadata and status of a custom resource with an invalid spec, so that it does not
-/// fail the whole list. A CRD without a schema permits such resources.
+/// Extracts the metadata and status of a custom resource with an invalid spec, so that one such
+/// resource does not fail the whole list. Kubernetes accepts them if the CRD has no schema.
 fn parse_without_spec<S: DeserializeOwned + Default>(
     resource: &Value,
 ) -> serde_json::Result<(Metadata, S)> {
@@ -263,7 +262,6 @@ fn parse_error(error: &serde_json::Error) -> Option<String> {
 }
 
 impl Kind {
-    /// The `kind` field of its objects.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Service => "Service",
@@ -350,7 +348,7 @@ impl Object {
 }
 
 impl Metadata {
-    /// `namespace/name`, which is unique among the objects of a kind.
+    /// Returns `namespace/name`, which is unique among the Kubernetes objects of one kind.
     pub fn key(&self) -> String {
         format!("{}/{}", self.namespace, self.name)
     }

@@ -1,8 +1,8 @@
-//! The records and contents of AI resources on one server.
+//! Reads and writes the metadata records and contents of AI resources on one server.
 //!
-//! nacre serves records and contents only under [`STORAGE_PATH`]; older releases lack that path and
-//! serve them as configs. Nacos has no records, but stores scopes in its tables from 3.3 on, so a
-//! record is derived for each of its private MCP servers.
+//! nacre serves both only under [`STORAGE_PATH`]; older releases lack that path and serve them as
+//! configs. Nacos has no records, but from 3.3 on it stores scopes (public or private) in its
+//! tables, so a record is derived for each of its private MCP servers.
 
 use super::ai;
 use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
@@ -25,9 +25,9 @@ pub fn is_unavailable(error: &HttpError) -> bool {
 /// Why the endpoints of an MCP server are not copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScopeMismatch {
-    /// It is private on nacre, and the other server is Nacos, to which no scope can be copied.
+    /// The MCP server is private on nacre, and its scope cannot be copied to the Nacos server.
     Unsupported,
-    /// Its record has not been copied yet, or is in conflict.
+    /// The MCP server's record has not been copied yet, or has a conflict.
     Differs,
 }
 
@@ -41,9 +41,9 @@ impl ScopeMismatch {
 }
 
 impl Server {
-    /// Returns `None` if the error means that the server lacks [`STORAGE_PATH`]. nacre 0.1 returns
-    /// 501, as a disabled registry does, so the version is re-read: an upgraded server would hide
-    /// the records from the config API.
+    /// Maps the error of a server that lacks [`STORAGE_PATH`] to `None`. Both nacre 0.1 and a
+    /// disabled AI registry return 501, so the version is re-read: if the server was upgraded, a
+    /// fallback to the config API would miss the records.
     fn none_if_unsupported<T>(&self, result: Result<T, HttpError>) -> Result<Option<T>, HttpError> {
         match result {
             Err(error) if error.status == 404 => Ok(None),
@@ -54,7 +54,7 @@ impl Server {
         }
     }
 
-    /// Lists the AI records or contents of a namespace, depending on `group`.
+    /// Lists a namespace's AI metadata records or AI content configs, depending on `group`.
     pub fn list_internal_configs(
         &self,
         namespace: &str,
@@ -100,7 +100,7 @@ impl Server {
         Ok(found)
     }
 
-    /// Reads a record or content in the format of the config API, or `null` if it does not exist.
+    /// Reads an AI record or content in the config API's format; `null` if it does not exist.
     /// Returns `None` if it must be read through the config API instead.
     pub(super) fn get_internal_config(&self, name: &Name) -> Result<Option<Value>, HttpError> {
         if !is_internal_group(&name.group) {
@@ -118,8 +118,8 @@ impl Server {
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
     }
 
-    /// Returns why `service` must not be copied to `target`, if it holds the endpoints of an MCP
-    /// server whose scope or private owner differs between the servers. Call this after reading the
+    /// Returns why `service` must not be copied to `target`: it holds the endpoints of an MCP
+    /// server whose scope or owner differs between the two servers. Call this after reading the
     /// instances, so that the scope is at least as recent as they are.
     pub fn scope_mismatch(
         &self,
@@ -131,7 +131,7 @@ impl Server {
         }
         let source_owner = self.private_owner(service)?;
         let target_owner = match target.private_owner(service) {
-            // The target either serves no MCP servers, or checks the user's permission itself.
+            // The target's AI registry is disabled, or the target enforces the permission itself.
             Err(error) if is_unavailable(&error) => None,
             result => result?,
         };
@@ -143,7 +143,7 @@ impl Server {
         })
     }
 
-    /// The owner of the MCP server of a service, if it is private or was when it was deleted.
+    /// Returns the owner of `service`'s MCP server, if that is private or was private when deleted.
     fn private_owner(&self, service: &ServiceName) -> Result<Option<String>, HttpError> {
         let server = service.service.split("::").next().unwrap_or_default();
         let name = ai_layout::record_name(&service.namespace, &resource_key("mcp", server));
@@ -151,7 +151,7 @@ impl Server {
         Ok(record.filter(|it| it["scope"] == "PRIVATE").map(|it| text(&it, &["owner"])))
     }
 
-    /// Publishes a config of an AI resource that has a record. See [`Server::publish`].
+    /// Publishes a config of an AI resource that has a metadata record. See [`Server::publish`].
     pub fn publish_ai_config(
         &self,
         name: &Name,
@@ -165,7 +165,7 @@ impl Server {
         }
     }
 
-    /// Removes a config of a resource that has a record.
+    /// Removes a config that belongs to an AI resource with a metadata record.
     pub fn remove_ai_config(&self, name: &Name) -> Result<(), HttpError> {
         let remove = || self.http.json(Method::Delete, STORAGE_PATH, &self.name_params(name), &[]);
         match self.is_nacre() && self.none_if_unsupported(remove())?.is_some() {
@@ -174,7 +174,7 @@ impl Server {
         }
     }
 
-    /// Derives (data ID, record) for Nacos' private MCP servers; `only` selects one data ID.
+    /// Builds (data ID, record) for each private MCP server on Nacos, or just for data ID `only`.
     fn derived_records(
         &self,
         namespace: &str,
@@ -194,7 +194,7 @@ impl Server {
         Ok(records)
     }
 
-    /// The ID and the versions file of an MCP server.
+    /// Finds the ID and the versions file (`*-mcp-versions.json`) of the MCP server `server`.
     fn find_mcp_index(
         &self,
         namespace: &str,

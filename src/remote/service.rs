@@ -79,7 +79,6 @@ pub fn list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
     })
 }
 
-/// Fetches all instances of a service, sorted by address.
 pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>, Error> {
     let pairs = [&query_params(session, name)[..], &[REQUIRE_COMPLETE]].concat();
     let all = session.client.get_paged("/v3/console/ns/instance/list", &pairs, usize::MAX);

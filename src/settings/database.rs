@@ -14,10 +14,10 @@ pub struct DatabaseSettings {
     pub targets: Vec<DatabaseTarget>,
     /// Whether the default namespace's configs are stored under both names, `''` and `public`.
     pub both_names: bool,
-    /// How long startup waits for an unreachable server.
+    /// How long startup waits for an unreachable database server.
     pub startup_timeout: Duration,
-    /// Whether old history is deleted. Requires an explicit retention setting, because other
-    /// servers on the same tables may keep history longer.
+    /// Whether old config history is deleted. True only with an explicit retention setting, because
+    /// other servers that share the tables may keep history longer.
     pub prunes_history: bool,
     /// False if the config module is disabled.
     pub reads_configs: bool,
@@ -100,7 +100,7 @@ pub(super) fn environment_warning(
         found.map(|(_, value)| value.as_str())
     };
     let Some(database) = database else {
-        // For a service named mysql, Kubernetes sets the host together with `MYSQL_PORT=tcp://…`.
+        // Kubernetes injects `MYSQL_SERVICE_HOST` and `MYSQL_PORT=tcp://…` for a `mysql` Service.
         let is_service_link = get("MYSQL_PORT").is_some_and(|port| port.starts_with("tcp://"));
         let (host, name) = ("MYSQL_SERVICE_HOST", "MYSQL_SERVICE_DB_NAME");
         return match (get(host), get(name)) {
@@ -136,8 +136,7 @@ fn read_platform(reader: &mut Reader<'_>) -> Option<(Platform, Origin)> {
     selected
 }
 
-/// Parses the servers of one JDBC URL; `None` if the URL is unset. User and password default to
-/// those of the first URL.
+/// Parses one JDBC URL's servers; `None` if it is unset. Credentials default to the first URL's.
 fn read_targets(
     reader: &mut Reader<'_>,
     platform: Platform,

@@ -1,8 +1,7 @@
 //! All rows of one config, and which of them are served.
 //!
-//! A config of the default namespace has a row under each of its two names. Nacos 2 and SQL edits
-//! change only one. The choice between them depends on the tables alone, so that all nodes agree,
-//! before and after a restart.
+//! A default-namespace config has a row under both `''` and `public`; Nacos 2 and SQL edits change
+//! only one. The tables alone decide which is served, so all nodes agree, even across restarts.
 
 use super::leftover::{self, HistoryChange};
 use super::limits::CONFIGS_PER_BATCH;
@@ -25,12 +24,11 @@ pub struct ConfigRows {
     pub key: ConfigKey,
     pub formal_rows: Vec<ConfigRow<Variant>>,
     pub grays: Vec<ConfigRow<Gray>>,
-    /// Gray variants that cannot be served.
+    /// The rows of gray (canary) releases that are invalid, and therefore not served.
     pub invalid_grays: Vec<RowFingerprint>,
-    /// The `tenant_id` under which a user last changed the formal config. Read only if the rows
-    /// differ.
+    /// The `tenant_id` of a user's last change of the formal config. Read only if its rows differ.
     last_tenant: Option<String>,
-    /// The rows that are not served; see [`leftover`].
+    /// The rows left behind by a partial deletion, which are not served; see [`leftover`].
     pub leftovers: Vec<RowId>,
 }
 
@@ -42,15 +40,15 @@ pub struct RowId {
     pub id: u64,
 }
 
-/// The statement parameters that select a config under both `tenant_id` values of its namespace.
+/// Returns the SQL parameters that select a config under both `tenant_id`s of its namespace.
 pub fn key_values(tenants: TenantMapping, key: &ConfigKey) -> [Value; 4] {
     let name = key.name();
     let [one, other] = tenants.tenant_ids(name.namespace);
     [name.data_id, name.group, one, other].map(Value::from)
 }
 
-/// The values that select up to [`CONFIGS_PER_BATCH`] configs. Keys are repeated, so that one
-/// prepared statement serves batches of any size.
+/// Returns the SQL parameters that select up to [`CONFIGS_PER_BATCH`] configs. A short batch is
+/// padded by repeating keys, so that one prepared statement serves batches of any size.
 pub fn batch_key_values(tenants: TenantMapping, keys: &[ConfigKey]) -> Vec<Value> {
     keys.iter().cycle().take(CONFIGS_PER_BATCH).flat_map(|key| key_values(tenants, key)).collect()
 }
@@ -77,7 +75,7 @@ impl ConfigRows {
         Self { key, formal_rows, grays, invalid_grays, last_tenant: None, leftovers }
     }
 
-    /// Reads the rows. With `locked`, they stay locked until the transaction ends.
+    /// Reads a config's rows. If `locked`, they stay locked until the transaction ends.
     pub fn read(
         session: &mut dyn Session,
         tenants: TenantMapping,
@@ -96,7 +94,7 @@ impl ConfigRows {
             Ok(gray) => entry.grays.push(gray),
             Err(mark) => entry.invalid_grays.push(mark),
         })?;
-        // PostgreSQL compares with the column's collation, which may be nondeterministic.
+        // Keep exact key matches only: a nondeterministic PostgreSQL collation may match others.
         entry.formal_rows.retain(|row| row.mark.key.as_ref() == Some(key));
         entry.grays.retain(|row| row.mark.key.as_ref() == Some(key));
         if entry.needs_history() || entry.may_have_leftovers(tenants) {
@@ -149,14 +147,14 @@ impl ConfigRows {
         Ok(entries)
     }
 
-    /// Whether two original (non-copy) rows differ, so that history must decide which is served.
+    /// Whether two rows, neither a copy, differ, so that config history must decide which to serve.
     pub fn needs_history(&self) -> bool {
         let originals =
             || self.formal_rows.iter().map(|row| &row.origin).filter(|row| !row.is_copy);
         originals().any(|one| originals().any(|other| one.md5 != other.md5))
     }
 
-    /// Each row with its content, and its rule if it is a gray variant.
+    /// Iterates over the rows, each with its content and, for a gray (canary) release, its rule.
     pub fn variants(&self) -> impl Iterator<Item = (RowId, &Variant, Option<&Gray>)> {
         let formal_rows =
             self.formal_rows.iter().map(|row| (&row.mark, &row.origin, &row.value, None));
@@ -175,7 +173,7 @@ impl ConfigRows {
         self.variants().map(|(slot, ..)| slot).collect()
     }
 
-    /// The possibly obsolete rows: those that exist under only one of `''` and `public`.
+    /// Returns the rows that may be obsolete, as they exist under only one of `''` and `public`.
     fn leftover_candidates(&self, tenants: TenantMapping) -> Vec<(RowId, &Origin)> {
         let slots = self.row_ids();
         let is_alone = |slot: &RowId| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
@@ -188,7 +186,7 @@ impl ConfigRows {
         .collect()
     }
 
-    /// Returns true if a row may be a leftover, which only history can decide.
+    /// Whether a row may be left over from a partial deletion; only the config's history can tell.
     pub fn may_have_leftovers(&self, tenants: TenantMapping) -> bool {
         !self.leftover_candidates(tenants).is_empty()
     }
@@ -212,7 +210,7 @@ impl ConfigRows {
             .filter(|_| !self.is_leftover(None))
     }
 
-    /// Describes leftover, duplicate or conflicting rows, which a user has to resolve.
+    /// Describes any obsolete, duplicate or conflicting rows, which a user must resolve.
     pub fn describe_problem(&self) -> Option<String> {
         if let Some(RowId { gray, tenant, id }) = self.leftovers.first() {
             let config = describe_config(&self.key);
@@ -242,7 +240,7 @@ impl ConfigRows {
     }
 }
 
-/// Returns the row to serve, and whether it hides an edit of the other row.
+/// Chooses between a config's `public` and `''` rows; the flag says if an edit is thereby hidden.
 fn choose_row<'a, T>(
     rows: impl Iterator<Item = &'a ConfigRow<T>> + Clone,
     last_tenant: Option<&str>,
@@ -260,13 +258,12 @@ fn choose_row<'a, T>(
 }
 
 /// Returns whether to serve the row under `public` rather than the one under `''`, and whether that
-/// hides an edit. `last_tenant` is the name under which history has the last change.
+/// hides an edit of the other row. `last_tenant` is the tenant of the last change in history.
 fn compare_rows(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, bool) {
     let differ = named.md5 != empty.md5;
     let is_edited = |row: &Origin| row.stored_md5.is_some_and(|stored| stored != row.md5);
     if named.is_copy == empty.is_copy {
-        // nacre always marks the `''` row as a copy. If it is unmarked, Nacos 2 has written it
-        // since.
+        // nacre always marks the `''` row as a copy, so an unmarked one was written by Nacos 2.
         let by_time = named.modified_ms > empty.modified_ms + ROUNDING_MS;
         let is_named = last_tenant.map_or(by_time, |tenant| !tenant.is_empty());
         return (is_named, differ && is_edited(if is_named { empty } else { named }));
@@ -279,7 +276,7 @@ fn compare_rows(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (b
         Some(copied) => {
             (encode_baseline(copy.md5) != copied, encode_baseline(original.md5) != copied)
         }
-        // Without a baseline, compare times: a `''` copy is written together with its original.
+        // Without a baseline MD5, use times: an unedited `''` copy is as old as its original.
         None => {
             let is_later = copy.modified_ms > original.modified_ms + ROUNDING_MS;
             (empty.is_copy && is_later && !is_edited(original), false)
@@ -329,7 +326,7 @@ mod tests {
         assert_eq!(compare_rows(&edited, &row("c", 5_000), None), (false, true));
         assert_eq!(compare_rows(&row("a", 5_000), &copy("b", 9_000), None), EMPTY_WINS);
         assert_eq!(compare_rows(&row("b", 8_000), &copy("a", 9_000), None), PUBLIC_WINS);
-        // A config that Nacos 3 migrated, and Nacos 2 later changed in another time zone.
+        // Nacos 3 copied this config to `public`, then Nacos 2 edited it in another time zone.
         assert_eq!(compare_rows(&copy("a", 9_000), &row("b", 1_000), None), EMPTY_WINS);
     }
 

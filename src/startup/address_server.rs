@@ -7,7 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fs, io, thread};
 
-/// The connect timeout, and also the timeout of the request that follows.
+/// The timeout for connecting to the address server, and again for the request.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -15,8 +15,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum response size; enough for a thousand members with metadata.
 const RESPONSE_BYTES_MAX: u64 = 256 * 1024;
 
-/// The last fetched list, in the data directory, so that a node can restart while the address
-/// server is down.
+/// The file in the data directory that caches the last fetched member list, so that a node can
+/// restart while the address server is down.
 const CACHE_FILE: &str = "address-server.conf";
 
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ pub enum FetchError {
 /// Fetches the member list, falling back to the cache. Also returns whether the cache was used.
 ///
 /// # Errors
-/// The error of the last attempt, if no list is saved.
+/// The error of the last attempt, if no list is cached.
 pub fn fetch_members(server: &AddressServer, data: &Path) -> Result<(String, bool), FetchError> {
     let mut result = fetch(server);
     for _ in 1..server.tries {

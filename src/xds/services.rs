@@ -1,4 +1,4 @@
-//! The services watched on this core. Each is watched and encoded once for all its streams.
+//! The services that xDS streams on this core watch. Streams share one watch and encoding of each.
 
 use super::limits::{RETRY_DELAY, SERVICES_PER_CORE_MAX};
 use super::names::ResourceNames;
@@ -26,11 +26,11 @@ pub struct WatchedService {
     pub id: u64,
     pub key: ServiceKey,
     key_text: Rc<str>,
-    /// `None` until the owner core has responded.
+    /// The service's latest state; `None` until the core that owns the service has responded.
     state: RefCell<Option<Rc<ServiceState>>>,
     /// Set if the shard rejected the service name as invalid.
     is_invalid: Cell<bool>,
-    /// The revision of the first state, which is also a timestamp (Unix ms).
+    /// The first revision received for the service; a revision is also a time in Unix ms.
     first_seen_ms: Cell<u64>,
     streams: RefCell<Vec<Weak<ChangeSignal>>>,
     /// The watch task, which is cancelled on drop.
@@ -38,7 +38,6 @@ pub struct WatchedService {
     cache: Weak<ServiceCache>,
 }
 
-/// The core already watches [`SERVICES_PER_CORE_MAX`] services.
 #[derive(Debug)]
 pub struct TooManyServicesError;
 
@@ -52,7 +51,7 @@ impl ServiceCache {
         self.watched.borrow().len()
     }
 
-    /// Returns a service, which is watched as long as a reference to it exists.
+    /// Starts or joins the watch of a service. The watch ends when the last `Rc` is dropped.
     pub fn watch(
         self: &Rc<Self>,
         key: &ServiceKey,
@@ -64,13 +63,11 @@ impl ServiceCache {
         }
     }
 
-    /// Wakes every stream that watches a service.
     pub fn wake_streams(&self) {
         let services: Vec<_> = self.watched.borrow().values().filter_map(Weak::upgrade).collect();
         services.iter().for_each(|service| service.notify_streams());
     }
 
-    /// Returns a service if it is already watched.
     pub fn get(&self, key: &ServiceKey) -> Option<Rc<WatchedService>> {
         self.watched.borrow().get(key).and_then(Weak::upgrade)
     }
@@ -126,7 +123,7 @@ impl WatchedService {
         streams.push(Rc::downgrade(signal));
     }
 
-    /// Unsubscribes a stream that stays open. A stream that ends need not call this.
+    /// Unsubscribes an open xDS stream from this service. A stream that ends need not call this.
     pub fn unsubscribe(&self, signal: &Rc<ChangeSignal>) {
         let mut streams = self.streams.borrow_mut();
         let is_same = |it: &Weak<ChangeSignal>| std::ptr::eq(it.as_ptr(), Rc::as_ptr(signal));
@@ -150,7 +147,6 @@ impl Drop for WatchedService {
     }
 }
 
-/// Keeps the state of a service up to date until it is no longer watched.
 async fn watch_loop(
     shard_client: ShardClient,
     names: ResourceNames,

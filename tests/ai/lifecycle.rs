@@ -1,4 +1,4 @@
-//! The lifecycle that all resource types share, with prompts as the example.
+//! Tests the lifecycle that all AI resource types share, using prompts as the example.
 
 use crate::ai::support::*;
 use serde_json::{Value, json};
@@ -37,12 +37,11 @@ impl Prompt<'_> {
         self.query(&[]).map(|prompt| template(&prompt))
     }
 
-    /// The template of the latest version, read from the config in Nacos' layout.
     pub fn latest_in_config(&self) -> Option<String> {
         self.template_in_config("nacos-ai-prompt", &format!("{}.json", self.1))
     }
 
-    /// The template of a version, read from the config in Nacos' layout.
+    /// Returns a version's template from the config in which Nacos would store it.
     pub fn version_in_config(&self, version: &str) -> Option<String> {
         self.template_in_config(&self.version_group(version), "content.json")
     }
@@ -103,7 +102,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     for found in [prompt.latest(), prompt.latest_in_config(), prompt.version_in_config("1.0.0")] {
         assert_eq!(found.as_deref(), Some("second"));
     }
-    // nacos-cli publishes after it has submitted.
+    // nacos-cli sends a publish request after its submit request, so that must succeed too.
     prompt.apply_transition("publish", "1.0.0").data();
     assert_eq!(prompt.send("POST", "/submit", &[]).status, 404, "there is no draft");
     assert_eq!(prompt.apply_transition("redraft", "1.0.0").status, 400);

@@ -12,7 +12,8 @@ fn announced_abilities(grpc: &Grpc) -> Vec<&str> {
     abilities.iter().filter(|(name, on)| **on && is_ai(name)).map(|(name, _)| &**name).collect()
 }
 
-/// The type and the `errorCode` of a response. An `ErrorResponse` makes the Java SDK reconnect.
+/// Sends a request; returns the response's type and `errorCode`. The type matters because an
+/// `ErrorResponse` makes the Java SDK reconnect.
 fn type_and_code(grpc: &Grpc, kind: &str, body: &str) -> (String, i64) {
     let response = grpc.client.call_raw(kind, body.as_bytes(), &[]).expect("a response");
     let code = response.json().expect("JSON")["errorCode"].as_i64().expect("a code");

@@ -1,4 +1,4 @@
-//! Authentication, TLS, context paths and environment variables.
+//! Tests the CLI's authentication, TLS, context paths and environment variables.
 
 use crate::cli::support::{Cli, assert_contains};
 use nacre_testkit::certificates::{Certificates, as_strs};
@@ -10,7 +10,7 @@ use std::net::{TcpListener, TcpStream};
 const PASSWORD: &str = "correct-horse-battery";
 const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 
-/// Runs a local command on the server's data directory, with the password as its input.
+/// Runs a local admin command on the server's data directory, with the password on stdin.
 fn run_admin_command(server: &Server, command: &str) {
     let cli = Cli::new(&server.address());
     let cli = cli.env("NACRE_DATA", server.home().join("data").to_str().unwrap());

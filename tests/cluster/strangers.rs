@@ -16,7 +16,7 @@ fn plaintext_and_idle_connections_are_closed() {
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
         stream.write_all(payload).expect("write");
         let mut response = Vec::new();
-        // A reset is fine too, as long as the connection is closed.
+        // Ignore a read error from a TCP reset: only the closing of the connection matters.
         let ended = stream.read_to_end(&mut response);
         let timed_out = ended.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
         assert!(!timed_out, "the connection is still open");
@@ -25,7 +25,7 @@ fn plaintext_and_idle_connections_are_closed() {
     until("it takes writes", || nodes.publish(0, "still", "here"));
 }
 
-/// At each step, every node accepts the secret that the others present.
+/// At each step of the rotation, every node must accept the secret that the other nodes present.
 #[test]
 fn secret_is_rotated_without_downtime() {
     let mut nodes = Nodes::start(2);

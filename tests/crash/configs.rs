@@ -1,5 +1,5 @@
-//! Test configs whose content, type and data key are derived from a key and a write number. A query
-//! therefore shows whether a value was ever written, and whether its parts come from one write.
+//! Test configs whose content, type and data key are derived from their key and a write number. A
+//! query therefore shows whether a value was ever written, and whether it mixes different writes.
 
 use nacre_client::{Client, ClientError, Profile};
 use nacre_loadgen::md5::Md5;
@@ -27,9 +27,8 @@ pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     Done,
-    /// The compare-and-swap condition failed; nothing was written.
     CasFailed,
-    /// Nothing was written, for the reason given.
+    /// The server rejected the write with this reason, and wrote nothing.
     Rejected(String),
     /// There was no response, or the server reported that the outcome is unknown.
     Unknown(String),
@@ -73,7 +72,7 @@ fn data_key(number: u64) -> String {
     format!("key of {number}")
 }
 
-/// Publishes value `number` of a key. A `condition` is the expected MD5 for compare-and-swap.
+/// Publishes write `number` of `key`. A `condition` is the expected MD5 for compare-and-swap.
 pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>) -> Outcome {
     publish_content(client, key, number, &generate_content(key, number), condition)
 }
@@ -138,7 +137,7 @@ pub fn query(client: &Client, key: &str) -> Result<Option<StoredConfig>, ClientE
     ))
 }
 
-/// The write that all parts of a response come from, or `None` if they are inconsistent.
+/// Identifies the write that produced a response; `None` if its fields mix different writes.
 fn parse_consistent_value(key: &str, response: &Value) -> Option<StoredConfig> {
     let content = response["content"].as_str()?;
     let number = content.lines().next()?.strip_prefix(key)?.strip_prefix('#')?.parse().ok()?;

@@ -21,7 +21,7 @@ pub fn ai_writes_succeed_on_a_node_with_stale_state(engine: &mut DatabaseServer)
         write_prompt(node, "", &format!("version={version}&template=text-{version}"));
         assert_latest(version);
     }
-    // Each write would be a no-op in its node's stale view of the state.
+    // Each node's stale state makes its write look like a no-op, yet the write must take effect.
     for (node, version) in nodes.iter().zip(["1", "2"]).cycle().take(4) {
         write_prompt(node, "/online", &format!("version={version}"));
         assert_latest(version);

@@ -6,7 +6,7 @@ use nacre_testkit::server::{Directory, Server, binary};
 use std::path::Path;
 use std::process::Command;
 
-/// Runs a command on a data directory. Returns its output and whether it succeeded.
+/// Runs `nacre` on a data directory. Returns its output and whether it succeeded.
 fn run_nacre(arguments: &[&str], data: &Path) -> (String, bool) {
     let output = Command::new(binary()).args(arguments).arg("--data").arg(data).output();
     let output = output.expect("run nacre");
@@ -28,7 +28,7 @@ pub fn backup_warns_that_database_contents_are_excluded(engine: &mut DatabaseSer
     assert!(is_ok && text.contains("NOT included: configs"), "{text}");
     let (text, is_ok) = run_nacre(&["inspect", "configs"], &data);
     assert!(!is_ok && text.contains("are in an external database"), "{text}");
-    // The backup and the database together hold all data.
+    // A node restored from the backup and connected to the database must have all the data.
     let home = Directory::new("restored");
     let (text, is_ok) = run_nacre(&["restore", &path("running")], &home.path().join("data"));
     assert!(is_ok && text.contains("NOT included: configs"), "{text}");

@@ -69,7 +69,7 @@ impl SyncFixture {
         self.kube.patch(CONFIG_MAPS, "app", &json!({ "data": data }));
     }
 
-    /// Waits until a key of `app` has this content on both sides, and the baseline has recorded it.
+    /// Waits until `key` has this content in both nacre and the ConfigMap, and is marked synced.
     #[track_caller]
     fn wait_synced(&self, key: &str, content: Option<&str>) {
         let hex = |content| nacre_shards::config::md5::Md5::digest(content).hex_bytes().to_vec();
@@ -82,7 +82,7 @@ impl SyncFixture {
         });
     }
 
-    /// Waits until a key is reported with this message, and returns the whole message.
+    /// Waits until the status of `key` has an error containing `text`, and returns that error.
     #[track_caller]
     fn wait_for_error(&self, group: &str, key: &str, text: &str) -> String {
         let mut message = String::new();
@@ -101,7 +101,6 @@ impl SyncFixture {
         self.kube.patch(CONFIGURATIONS, "all", &patch);
     }
 
-    /// Stops the node, calls `change` with its data directory, and starts it again.
     fn restart(&mut self, change: impl FnOnce(&Path, &Namespace)) {
         self.node.kill();
         change(&self.node.home().join("data"), &self.kube);
@@ -218,7 +217,7 @@ fn disk_rollback_masked_by_later_writes_loses_nothing() {
     );
     sync.wait_synced("added", Some("new"));
     sync.wait_synced("deleted", None);
-    // An invalid spec suspends the sync until the Raft log has grown beyond its lost length.
+    // An invalid spec suspends the sync until the restored Raft log has outgrown the lost one.
     let scope = |scope| json!({"spec": {"strategy": {"scope": scope}}});
     sync.restart(|data, kube| {
         kube.patch(CONFIGURATIONS, "all", &scope("none"));
@@ -375,7 +374,7 @@ fn helm_releases_tokens_and_encrypted_configs_are_not_synced() {
 #[test]
 fn rapid_publishes_are_not_reverted() {
     let Some(sync) = SyncFixture::start("preferCluster", &json!({"n": "0"})) else { return };
-    // A second resource covers the same ConfigMap.
+    // A second `DynamicConfiguration` syncs the same ConfigMap.
     sync.kube.add(CONFIGURATIONS, "second", dynamic_configuration("preferCluster"));
     let (mut number, mut synced) = (0, std::collections::BTreeSet::new());
     while synced.len() < 30 && number < 1_000 {

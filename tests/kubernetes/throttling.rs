@@ -8,12 +8,12 @@ use serde_json::json;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-/// The arrival times of the lists and watches of Services.
+/// The times at which the proxy received list and watch requests for Kubernetes Services.
 type RequestTimes = Arc<Mutex<Vec<Instant>>>;
 
 enum Reply {
     Forward,
-    /// A status and headers, without a body.
+    /// Responds with this status and these headers, without a body.
     Status(u16, &'static [(&'static str, &'static str)]),
     NoResponse,
 }

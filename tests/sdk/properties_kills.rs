@@ -10,10 +10,10 @@ use serde_json::{Value, json};
 use crate::sdk::driver::{GROUP, Instance, SdkDriver, instance_set, is_rust};
 use nacre_testkit::server::Server;
 
-/// Number of kills, unless `NACRE_SDK_KILLS` is set. Each takes Python up to 30 s to recover.
+/// Number of kills, unless `NACRE_SDK_KILLS` is set. The Python SDK needs up to 30 s per kill.
 const KILLS: u32 = 2;
-/// Longest time from the server being ready to the last failed call: SDKs must have reconnected by
-/// then. The test prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
+/// SDKs must have reconnected, and no call may fail, this long after the server is ready. The test
+/// prints the actual time: about 1 s for Java, Go, Python and npm, 4 s for Rust.
 const RECONNECT_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
 /// A client without a failed call for this long counts as connected.
 const STABLE_PERIOD: Duration = Duration::from_secs(2);
@@ -52,7 +52,7 @@ pub fn survives_server_kills(sdk: &str) {
         worker.register("orders", &instance);
         listener.wait_push("orders", &instance_set(&[&instance]));
         worker.publish("shared", &word);
-        // Rust resends its listeners only every 60 s; `properties_config` covers that.
+        // The Rust SDK resends its listeners only every 60 s; `properties_config` tests that.
         if !is_rust(sdk) {
             listener.wait_content("shared", Some(&word));
         }

@@ -29,7 +29,6 @@ pub fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Starts an HTTP server with a fixed response, which runs until the test ends.
 fn start_backend() -> u16 {
     MockServer::start(|request| request.respond(200, "fine")).port()
 }
@@ -153,7 +152,6 @@ fn bootstrap(nacre: u16, api: &str) -> Value {
     })
 }
 
-/// Sends sequential requests through a proxy until it is stopped, and counts them.
 struct TrafficGenerator {
     stop: Arc<AtomicBool>,
     sent: Arc<AtomicU64>,

@@ -18,7 +18,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// A config content that must not appear on disk in plaintext.
 const SECRET: &str = "a-very-secret-password";
 
 /// A mock KMS that "encrypts" by adding a numeric key, so ciphertexts of different keys differ.
@@ -60,7 +59,7 @@ impl MockKms {
                     let request = DecryptRequest::decode(message).expect("a DecryptRequest");
                     let by = request.annotations["a.example.org"][0];
                     assert_eq!(request.key_id, format!("key-{by}"));
-                    // Keys older than the previous one are no longer available.
+                    // The mock KMS keeps only its current and its previous key.
                     if by + 1 < key {
                         return Reply::Status(5);
                     }
@@ -117,7 +116,7 @@ fn directory_and_backup_contain_no_plaintext() {
     let dir = data_dir(&server);
     let backup = scratch.path().join("backup");
     run_tool(&dir, &["backup", backup.to_str().unwrap()]).expect_ok();
-    // The KMS rotates its key; no restart is needed.
+    // When the KMS rotates its key, the node re-encrypts its data key without a restart.
     let envelope = || fs::read_to_string(dir.join("raft/data.key")).expect("the envelope");
     assert!(envelope().contains("key-1"));
     service.key.store(2, Ordering::SeqCst);
@@ -141,7 +140,7 @@ fn directory_and_backup_contain_no_plaintext() {
     server.start_again();
     assert!(serves_secret(&server));
     server.terminate();
-    // The backup has its own key, and can be restored into an encrypted or a plaintext directory.
+    // A backup has its own key, so it can be restored into an encrypted or a plaintext directory.
     for (name, settings, flag, is_plaintext) in [
         ("configured", &*setting, None, false),
         ("unconfigured", "", None, false),
@@ -181,7 +180,7 @@ fn encryption_enabled_by_flag_survives_restore_and_reset() {
     service.listen();
     run_tool(&dir, &["inspect", "configs"]).assert_exit(0, "db");
     run_tool(&dir, &["cluster", "reset"]).assert_exit(0, "previous data");
-    // Simulate a reset that was interrupted between its two renames.
+    // Simulate a data reset that was interrupted between its two directory renames.
     std::fs::rename(dir.join("raft"), dir.join("raft.reset")).expect("rename");
     run_tool(&dir, &["cluster", "reset"]).expect_ok();
     assert!(dir.join("raft/data.key").exists());

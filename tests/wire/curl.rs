@@ -10,7 +10,7 @@ use std::process::Command;
 #[derive(Debug)]
 enum ExpectedResponse {
     Text(&'static str),
-    /// JSON with at least these fields.
+    /// A JSON response that contains at least these fields.
     Json(Value),
     /// An error status, and a substring of the body.
     Rejection(u16, &'static str),
@@ -18,7 +18,7 @@ enum ExpectedResponse {
 
 use ExpectedResponse::{Json, Rejection, Text};
 
-/// An example and its expected response. The examples of one list are run in order.
+/// A `curl` command and its expected response. The examples of one list are run in order.
 type Example = (&'static str, ExpectedResponse);
 
 type StatusAndBody = (u16, String);
@@ -339,7 +339,7 @@ fn v2_naming_examples() -> Vec<Example> {
     ]
 }
 
-/// Examples from <https://nacos.io/docs/v3.0/quickstart/quick-start> and of the admin API.
+/// Examples from <https://nacos.io/docs/v3.0/quickstart/quick-start> and from the v3 admin API.
 fn v3_examples() -> Vec<Example> {
     let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     vec![

@@ -11,7 +11,7 @@ use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-/// The data key and ciphertext of "nacos", encrypted with OpenSSL as the official plugin does it.
+/// A data key, and the ciphertext of "nacos", made with OpenSSL in the official plugin's format.
 const KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
 const CIPHERTEXT: &str = "f8ef547c499454872ed0d4f0818b850c";
 
@@ -56,7 +56,7 @@ fn http_readers_get_the_plaintext_of_client_encrypted_configs() {
     let name = format!("dataId={id}&groupName=G");
     let client_config =
         in_data(&send_ok(&server, "GET", &format!("/nacos/v3/client/cs/config?{name}")));
-    // The key is omitted, so that clients do not try to decrypt the plaintext.
+    // The response omits the data key, so that clients do not try to decrypt the plaintext.
     assert_eq!(
         (&client_config["content"], &client_config["encryptedDataKey"]),
         (&json!("nacos"), &json!(""))
@@ -93,7 +93,7 @@ fn http_writes_are_stored_encrypted() {
     let second = query_over_grpc(&client, id);
     assert_ne!(second["encryptedDataKey"], first["encryptedDataKey"]);
 
-    // HTTP readers know the MD5 of the plaintext, which must count as a match.
+    // HTTP clients send the MD5 of the plaintext, which the server must accept as up to date.
     let md5_of_other = "795f3202b17cb6bc3d4b771d8c6c9eaf";
     let body = format!("Listening-Configs={id}%02G%02{md5_of_other}%01");
     let form = "content-type: application/x-www-form-urlencoded\r\nLong-Pulling-Timeout: 10000\r\n\

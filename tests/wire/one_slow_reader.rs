@@ -1,4 +1,4 @@
-//! One of a thousand subscribers does not read: the others are not affected.
+//! Tests that one subscriber that stops reading does not affect a thousand others.
 
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, connect_many, instance};
@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const SUBSCRIBERS: usize = 1_000;
-/// Changes per round. The rounds are: warm-up, all clients reading, and one client paused.
+/// Instance changes per round. The rounds are: warm-up, all clients reading, one client paused.
 const CHANGES_PER_ROUND: u16 = 40;
-/// The extra memory allowed for the paused client, compared with a round without it. Less than 1
-/// MiB is buffered for it, and identical rounds differ by 1.6 MiB because of the allocator.
+/// How much more memory the server may use with a paused client than without. It buffers under 1
+/// MiB for the client, and the allocator makes identical rounds differ by 1.6 MiB.
 const GROWTH_BYTES_MAX: u64 = 3 << 20;
 /// How long to wait for a push; enough for a debug build on two shared cores.
 const PUSH_TIMEOUT: Duration = Duration::from_secs(60);

@@ -118,8 +118,7 @@ fn production_load_is_served_with_authentication_and_tls() {
     let tls = TlsConfig::from_ca_file(Path::new(&certificates.path("authority")), grpc.ip());
     let target =
         Target { token: Some(token), tls: Some(tls.expect("a CA")), ..Target::new("nacre", grpc) };
-    // The first deployment and config change happen immediately, so a short run suffices on any
-    // host.
+    // The first deployment and config change happen immediately, so a short run is enough.
     let plan = production::Plan {
         keeps_configs: false,
         applications: 40,

@@ -8,13 +8,12 @@ use nacre_shards::key::Core;
 use std::hint::black_box;
 use std::sync::Arc;
 
-/// Budget with both cores awake: two sends, two flag reads, two receives.
+/// Round-trip budget when both cores are awake: two sends, two flag reads and two receives.
 const ROUND_TRIP_NS: u64 = 250;
 
-/// Maximum number of messages received per event-loop iteration.
 const DRAIN_LIMIT: usize = 64;
 
-/// Stand-in with the size of a request from a home core to an owner core.
+/// A dummy message with the size of a real request between two cores.
 type CoreRequest = [u64; 12];
 
 pub fn run_benchmarks(gauge: &mut BenchRunner) {

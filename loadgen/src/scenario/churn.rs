@@ -13,9 +13,9 @@ pub struct Plan {
     pub clients: usize,
     /// Number of clients to connect before the baseline memory measurement.
     pub warmup_clients: usize,
-    /// Registrations and subscriptions of each client; at most 100.
+    /// The number of registrations, and of subscriptions, per client; at most 100.
     pub per_client: usize,
-    /// Instances and subscribers of each service.
+    /// The number of instances, and of subscribers, per service.
     pub per_service: usize,
     pub metadata_bytes: usize,
     /// Percentage of clients that change their metadata, each once per `change_period`.

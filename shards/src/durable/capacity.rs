@@ -16,8 +16,8 @@ pub(super) struct ConfigCounts {
     pub in_namespace: usize,
 }
 
-/// Checks a publish in Nacos' order: the cluster's count, the size, the namespace's count. `counts`
-/// is `None` if the config exists.
+/// Checks the quotas of a publish in Nacos' order: the cluster's config count, the content size,
+/// the namespace's config count. `counts` is `None` if the config already exists.
 pub(super) fn check_quotas(
     capacities: &Capacities,
     publish: &Publish<'_>,

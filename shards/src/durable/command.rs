@@ -1,7 +1,7 @@
 //! Commands: proposed to Raft, stored in its log, and applied once.
 //!
-//! The first two bytes are version and opcode. A node halts on a committed command that it does not
-//! know, so a new opcode needs a new [cluster version](super::version).
+//! A command's first two bytes are its version and opcode. A node halts on an unknown committed
+//! command, so a new opcode needs a new [cluster version](super::version).
 
 use crate::codec::{DecodeError, Reader, Writer};
 pub use crate::config::capacity::{CapacityLimits, Scope};
@@ -18,7 +18,7 @@ use crate::durable::naming;
 use crate::key::ConfigName;
 use bytes::Bytes;
 
-/// First byte of every command.
+/// The format version, which is the first byte of every command.
 const VERSION: u8 = 1;
 
 /// The second byte of a command. Released values must never change.
@@ -65,14 +65,14 @@ pub enum Command<'a> {
     DeleteNamespace {
         id: &'a str,
     },
-    /// Removes history older than `before_ms`. One command removes a limited number of rows.
+    /// Removes config history older than `before_ms`, a limited number of rows per command.
     SweepHistory {
         before_ms: u64,
     },
     SetCapacity(CapacityDraft<'a>),
     Identity(IdentityChange<'a>),
     Naming(naming::NamingChange<'a>),
-    /// Sets a switch of the naming module for all nodes.
+    /// Sets one of Nacos' naming switches (runtime options) on all nodes.
     SetSwitch {
         entry: &'a str,
         value: &'a str,
@@ -83,12 +83,12 @@ pub enum Command<'a> {
     /// A consistency check: each member computes a digest of its state at this log entry.
     CheckState,
     Lock(LockChange<'a>),
-    /// `request` is an encoded [`EditRequest`] of an export or link.
+    /// Edits a sharing export or link. `request` is an encoded [`EditRequest`].
     Sharing {
         request: &'a [u8],
     },
     Change(ChangeCommand<'a>),
-    /// `token` is an encoded [`crate::auth::api_token::ApiToken`].
+    /// Creates an API token. `token` is an encoded [`crate::auth::api_token::ApiToken`].
     CreateToken {
         name: &'a str,
         token: &'a [u8],
@@ -111,10 +111,9 @@ pub struct Publish<'a> {
     pub md5: Md5,
     pub details: Details<'a>,
     pub content: &'a str,
-    /// Stored only in the history row of this publish. Empty if there is none.
+    /// The author's comment, stored only in the history row of this publish; empty if none.
     pub comment: &'a str,
-    /// Whether `details.source_user` is the authenticated user, and not a client's claim. Set only
-    /// where an approval policy applies.
+    /// Whether `details.source_user` was authenticated. Set only where approval policies apply.
     pub is_author_verified: bool,
 }
 
@@ -129,7 +128,7 @@ pub struct Remove<'a> {
     pub at_ms: u64,
     pub limits: Limits,
     pub name: ConfigName<'a>,
-    /// Name or tag of the gray variant to remove; empty for the formal config.
+    /// The name or tag of the gray (canary) release to remove; empty for the config itself.
     pub gray: &'a str,
     pub source_user: &'a str,
     pub source_ip: &'a str,

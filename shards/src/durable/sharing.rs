@@ -1,4 +1,4 @@
-//! The replicated state of the exports and links that share resources between namespaces.
+//! The replicated state of resource sharing between namespaces: exports, and links to them.
 
 #[cfg(any(test, feature = "sim"))]
 pub mod examples;
@@ -27,7 +27,6 @@ pub(super) struct SharingState {
     is_dirty: bool,
 }
 
-/// Replaces or removes one record.
 fn replace_record<T: Clone>(
     all: &mut ByNamespace<T>,
     edit: &Edit,
@@ -69,7 +68,7 @@ impl ResourceKind for SharingState {
     const MIN_VERSION: u16 = version::SHARING;
     const IN_DATABASE: bool = false;
 
-    /// The caller has validated the command with [`guard::SharingValidator::check`].
+    /// Applies a command that the caller has validated with [`guard::SharingValidator::check`].
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Command::Sharing { request } = command else { return kind::unhandled_reply() };
         let Ok(EditRequest { mut edit, .. }) = decode(request) else {
@@ -112,7 +111,7 @@ impl ResourceKind for SharingState {
         self.is_dirty |= !old.exports.is_empty() || !old.sharing_links.is_empty();
     }
 
-    /// Publishes the rules, unless an external database holds the namespaces that they refer to.
+    /// Publishes the sharing rules to readers, unless an external database holds the namespaces.
     fn publish_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) && cx.scope == StateScope::All {
             let rules = Arc::new(self.rules.with_next_epoch(&cx.tables.sharing().rules()));

@@ -160,7 +160,7 @@ impl Configs {
 #[derive(Debug, PartialEq)]
 pub struct Evaluation {
     pub reply: CommandReply,
-    /// The rows that change. The database assigns the ids and times of new ones.
+    /// The rows that the command changes. The database assigns the ids and times of new rows.
     pub rows: Vec<StoredRow>,
     pub history: Vec<HistoryRow>,
 }
@@ -267,7 +267,7 @@ impl ScratchState {
         }
     }
 
-    /// Copies the config's content into the history row of an insert, which stores none itself.
+    /// Copies the config's content into an insert's history row, which is stored without content.
     fn fill_content(&self, row: &mut HistoryRow) {
         if row.content.is_none() {
             let entry = self.0.kinds.configs.entries.get(row.key.name());
@@ -291,7 +291,7 @@ impl ScratchState {
         })
     }
 
-    /// Drops all rows but keeps the tables allocated.
+    /// Drops all rows, but keeps the tables' memory for the next command.
     fn reset(&mut self) {
         let ReplicatedState { kinds, cx } = &mut self.0;
         let configs = &mut kinds.configs;

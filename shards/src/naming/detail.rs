@@ -7,7 +7,6 @@ use crate::naming::services::Service;
 pub use crate::naming::services::{NO_SELECTOR, ServiceSettings};
 use std::collections::BTreeSet;
 
-/// A service with its settings, and the clusters that its instances are in.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceDetail {
     pub key: ServiceKey,
@@ -20,7 +19,7 @@ pub struct ServiceDetail {
     pub disabled: usize,
     /// Instances that are healthy and enabled, with a weight above 0.
     pub available: usize,
-    /// The instances, if they were requested.
+    /// The service's instances; empty unless the caller requested them.
     pub hosts: Vec<Host>,
 }
 
@@ -59,7 +58,6 @@ impl ServiceDetail {
         }
     }
 
-    /// Whether the protect threshold is reached, so that all instances are reported as healthy.
     pub fn is_protected(&self) -> bool {
         let threshold = self.settings.as_ref().map(|settings| settings.protect_threshold.max(0.0));
         let is_low = |threshold| self.healthy as f32 / self.instances as f32 <= threshold;

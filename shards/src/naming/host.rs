@@ -1,8 +1,8 @@
 //! One published instance in compact form.
 //!
-//! The `hosts[]` element of a service (`grpc-protocol.md` 2.4) is about 380 bytes, most of them
-//! keys and values that all instances of the service share. A [`Host`] keeps the rest: 48 bytes and
-//! one text of 20 to 100. The shared part is written when a view is built.
+//! An instance's JSON (`grpc-protocol.md` 2.4) is about 380 bytes, mostly keys and values that all
+//! instances of the service share. A [`Host`] stores only the rest: 48 bytes, plus a string of 20
+//! to 100 bytes. The shared part is added when a view is built.
 
 mod checked;
 mod edit;
@@ -25,14 +25,14 @@ use std::hash::{Hash, Hasher};
 /// The instances that one client has registered for one service. Replaces its previous publication.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Publication {
-    /// From `InstanceRequest`.
+    /// A single instance, registered by an `InstanceRequest`.
     One(Host),
-    /// From `BatchInstanceRequest`; may be empty.
+    /// The instances registered by a `BatchInstanceRequest`; may be empty.
     Batch(Box<[Host]>),
 }
 
 impl Publication {
-    /// The instances in the order the client gave them.
+    /// Returns the instances in the order in which the client sent them.
     pub fn hosts(&self) -> &[Host] {
         match self {
             Publication::One(host) => std::slice::from_ref(host),
@@ -47,16 +47,16 @@ impl Publication {
         }
     }
 
-    /// The publication's charge against the memory budget and the instance quota.
+    /// Returns what the publication counts against the memory budget and the instance quota.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
-        /// Bytes of the publication's record, plus those of a service record that it may create.
+        /// Memory of the publication's record, plus that of the service record that it may create.
         const RECORD_BYTES: usize = 256;
         let instance_bytes = (RECORD_BYTES + service.text().len()) as i64;
         let hosts = self.hosts().iter().map(|host| host.footprint(service));
         Amount { instance_bytes, ..Amount::default() } + hosts.sum()
     }
 
-    /// Inline and heap bytes, as requested from the allocator.
+    /// The publication's inline size plus the heap bytes that it requested from the allocator.
     pub fn bytes(&self) -> usize {
         let heap: usize = self.hosts().iter().map(|host| host.text.len()).sum();
         let listed = match self {
@@ -67,7 +67,7 @@ impl Publication {
     }
 }
 
-/// One instance. Equal hosts of a service have equal JSON, so Nacos treats them as the same.
+/// A service instance. Equal hosts have the same JSON, so Nacos treats them as one instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Host {
     port: i32,
@@ -83,19 +83,17 @@ pub struct Host {
     enabled: bool,
     /// False if the client sent no ip, which is then omitted from the JSON.
     has_ip: bool,
-    /// True if no character of the ip, cluster and id needs JSON escaping.
     is_json_safe: bool,
-    /// True if [`COMMON_JSON`] describes the host: weight 1, healthy, enabled, ephemeral, in the
-    /// default cluster, and with an ip.
+    /// True if the host has an ip and the defaults in [`COMMON_JSON`]: weight 1, healthy, enabled,
+    /// ephemeral, and in the default cluster.
     is_common: bool,
-    /// False: a persistent instance, stored in the Raft log.
+    /// False for a persistent instance, which is stored in the Raft log.
     ephemeral: bool,
-    /// The instance's opt-in to gRPC health checks.
     opt_in: CheckOptIn,
     id: IdForm,
 }
 
-// A node may hold millions of hosts.
+// Keep these types small, because a node may hold millions of them.
 const _: () = assert!(size_of::<Host>() <= 48);
 const _: () = assert!(size_of::<Publication>() <= 48);
 
@@ -112,23 +110,23 @@ impl Hash for Host {
     }
 }
 
-/// How the instance id is derived when it is written (`naming.md` 4.3, 18).
+/// How an instance's id is stored, or derived when its JSON is written (`naming.md` 4.3, 18).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum IdForm {
-    /// Stored in the text: set by the client, a snowflake id, or a special case.
+    /// The id is stored in `Host::text`: it is client-chosen, a snowflake id, or a special case.
     Text,
-    /// `ip#port#null#group@@service`: the client sent no cluster.
+    /// The id is derived as `ip#port#null#group@@service`, because the client sent no cluster.
     Null,
-    /// `ip#port##group@@service`: the client sent an empty cluster.
+    /// The id is derived as `ip#port##group@@service`, because the client sent an empty cluster.
     Empty,
-    /// `ip#port#cluster#group@@service`.
+    /// The id is derived as `ip#port#cluster#group@@service`.
     Cluster,
 }
 
-/// Maximum bytes of an ip or a cluster; reached only with the parameter check off.
+/// Maximum bytes of an ip or a cluster name; reachable only if the parameter check is off.
 pub const FIELD_BYTES_MAX: usize = u16::MAX as usize;
 
-/// The cluster of an instance that specifies none.
+/// The cluster name that is used if an instance specifies none.
 pub const DEFAULT_CLUSTER: &str = "DEFAULT";
 
 /// Metadata keys under which Nacos stores its own values while an instance is published. They are
@@ -155,7 +153,7 @@ const TIMES_JSON: &str = concat!(
     r#","instanceHeartBeatInterval":5000,"instanceHeartBeatTimeOut":15000,"#,
     r#""ipDeleteTimeout":30000"#
 );
-/// The default id generator, which follows [`TIMES_JSON`] in hosts without metadata.
+/// The default `instanceIdGenerator` field, which follows [`TIMES_JSON`] in hosts without metadata.
 const GENERATOR_JSON: &str = r#","instanceIdGenerator":"simple""#;
 /// Bytes of JSON keys and punctuation in one host, not counting the `#` separators of a derived id.
 const FIXED_BYTES: usize = r#"{"instanceId":"","ip":"","port":","metadata":}"#.len();
@@ -183,7 +181,7 @@ pub struct HeartbeatTimes {
 impl HeartbeatTimes {
     pub const DEFAULT: Self = Self { interval_ms: 5_000, timeout_ms: 15_000, delete_ms: 30_000 };
 
-    /// Reads the times from reserved metadata. A value that is not all digits counts as absent.
+    /// Reads the times from their reserved metadata keys. A non-numeric value counts as absent.
     pub fn from_metadata(metadata: &Pairs<'_>) -> Self {
         let time =
             |key: &str, default: i64| metadata.get(key).and_then(parse_digits).unwrap_or(default);
@@ -197,13 +195,13 @@ impl HeartbeatTimes {
 
 fn parse_digits(text: &str) -> Option<i64> {
     let is_numeric = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    // All digits, but too large for an i64: Nacos throws an exception, we use the default.
+    // If the number overflows an i64, Nacos throws an exception; nacre uses the default.
     is_numeric.then(|| text.parse().ok()).flatten()
 }
 
 impl Host {
-    /// Builds the stored form of an instance. The caller has checked that port, ip and cluster fit
-    /// ([`FIELD_BYTES_MAX`]).
+    /// Builds the stored form of an instance. The caller must have checked that the port is in
+    /// range, and that ip and cluster are within [`FIELD_BYTES_MAX`].
     pub fn new(
         instance: &Instance<'_>,
         service: &ServiceKey,
@@ -230,7 +228,7 @@ impl Host {
         write_custom_json_fields(&mut text, &instance.metadata);
         let text = String::from_utf8(text).expect("joined from text");
         let to_u16 = |len: usize| u16::try_from(len).expect("checked: FIELD_BYTES_MAX");
-        // A message is at most 10 MiB, so its parts fit 32 bits.
+        // A request is at most 10 MiB, so the length of each field fits in 32 bits.
         let to_u32 = |len: usize| u32::try_from(len).expect("less than a message");
         Self {
             port: i32::try_from(instance.port).unwrap_or_default(),
@@ -255,7 +253,7 @@ impl Host {
         }
     }
 
-    /// The address as the client sent it; empty if it sent none.
+    /// The instance's IP address as the client sent it; empty if it sent none.
     pub fn ip(&self) -> &str {
         &self.text[..usize::from(self.ip_bytes)]
     }
@@ -268,8 +266,8 @@ impl Host {
         self.text.len()
     }
 
-    /// The instance's charge against the memory budget and the instance quota. Counts two list
-    /// entries, because the previous list is still being sent while the next is built.
+    /// Returns what the instance counts against the memory budget and instance quota. Its list JSON
+    /// counts twice, because the previous list is still being sent while the next is built.
     pub fn footprint(&self, service: &ServiceKey) -> Amount {
         /// Size of the field names and default values of one instance in a list's JSON.
         const LIST_ENTRY_JSON_BYTES: usize = 320;
@@ -295,7 +293,6 @@ impl Host {
         self.enabled
     }
 
-    /// Returns true if a client publishes the instance, and false if it is persistent.
     pub fn ephemeral(&self) -> bool {
         self.ephemeral
     }
@@ -304,7 +301,7 @@ impl Host {
         f64::from_bits(self.weight_bits)
     }
 
-    /// Whether clients send traffic to the instance: it is healthy, enabled and has a weight.
+    /// Whether clients send traffic to the instance: it is healthy, enabled and weighted above 0.
     pub fn is_available(&self) -> bool {
         self.healthy() && self.enabled() && self.weight() > 0.0
     }
@@ -334,7 +331,7 @@ impl Host {
         let cluster = self.cluster().len();
         let id = match self.id {
             IdForm::Text => self.id_text().len(),
-            // ip#port#cluster#grouped
+            // The derived id is `ip#port#cluster#group@@service`.
             IdForm::Null => self.ip().len() + 4 + grouped.0.len(),
             IdForm::Empty => self.ip().len() + grouped.0.len(),
             IdForm::Cluster => self.ip().len() + cluster + grouped.0.len(),
@@ -356,8 +353,8 @@ impl Host {
             + tail
     }
 
-    /// Appends the `hosts[]` element, typically in 50 ns. Returns the offset of the `healthy` value
-    /// within it, so that a copy can show an unhealthy host as healthy.
+    /// Appends this host as a `hosts[]` JSON element, typically in 50 ns. Returns the offset of the
+    /// `healthy` value in the element, so that a copy can show an unhealthy host as healthy.
     pub fn write_json(&self, grouped: &GroupedName, out: &mut Vec<u8>) -> usize {
         let start = out.len();
         out.extend_from_slice(b"{\"instanceId\":\"");
@@ -423,7 +420,6 @@ impl Host {
         out.extend_from_slice(&grouped.0);
     }
 
-    /// Writes the metadata and the JSON fields that are derived from it.
     fn write_metadata(&self, out: &mut Vec<u8>) {
         if self.metadata_bytes == 0 {
             out.extend_from_slice(b"{}");
@@ -469,7 +465,6 @@ fn choose_id_form(
     (IdForm::Text, format!("{ip}#{}#{cluster}#{grouped}", instance.port))
 }
 
-/// Appends metadata as a JSON object, or nothing when there is none.
 fn write_metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     let mut separator = b'{';
     for (key, value) in metadata.iter().filter(|(key, _)| !RESERVED_KEYS.contains(key)) {
@@ -484,7 +479,7 @@ fn write_metadata_json(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     }
 }
 
-/// Appends the JSON fields after `metadata`, if reserved keys make them differ from the defaults.
+/// Appends the JSON fields that follow `metadata`, if reserved metadata keys change their defaults.
 fn write_custom_json_fields(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     let times = HeartbeatTimes::from_metadata(metadata);
     let generator = metadata.get(ID_GENERATOR);
@@ -505,8 +500,8 @@ fn write_custom_json_fields(out: &mut Vec<u8>, metadata: &Pairs<'_>) {
     }
 }
 
-/// Generates the snowflake instance ids of one home core: 41 bits of milliseconds, 10 of the core,
-/// 12 of a counter. Deterministic, so that simulations are repeatable.
+/// Generates the snowflake instance ids of one core: 41 bits of milliseconds, 10 bits of core
+/// number, and a 12-bit counter. Deterministic, so that simulations are repeatable.
 #[derive(Debug, Clone)]
 pub struct IdGenerator {
     core: u64,
@@ -524,7 +519,7 @@ impl IdGenerator {
         Self { core: u64::from(core.0) % (1 << Self::CORE_BITS), last_ms: 0, sequence: 0 }
     }
 
-    /// The next id, unique within a process. Beyond 4,096 per ms, it uses future timestamps.
+    /// Returns an id unique in this process. Beyond 4,096 ids per ms, future timestamps are used.
     pub fn next(&mut self, now: Now) -> u64 {
         let now_ms = now.unix_ms.saturating_sub(Self::EPOCH_MS);
         if now_ms > self.last_ms {

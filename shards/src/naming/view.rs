@@ -21,8 +21,7 @@ pub use diff::ViewDiff;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
-    /// Comma-separated cluster names; `None` and blank select all. The response echoes the value,
-    /// and omits it for `None`.
+    /// Comma-separated cluster names; `None` or blank selects all. A response echoes it if set.
     pub clusters: Option<Box<str>>,
     pub healthy_only: bool,
 }
@@ -46,21 +45,21 @@ impl Filter {
 /// A service's explicit settings, set through the console or the API; a registration creates none.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct ServiceMetadata {
-    /// At or below this healthy fraction, all instances are reported healthy. Negative means 0.
+    /// If at most this fraction is healthy, all instances are reported healthy. Negative means 0.
     pub protect_threshold: f32,
 }
 
 /// A snapshot of all instances of a service at one revision, encoded as JSON.
 #[derive(Debug, PartialEq)]
 pub struct View {
-    /// Strictly increasing per service; also its `lastRefTime` (Go clients ignore an equal one).
+    /// Strictly increasing per service. Sent as `lastRefTime`; Go clients ignore a repeated value.
     pub revision: u64,
     cache_ms: u64,
     service: ServiceKey,
     metadata: Option<ServiceMetadata>,
-    /// The unfiltered list's JSON, ignoring the protect threshold, then the disabled instances.
+    /// The JSON list of enabled instances (without protect threshold), then the disabled ones.
     text: Bytes,
-    /// The body for [`Filter::all`].
+    /// The prebuilt instance list JSON for [`Filter::all`].
     body: Bytes,
     hosts: Box<[HostSpan]>,
     clusters: Box<[Box<str>]>,
@@ -70,7 +69,7 @@ pub struct View {
 struct HostSpan {
     start: u32,
     bytes: u32,
-    /// Position of the value of `healthy`, relative to `start`.
+    /// Byte offset of the JSON value of `healthy`, relative to `start`.
     healthy_at: u32,
     /// Index into `View::clusters`, combined with `HEALTHY_BIT` and `ENABLED_BIT`.
     cluster: u32,
@@ -80,7 +79,7 @@ const HEALTHY_BIT: u32 = 1 << 31;
 const ENABLED_BIT: u32 = 1 << 30;
 
 const _: () = assert!(size_of::<HostSpan>() == 16);
-// Positions fit 32 bits: the last instance starts below the limit, and is smaller than a message.
+// Offsets fit in 32 bits: the last instance starts below the limit, and came in one gRPC message.
 const _: () = assert!(VIEW_BYTES_MAX < u32::MAX as usize / 2);
 
 impl HostSpan {
@@ -97,19 +96,17 @@ impl HostSpan {
     }
 }
 
-/// The inputs for building a view, other than its instances.
 #[derive(Debug, Clone)]
 pub struct ViewParams<'a> {
     pub service: &'a ServiceKey,
     pub revision: u64,
-    /// The `cacheMillis` field of the response.
     pub cache_ms: u64,
     pub metadata: Option<ServiceMetadata>,
-    /// For hash tables whose keys are chosen by clients.
+    /// The randomly seeded hasher for hash tables whose keys are chosen by clients.
     pub hasher: &'a RandomState,
 }
 
-/// Up to this many instances or clusters, equal ones are found by comparing all pairs.
+/// Up to this many instances or clusters, duplicates are found by comparing all pairs.
 const LINEAR_SEARCH_MAX: usize = 8;
 
 impl View {
@@ -143,7 +140,7 @@ impl View {
         view
     }
 
-    /// An empty view at the same revision, for readers who may not see the service.
+    /// Returns an empty view at the same revision, for users who may not read the service.
     pub fn without_instances(&self) -> Self {
         let Self { revision, cache_ms, ref service, .. } = *self;
         // The seed is irrelevant, because an empty view hashes nothing.
@@ -155,7 +152,7 @@ impl View {
         &self.service
     }
 
-    /// Number of instances published, enabled or not.
+    /// The number of published instances, including disabled ones.
     pub fn len(&self) -> usize {
         self.hosts.len()
     }
@@ -164,7 +161,7 @@ impl View {
         self.hosts.is_empty()
     }
 
-    /// Approximate size of the largest body that a filter can select.
+    /// Approximate size of the largest instance list JSON that any filter can produce.
     pub fn json_len(&self) -> usize {
         self.text.len()
     }
@@ -174,7 +171,7 @@ impl View {
         self.prebuilt_body(filter).unwrap_or_else(|| self.build_body(filter, true))
     }
 
-    /// The prebuilt body of [`Filter::all`], if this filter would produce the same one.
+    /// Returns the JSON prebuilt for [`Filter::all`], if `filter` would produce the same JSON.
     fn prebuilt_body(&self, filter: &Filter) -> Option<Bytes> {
         let is_unfiltered = filter.clusters.as_deref() == Some("");
         let unhealthy = |span: &HostSpan| span.enabled() && !span.healthy();
@@ -222,7 +219,7 @@ impl View {
         let Some(metadata) = self.metadata else { return false };
         let healthy = selected.iter().filter(|span| span.healthy()).count();
         debug_assert!(!healthy_only || healthy == selected.len());
-        // An empty selection gives NaN, which compares as false.
+        // Without selected instances the ratio is NaN, so the comparison is false.
         healthy as f32 / selected.len() as f32 <= metadata.protect_threshold.max(0.0)
     }
 
@@ -243,14 +240,14 @@ struct ViewWriter<'a> {
     text: Vec<u8>,
     spans: Vec<HostSpan>,
     clusters: Vec<Box<str>>,
-    /// The clusters after the first [`LINEAR_SEARCH_MAX`], by name.
+    /// Maps cluster names to their indices, for all clusters after the first [`LINEAR_SEARCH_MAX`].
     index: HashMap<&'a str, u32, RandomState>,
 }
 
 impl<'a> ViewWriter<'a> {
     fn new(frame: &ViewParams<'a>, hosts: &[&Host]) -> Self {
         let grouped = GroupedName::new(frame.service);
-        // n instances need n - 1 commas.
+        // Reserve one comma per instance, although the last instance needs none.
         let bytes = hosts.iter().map(|host| host.json_len_hint(&grouped) + 1).sum::<usize>();
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
             + head_and_tail_bytes(frame.service, Some(""), frame.cache_ms, frame.revision);
@@ -335,8 +332,8 @@ fn write_tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
     out.extend_from_slice(b",\"valid\":true}");
 }
 
-/// Bytes of the JSON before and after the instances. Exact, unless a name needs escaping or the
-/// protect threshold is reached.
+/// Returns the length of a list's JSON without its instances. Exact, unless a name needs escaping
+/// or the protect threshold is reached.
 fn head_and_tail_bytes(
     service: &ServiceKey,
     clusters: Option<&str>,
@@ -358,7 +355,7 @@ fn head_and_tail_bytes(
         + digits(revision)
 }
 
-/// The hosts without duplicates; the first of equal ones is kept.
+/// Removes duplicate hosts, keeping the first occurrence of each.
 fn distinct_hosts<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Host> {
     if hosts.len() <= LINEAR_SEARCH_MAX {
         let repeated = (1..hosts.len()).any(|at| hosts[..at].contains(&hosts[at]));
@@ -370,8 +367,8 @@ fn distinct_hosts<'h>(hosts: Vec<&'h Host>, hasher: &RandomState) -> Vec<&'h Hos
     hosts.into_iter().filter(|host| seen.insert(*host)).collect()
 }
 
-/// A cache of one service's filtered bodies. Holds at most [`FILTERED_BODIES_MAX`] bodies of the
-/// latest revision; further ones are built at each use.
+/// Caches a service's instance list JSON per filter, for the latest revision only. Beyond
+/// [`FILTERED_BODIES_MAX`] filters, the JSON is rebuilt for each use.
 #[derive(Debug, Default)]
 pub struct BodyCache {
     revision: u64,
@@ -379,7 +376,6 @@ pub struct BodyCache {
 }
 
 impl BodyCache {
-    /// Returns `view.body(filter)`, cached per revision and filter.
     pub fn get(&mut self, view: &View, filter: &Filter) -> Bytes {
         if let Some(body) = view.prebuilt_body(filter) {
             return body;

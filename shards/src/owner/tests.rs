@@ -77,7 +77,6 @@ fn view_ips(view: &View) -> Vec<String> {
     ips(&json).into_iter().map(str::to_owned).collect()
 }
 
-/// Queries a service. Returns its IPs and `lastRefTime`.
 fn query(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<String>, u64) {
     let core_request = CoreRequest::Query {
         waiter: waiter(1, 9),
@@ -103,7 +102,6 @@ fn subscribed_view(core_reply: CoreReply) -> Arc<View> {
 /// A change notification: (receiving core, service, view).
 type Change = (u16, String, Arc<View>);
 
-/// Returns all messages that are due: service changes and directory updates.
 fn drain(
     state: &mut OwnerState,
     now: Now,
@@ -139,7 +137,7 @@ fn revisions_increase_after_restart_with_earlier_clock() {
     let mut before = state();
     before.handle(later, Core(1), publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.1")));
     for _ in 0..5 {
-        // More than one change in a millisecond.
+        // Change the service several times within one millisecond.
         before.handle(
             later,
             Core(1),
@@ -357,7 +355,7 @@ fn large_list_is_not_rebuilt_for_every_change() {
     assert_eq!(changes.len(), 2);
     assert!(view_ips(&changes[0].2).contains(&"new-3".to_owned()), "the latest state");
     assert!(!state.has_pending_output());
-    // A list that was built for a query is pushed without waiting.
+    // If a query has already rebuilt the instance list, the list is pushed without delay.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
     assert!(query(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
     assert_eq!(drain(&mut state, at(4), &mut full_credit()).0.len(), 2);
@@ -392,14 +390,14 @@ fn directory_is_notified_of_first_and_last_publisher() {
     assert_eq!(drain(&mut state, at(2), &mut full_credit()).1, []);
     state.handle(at(3), Core(1), withdraw_request(waiter(1, 3), &key));
     assert_eq!(drain(&mut state, at(3), &mut full_credit()).1, [named(true, false)]);
-    // Removed and added again before the directory core was notified: only the final state is sent.
+    // If a service empties and refills between drains, the directory gets only the final state.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
     state.handle(at(4), Core(1), withdraw_request(waiter(1, 3), &key));
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
     assert_eq!(drain(&mut state, at(4), &mut full_credit()).1, [named(true, true)]);
 }
 
-/// The cleaner scans at 30 s, then every 60 s, for services empty for 60 s (`naming.md` 12).
+/// The cleaner runs at 30 s, then every 60 s, and removes services empty for 60 s (`naming.md` 12).
 #[test]
 fn cleaner_removes_services_empty_for_a_minute() {
     let mut state = state();
@@ -438,7 +436,7 @@ fn cleaner_removes_services_empty_for_a_minute() {
         state.counts(),
         ServiceCounts { services: 2, publications: 1, instances: 1, ..ServiceCounts::default() }
     );
-    // A subscribed home core is notified when the service returns, with a higher revision.
+    // When the removed service is recreated, its subscribers' core gets a higher revision.
     let before = query(&mut state, at(93_000), &watched).1;
     state.handle(
         at(93_000),
@@ -457,7 +455,7 @@ fn recreated_service_keeps_increasing_revisions() {
     let mut last = 0;
     for round in 0..4u64 {
         let now = at(round * 200_000);
-        // Far more changes than milliseconds: the revision runs ahead of the clock.
+        // Make more changes than milliseconds pass, so the revision runs ahead of the clock.
         for ip in 0..50 {
             let ip = ip.to_string();
             state.handle(now, Core(1), publish(waiter(1, 2), &key, single_instance(&key, &ip)));

@@ -1,13 +1,13 @@
-//! The simulation of a single node, over many seeds. See `src/sim.rs`.
+//! Simulates a single node with many seeds. See `src/sim.rs`.
 
 use crate::env_number;
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::{self, Summary};
 
-/// Seeds of one test run; `NACRE_SIM_SEEDS` overrides the number.
+/// The number of seeds simulated per test run, unless `NACRE_SIM_SEEDS` is set.
 const SEEDS: u64 = 1_000;
 
-/// An injected bug must be detected within this many seeds.
+/// The simulation must detect an injected bug within this many seeds.
 const BUG_SEEDS: u64 = 1_000;
 
 /// Runs every fourth seed, so that four tests can share the work in parallel.

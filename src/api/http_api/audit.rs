@@ -1,4 +1,4 @@
-//! Audit records of HTTP requests that write.
+//! Creates the audit records of HTTP write requests.
 
 use super::input::Input;
 use super::operation::Effect;

@@ -90,7 +90,7 @@ fn node_state(api: &Api) -> &'static str {
     }
 }
 
-/// The addresses of all members. A standalone node reports the one that the client connected to.
+/// Returns all members' addresses. A standalone node reports the address that the client used.
 pub(super) fn addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
     members(api, input).into_iter().map(|node| node.address).collect()
 }
@@ -132,7 +132,7 @@ fn host_and_port(address: &str) -> (String, u16) {
     (host.to_owned(), port.parse().unwrap_or(0))
 }
 
-/// The address by which Nacos' APIs name a member of the Raft group.
+/// Returns the address under which Nacos' APIs list a member of the Raft group.
 pub(super) fn raft_address(address: &str) -> String {
     let (host, port) = host_and_port(address);
     format!("{host}:{}", port.saturating_sub(RAFT_PORT_OFFSET))
@@ -218,7 +218,7 @@ fn get_leader(api: &Api, input: &Input<'_>) -> Reply {
     reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
 }
 
-/// Validates a member update but ignores it: Nacos cannot add members this way either.
+/// Validates and ignores a member list update, because this API adds no members in Nacos either.
 fn update_members(input: &Input<'_>) -> Outcome {
     let nodes: Vec<Value> = serde_json::from_slice(input.body).map_err(|_| {
         CallError::new(ErrorKind::Invalid, Code::ParameterMissing, "the body is not a member list")

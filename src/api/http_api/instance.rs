@@ -63,7 +63,7 @@ pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::ok_reply(input.version))
 }
 
-/// Replaces weight, enabled and metadata; absent fields are set to their defaults.
+/// Replaces an instance's weight, `enabled` and metadata; omitted fields get their defaults.
 pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
     let Instance { weight, enabled, metadata, .. } = instance_from_params(api, input)?;
@@ -80,7 +80,7 @@ pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
     };
     let edit = Edit { weight: input.float("weight")?, enabled, metadata: input.metadata()? };
     api.call_write(Call::Edit { name, address, edit, mode: EditMode::Patch }).await?;
-    // This route has no envelope in v2 either.
+    // Even in v2, this route responds without the `{code, message, data}` envelope.
     Ok(response::ok_reply(Version::V1))
 }
 
@@ -147,8 +147,7 @@ pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::versioned_json(input.version, hosts))
 }
 
-/// v3 admin API: like [`list_hosts`], plus disabled instances. Responds with 404 to an unknown
-/// service or cluster.
+/// Like [`list_hosts`], but for v3 admins. Responds with 404 to an unknown service or cluster.
 pub(super) async fn list_all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.service_name()?;
     let clusters = cluster_or_default(&input.string("clusterName")).to_owned();
@@ -202,8 +201,7 @@ pub(super) async fn handle_heartbeat(api: &Api, input: &Input<'_>) -> Outcome {
         }
     };
     let reply = api.call_shard(Call::Heartbeat { name, address, instance }).await?;
-    // If this node is isolated, the quorum never sees the heartbeat. An error makes the SDK fail
-    // over.
+    // An isolated node cannot share the heartbeat, so return an error to make the SDK fail over.
     if matches!(reply, CallResult::Heartbeat { .. }) {
         require_quorum_for_sdk(api, input)?;
     }
@@ -215,7 +213,6 @@ pub(super) fn require_quorum_for_sdk(api: &Api, input: &Input<'_>) -> Result<(),
     if input.is_from_sdk() { require_quorum(api) } else { Ok(()) }
 }
 
-/// Fails while this node is isolated from the quorum.
 pub(super) fn require_quorum(api: &Api) -> Result<(), CallError> {
     match api.info.members.health().is_some_and(|health| health.hides_heartbeats) {
         true => Err(CallError::busy("this node has no quorum; use another node")),
@@ -228,7 +225,7 @@ fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, CallError> {
     Ok(flag.unwrap_or_else(|| api.tables.switches().load().default_instance_ephemeral))
 }
 
-/// Builds the heartbeat response, which has no envelope in any version.
+/// Builds the heartbeat response, which has no `{code, message, data}` envelope in any API version.
 fn heartbeat_response(api: &Api, result: &CallResult) -> Reply {
     let switches = api.tables.switches().load();
     let (interval_ms, code) = match result {
@@ -282,7 +279,7 @@ pub(super) async fn edit_metadata(api: &Api, input: &Input<'_>, mode: EditMode) 
     Ok(response::versioned_json(input.version, out.into()))
 }
 
-/// The addresses in the `instances` parameter; empty for all instances.
+/// Parses the addresses in the `instances` parameter. An empty result means all instances.
 pub(super) fn parse_instances(input: &Input<'_>) -> Result<Vec<InstanceAddr>, CallError> {
     let Some(text) = input.get("instances") else { return Ok(Vec::new()) };
     let invalid = |reason: &dyn std::fmt::Display| {
@@ -300,8 +297,7 @@ pub(super) fn parse_instances(input: &Input<'_>) -> Result<Vec<InstanceAddr>, Ca
     instances.unwrap_or_default().into_iter().map(to_address).collect()
 }
 
-/// Sets the health of persistent instances that have no health checks (`naming.md` 10). v1 also
-/// accepts `valid`.
+/// Sets an unchecked persistent instance's health (`naming.md` 10). v1 also accepts `valid`.
 pub(super) async fn set_health(api: &Api, input: &Input<'_>) -> Outcome {
     let healthy = match input.flag("healthy")? {
         None => input.flag("valid")?,
@@ -315,7 +311,7 @@ pub(super) async fn set_health(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::ok_reply(input.version))
 }
 
-/// v3's partial update. Absent metadata is kept; absent weight and enabled revert to defaults.
+/// Updates an instance (v3). Omitted metadata is kept; omitted weight and `enabled` are reset.
 pub(super) async fn partial_update(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
     let Instance { weight, enabled, .. } = instance_from_params(api, input)?;

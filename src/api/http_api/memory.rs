@@ -16,7 +16,7 @@ use nacre_proto::request::{ELEMENTS_MAX, max_element_allocation};
 use nacre_runtime::heap::{self, RequestMemoryError, Reservation};
 use nacre_shards::message::result::ErrorKind;
 
-/// Parameters with config content, which are not parsed on a core.
+/// The parameters that hold config content, which is never parsed on an event-loop thread.
 const CONTENT_PARAMS: [&str; 3] = ["content", "before", "base"];
 
 pub(super) fn memory_error(error: RequestMemoryError) -> CallError {

@@ -41,7 +41,7 @@ pub(super) fn metrics_reply(info: &NodeInfo, input: &Input<'_>) -> Reply {
     reply::with_type(StatusCode::OK, format.content_type(), text)
 }
 
-/// The value of `nacos.core.auth.system.type`.
+/// Returns the authentication provider's name, as reported in `nacos.core.auth.system.type`.
 pub(super) fn auth_provider(policy: &AuthPolicy) -> &'static str {
     match &policy.oidc {
         Some(_) => "oidc",
@@ -89,7 +89,7 @@ pub(super) fn naming_health_reply(info: &NodeInfo) -> Reply {
     reply::json(StatusCode::OK, serde_json::json!({ "msg": text }).to_string())
 }
 
-/// Reports the naming status, and the metrics too if `onlyStatus` is false.
+/// Reports the naming module's status, and also its metrics if `onlyStatus` is false.
 pub(super) async fn get_naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let info = &api.info;
     let status = match info.readiness.state() {

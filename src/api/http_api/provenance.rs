@@ -1,5 +1,5 @@
-//! `GET /v3/admin/ns/instance/provenance`: the overrides and revisions that instance lists omit,
-//! for `nacre bridge`. Nacos has no such route.
+//! `GET /v3/admin/ns/instance/provenance` gives `nacre bridge` the operator overrides and revisions
+//! that instance lists omit. Nacos has no such route.
 
 use super::input::Input;
 use super::{Api, Outcome, response};

@@ -57,7 +57,6 @@ pub(super) fn parse_key(key: Option<Key>) -> RpcResult<ConfigKey> {
 }
 
 impl Caller<'_> {
-    /// Authorizes a change and returns its author.
     async fn authorize_write(&self, key: &ConfigKey) -> RpcResult<WriteSource> {
         let user = self.authorize(Action::Write, &for_config(key)).await?;
         let client_ip = self.peer.to_string().into();
@@ -119,7 +118,7 @@ pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> 
     Ok(PublishConfigResponse { md5 }.encode_to_vec())
 }
 
-/// The MD5 of a prepared publish; empty for a removal.
+/// Returns the MD5 of the content that `request` publishes; empty for a removal.
 fn content_md5(request: &ConfigPublishRequest<'_>) -> String {
     request.content_md5.map(|md5| Md5(md5).to_hex()).unwrap_or_default()
 }
@@ -148,7 +147,7 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
         }
         _ => error.into(),
     };
-    // Counts the writes without allocating them.
+    // Decoding as `WriteCount` counts the batch's writes without allocating them.
     validate::batch::check_item_count(super::decode_flat::<WriteCount>(message)?.writes.len())
         .map_err(rejected)?;
     let BatchWriteConfigsRequest { writes, validate_only } = super::decode_flat(message)?;
@@ -241,7 +240,6 @@ pub async fn get(
     encode_with_content(&response, GET_CONTENT_FIELD_NUMBER, &lookup)
 }
 
-/// The MD5 of the config; empty if it is absent.
 fn md5_of(lookup: &ReadResult) -> String {
     lookup.variant().map(|variant| variant.md5.to_hex()).unwrap_or_default()
 }
@@ -258,8 +256,8 @@ fn watch_response(lookup: ReadResult) -> RpcResult<(EncodedMessage, String)> {
     Ok((encode_with_content(&response, WATCH_CONTENT_FIELD_NUMBER, &lookup)?, response.md5))
 }
 
-/// Whether the config differs from the client's copy, or changes within `hold_ms`. Like any long
-/// poll, this reports no difference while the copy may be newer than this node's content.
+/// Returns whether the config differs from the client's copy, or changes within `hold_ms`. Like any
+/// long poll, it reports no change while the client's copy may be newer than this node's.
 async fn poll_changed(
     caller: &Caller<'_>,
     key: &ConfigKey,
@@ -295,7 +293,7 @@ pub async fn watch(
     {
         return Err(CallError::busy(STALE_SERVER_ERROR).into());
     }
-    // A client without a copy gets a first response even if the config is absent.
+    // A client that has no copy of the config gets an initial response even if it does not exist.
     let mut is_due = client_md5.is_empty();
     // The client's copy may be newer than this node's: send nothing until a poll finds it stale.
     let mut may_send = is_due;

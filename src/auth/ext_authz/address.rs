@@ -6,14 +6,14 @@ use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::{fmt, io};
 
-/// A Unix socket or a TCP endpoint. TLS is required except on loopback.
+/// The policy service's address: a Unix socket or TCP endpoint. TLS is required except on loopback.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PolicyAddress {
     Unix(PathBuf),
     Tcp {
         host: String,
         port: u16,
-        /// The trust roots; `None` without TLS.
+        /// The CA certificates that verify the host; `None` if the connection does not use TLS.
         trust: Option<TrustRoots>,
     },
 }
@@ -86,7 +86,7 @@ pub(super) fn connect_unix(path: &PathBuf) -> io::Result<Pollable<UnixStream>> {
     Pollable::new(UnixStream::from(socket))
 }
 
-/// Connects to any address of a host. The name is resolved each time.
+/// Connects to any address of `host`. The name is resolved again on each call.
 pub(super) async fn connect_tcp(host: &str, port: u16) -> io::Result<Pollable<TcpStream>> {
     let name = (host.to_owned(), port);
     let addresses = match host.parse::<IpAddr>() {

@@ -18,29 +18,26 @@ use nacre_shards::naming::host::mirror::{
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
-/// The metadata key of a mirror. Its value is the side on which the mirror was made.
+/// The metadata key that marks a mirror. Its value names the mirror's server: `old` or `new`.
 pub const MARK: &str = nacre_shards::naming::host::mirror::MIRROR_KEY;
 
 /// The metadata key that marks a probe instance; see [`super::overrides`].
 pub const PROBE_MARK: &str = "nacre.bridge.probe";
 
-/// A probe's distinctive weight. If Nacos lists another weight, the address has an override.
+/// An unusual weight for probe instances. If Nacos lists another one, the address has an override.
 pub const PROBE_WEIGHT: f64 = 1.0007;
 
-/// Metadata that keeps a mirror alive without heartbeats for long enough to restart the bridge.
-/// Nacos checks every 5 s, so the mirror is gone within 30 s. The unusual interval identifies a
-/// mirror in the response to a heartbeat.
+/// Heartbeat timeouts that keep a mirror alive long enough for a bridge restart. Nacos checks every
+/// 5 s, so an abandoned mirror is gone within 30 s. The unusual interval identifies a mirror in a
+/// heartbeat response.
 const TTL_METADATA: [(&str, &str); 3] =
     [(TIMEOUT_KEY, "24000"), (DELETE_TIMEOUT_KEY, "24000"), (INTERVAL_KEY, "5003")];
 
-/// If a mirror is still healthy this long after the bridge's last heartbeat, a client is renewing
-/// it.
+/// A mirror still healthy this long after the bridge's last heartbeat is being renewed by a client.
 pub const EXPIRED_MS: u64 = 32_000;
 
-/// The cluster of a [`tombstone_instance`].
 const TOMBSTONE_CLUSTER: &str = "nacre-bridge-removed";
 
-/// The metadata keys that the bridge adds to a mirror.
 pub const BRIDGE_KEYS: [&str; 8] = [
     MARK,
     PROBE_MARK,
@@ -54,10 +51,10 @@ pub const BRIDGE_KEYS: [&str; 8] = [
 
 const HEARTBEAT_INTERVAL_MS: u64 = 5_000;
 
-/// How long a server's list may lag behind a write.
+/// How long a server's instance list may lag behind a write.
 const LIST_LAG_MS: u64 = 1_500;
 
-/// How long a removed mirror is remembered: servers keep its override for a minute.
+/// How long the bridge remembers a removed mirror. Servers keep its override for a minute.
 const REMOVED_TTL_MS: u64 = 120_000;
 
 /// How much metadata the bridge adds to a mirror; it adds less if the server rejects the length.
@@ -65,7 +62,7 @@ const REMOVED_TTL_MS: u64 = 120_000;
 pub enum MirrorForm {
     Full,
     MarkOnly,
-    /// No metadata. A restarted bridge cannot recognise the mirror, which expires and is recreated.
+    /// Adds no metadata. A restarted bridge cannot recognise it, so it expires and is recreated.
     Unmarked,
 }
 
@@ -75,34 +72,34 @@ pub const FORMS: [MirrorForm; 3] = [MirrorForm::Full, MirrorForm::MarkOnly, Mirr
 enum Phase {
     Live,
     Removed,
-    /// A marked instance that the bridge did not register, after [`MirrorStep::RemoveBridgeKeys`].
+    /// An instance with [`MARK`] that the bridge did not register, and has tried to unmark.
     Unrecognized,
-    /// A client keeps the mirror alive, so it is treated as that client's registration.
+    /// A client's heartbeats keep the mirror alive, so it counts as that client's registration.
     Claimed,
 }
 
-/// The bridge's record of the mirror at one address.
+/// What the migration bridge tracks about the mirrored instance at one address.
 #[derive(Debug, Clone)]
 pub struct MirrorRecord {
     phase: Phase,
-    /// When the phase began, or the mirror was last registered.
+    /// When `phase` began, or when the mirror was last registered.
     since_ms: u64,
     heartbeat_ms: u64,
-    /// The mirror as registered.
+    /// The mirrored instance as the bridge registered it.
     mirror: Instance,
     form: MirrorForm,
-    /// A state in which the mirror may be listed without needing [`MirrorStep::RemoveBridgeKeys`]:
-    /// either the step was already sent for it, or it is the previous registration in a stale list.
+    /// Listed values of the mirror that need no [`MirrorStep::RemoveBridgeKeys`]: either that step
+    /// was already sent for them, or they are the previous registration, shown by a stale list.
     tolerated: Option<Instance>,
-    /// True for the first mirror at this address, until the server lists it as registered.
+    /// True from the first registration of a mirror at this address until the server lists it.
     is_first_unconfirmed: bool,
-    /// The mirror was registered as unhealthy, is listed as such, and has had no bridge heartbeat.
+    /// The mirror was registered as unhealthy, is listed as unhealthy, and got no bridge heartbeat.
     is_confirmed_unhealthy: bool,
 }
 
 pub type MirrorRecords = HashMap<InstanceKey, MirrorRecord>;
 
-/// What is currently registered at a mirror's address, and may be replaced by the mirror.
+/// What is registered at an address where the bridge is about to register a mirrored instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occupant {
     Vacant,
@@ -113,25 +110,22 @@ pub enum Occupant {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum MirrorStep {
-    /// Registers a mirror of `original`, with or without its operator's override. The override
-    /// still applies when the client itself moves to that server.
+    /// Registers a copy of `original`, optionally with the operator's override of its values. The
+    /// override still applies when the client itself moves to the target server.
     Register {
         original: Instance,
         with_override: bool,
         occupant: Occupant,
     },
-    /// Sends a heartbeat for the mirror of this instance.
     Heartbeat(Instance),
     Remove(Instance),
-    /// Removes a mirror that is listed beside a gRPC client at its address, and keeps their
-    /// override.
+    /// Removes a mirror whose address a gRPC client has also registered; the override is kept.
     RemoveDuplicate(Instance),
-    /// Removes [`BRIDGE_KEYS`] from the override of this instance. A console saves all metadata of
-    /// an edited mirror there, and the client that registers next would look like a mirror.
+    /// Removes [`BRIDGE_KEYS`] from this instance's override. Editing a mirror in a console saves
+    /// all its metadata as an override, so the next client at the address would look like a mirror.
     RemoveBridgeKeys(Instance),
-    /// Transfers to the original an override that already existed at the mirror's address. On
-    /// Nacos, this is the only way to tell that an operator set these values, not the departed
-    /// client.
+    /// Copies to the original an override that already existed at the mirror's address. On Nacos,
+    /// only the mirror reveals that an operator set these values, rather than the departed client.
     InheritOverride(Instance),
 }
 
@@ -151,7 +145,7 @@ pub fn is_mirror(instance: &Instance) -> bool {
     instance.ephemeral && instance.metadata.contains_key(MARK)
 }
 
-/// Builds the mirror of `instance` for the server named `side`.
+/// Builds the mirror (marked copy) of `instance` to register on the server named `side`.
 pub fn to_mirror(instance: &Instance, side: &str, form: MirrorForm) -> Instance {
     let mut mirror = instance.clone();
     mirror.metadata.retain(|key, _| !key.starts_with("preserved.heart."));
@@ -170,9 +164,9 @@ pub fn to_original(mirror: &Instance) -> Instance {
     Instance { metadata: mirror.metadata.iter().filter_map(restore).collect(), ..mirror.clone() }
 }
 
-/// Returns the values with which to mirror `original`. They are altered while the mirror probes for
-/// an override on Nacos ([`MirrorStep::InheritOverride`]): during a hold, and until the first
-/// mirror is listed, because a client that has adopted its mirror may have an override's values.
+/// Returns `original` with the values to mirror. To detect an override on Nacos
+/// ([`MirrorStep::InheritOverride`]), they are altered during a hold and until the first mirror is
+/// listed, because a client that has taken over its mirror may show an override's values.
 pub fn with_probe_values<'a>(
     original: &'a Instance,
     records: &MirrorRecords,
@@ -187,7 +181,7 @@ pub fn with_probe_values<'a>(
     if !is_ambiguous || records.get(&original.key()).is_some_and(is_listed) {
         return Cow::Borrowed(original);
     }
-    // Two decimals survive any parser, and Nacos accepts weights from 0.01 to 10,000.
+    // Alter the weight by 0.01, which survives any parser, within Nacos' range of 0.01 to 10,000.
     let step = if original.weight > 100.0 { -1.0 } else { 1.0 };
     let weight = ((original.weight * 100.0).round() + step) / 100.0;
     Cow::Owned(Instance {
@@ -197,8 +191,8 @@ pub fn with_probe_values<'a>(
     })
 }
 
-/// Builds a disabled, unhealthy instance that replaces `duplicate` on Nacos. HTTP registrations are
-/// keyed by IP and port, but overrides also by cluster, so removing it deletes no override.
+/// Builds a disabled, unhealthy instance in another cluster to overwrite `duplicate`, which works
+/// as Nacos keys HTTP registrations by IP and port. Removing it keeps the per-cluster override.
 pub fn tombstone_instance(duplicate: &Instance, side: &str) -> Instance {
     let instance = Instance {
         ip: duplicate.ip.clone(),
@@ -215,7 +209,6 @@ fn has_same_weight_and_enabled(one: &Instance, other: &Instance) -> bool {
 }
 
 impl MirrorRecord {
-    /// Creates the record for a mirror that an earlier bridge run registered.
     pub fn adopted(mirror: &Instance, original: Option<&Instance>) -> Self {
         let form = if mirror.metadata.contains_key(TIMEOUT_KEY) {
             MirrorForm::Full
@@ -240,7 +233,7 @@ impl MirrorRecord {
         }
     }
 
-    /// Creates the record for a mirror that an earlier bridge run found claimed by a client.
+    /// Creates the record for a mirror that a client had taken over during an earlier bridge run.
     pub fn claimed(mirror: &Instance) -> Self {
         Self { phase: Phase::Claimed, ..Self::adopted(mirror, None) }
     }
@@ -253,13 +246,13 @@ impl MirrorRecord {
         self.form
     }
 
-    /// The mirror as registered, if it should still exist.
+    /// Returns the mirrored instance as the bridge registered it, if it should still exist.
     pub fn live_mirror(&self) -> Option<&Instance> {
         (self.phase == Phase::Live).then_some(&self.mirror)
     }
 
-    /// Whether only a client's heartbeats can explain that the mirror is listed as healthy. A
-    /// server expires nothing while it hangs, so the time before `up_since_ms` does not count.
+    /// Whether the mirror would have expired by now unless a client sent heartbeats for it. A hung
+    /// server expires nothing, so the time before `up_since_ms` does not count.
     fn should_have_expired(&self, up_since_ms: u64, now_ms: u64) -> bool {
         self.is_confirmed_unhealthy
             || self.is_claimed()
@@ -271,7 +264,6 @@ impl MirrorRecord {
     }
 }
 
-/// Whether `interval_ms` is the heartbeat interval of `mirror`. True if the mirror sets none.
 pub fn matches_interval(mirror: &Instance, interval_ms: u64) -> bool {
     mirror.metadata.get(INTERVAL_KEY).is_none_or(|it| it.parse() == Ok(interval_ms))
 }
@@ -280,7 +272,7 @@ fn mirrors_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
     list.iter().filter(|it| is_mirror(it)).map(|it| (it.key(), it)).collect()
 }
 
-/// The mirrors whose weight, `enabled` flag or metadata an override on their server has changed.
+/// Returns the listed mirrors whose weight, `enabled` flag or metadata an override has changed.
 pub fn edited_mirrors<'a>(
     list: &'a [Instance],
     records: &MirrorRecords,
@@ -295,8 +287,8 @@ pub fn edited_mirrors<'a>(
     list.iter().filter(|it| is_mirror(it)).filter(is_edited).collect()
 }
 
-/// Updates the records from a server's list, and unmarks the listed mirrors that clients have
-/// claimed. The record of a mirror that is gone is dropped once its override has expired.
+/// Updates `records` from a server's instance list, and unmarks the mirrors in `list` that clients
+/// have taken over. A vanished mirror's record is dropped once its override has expired.
 pub fn update_records(
     list: &mut [Instance],
     records: &mut MirrorRecords,
@@ -325,7 +317,7 @@ pub fn update_records(
     records.retain(|_, it| it.phase != Phase::Removed || now_ms < it.since_ms + REMOVED_TTL_MS);
 }
 
-/// Adds the mark to the listed mirrors whose metadata was too long to include it.
+/// Adds [`MARK`] to the mirrors in `list` that were registered without it for lack of space.
 pub fn mark_recorded_mirrors(
     list: &mut [Instance],
     records: &MirrorRecords,
@@ -340,7 +332,7 @@ pub fn mark_recorded_mirrors(
     }
 }
 
-/// Plans the steps that leave the server with a mirror of each original and no other mirrors.
+/// Plans the steps after which the server has exactly one mirror per instance in `originals`.
 pub fn plan_steps<'a>(
     originals: impl Iterator<Item = &'a Instance>,
     listed: &[Instance],
@@ -353,7 +345,7 @@ pub fn plan_steps<'a>(
     let live: HashSet<_> =
         clients.filter(|it| it.healthy || !it.ephemeral).map(Instance::key).collect();
     let mut mirrors = mirrors_by_address(listed);
-    // A server keeps one mirror per IP and port, whatever the cluster, so it must be replaced.
+    // A server keeps one mirror per IP and port, so a mirror in another cluster gets replaced.
     let mirror_addresses: HashSet<_> =
         mirrors.values().map(|it| (it.ip.as_str(), it.port)).collect();
     let mut steps = Vec::new();
@@ -392,8 +384,8 @@ pub fn plan_steps<'a>(
     steps
 }
 
-/// Plans the step that keeps the mirror of one original up to date. An operator's edit of the
-/// mirror is kept until an operator edits the original.
+/// Plans the step that keeps the mirror of instance `original` up to date. An operator's edit of
+/// the mirror is kept until an operator edits the original.
 fn plan_refresh(
     original: &Instance,
     found: Option<&Instance>,
@@ -440,7 +432,7 @@ fn plan_refresh(
         (true, is_healthy) if !is_healthy || idle_ms >= HEARTBEAT_INTERVAL_MS => {
             Some(MirrorStep::Heartbeat(original.clone()))
         }
-        // An unhealthy mirror is not renewed. If its original outlasts it, it is created again.
+        // An unhealthy mirror gets no heartbeats; if its original is still listed, recreate it.
         (false, true) if record.mirror.healthy || record.is_past_list_lag(now_ms) => {
             register(false)
         }
@@ -448,7 +440,7 @@ fn plan_refresh(
     }
 }
 
-/// Records a successful step. `form` is the mirror's form, if the step registered one.
+/// Updates `records` after `step` has succeeded. `form` is set if the step registered a mirror.
 pub fn record_step(
     records: &mut MirrorRecords,
     step: MirrorStep,

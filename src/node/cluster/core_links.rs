@@ -45,21 +45,20 @@ pub enum LinkError {
     InboxFull,
 }
 
-/// This node's end of a core link, with the ID of the link or connection.
+/// This node's end of a link between cores of two nodes, with the ID of the link or connection.
 #[derive(Debug, Clone, Copy)]
 pub enum Role {
     Sender { link: u32 },
     Receiver { connection: u64 },
 }
 
-/// Connections waiting to be picked up by one core.
 #[derive(Debug)]
 struct Inbox {
     connections: ArrayQueue<(DetachedStream, Role)>,
     waker: ArcSwapOption<Waker>,
 }
 
-/// The core link state that all cores share. Cheap to clone.
+/// The state of the inter-node replication links that all cores share. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct CoreLinks {
     inboxes: Arc<[Inbox]>,
@@ -84,7 +83,7 @@ impl CoreLinks {
     ) -> Result<(), LinkError> {
         let inbox = &self.inboxes[usize::from(core.0)];
         inbox.connections.push((stream, role)).map_err(|_| LinkError::InboxFull)?;
-        // Pairs with the fence in `serve`: either it sees the connection, or we see its waker.
+        // Pairs with the fence in `serve`: either `serve` sees the connection, or we see its waker.
         fence(Ordering::SeqCst);
         inbox.waker.load().iter().for_each(|waker| waker.wake_by_ref());
         Ok(())

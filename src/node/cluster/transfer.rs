@@ -6,17 +6,17 @@ use std::sync::{Arc, OnceLock};
 
 #[derive(Debug)]
 pub struct TransferRequest {
-    /// The member that should become the leader.
+    /// The address of the member that should become the leader.
     pub address: String,
     pub outcome: OnceLock<Result<(), AdminError>>,
 }
 
-/// Holds the request that the Raft core has not taken yet. Clones share it.
+/// Holds a leadership transfer request until the Raft core takes it. Clones share the slot.
 #[derive(Debug, Clone, Default)]
 pub struct TransferSlot(Arc<ArcSwapOption<TransferRequest>>);
 
 impl TransferSlot {
-    /// Submits a request. Returns `None` if another request is pending.
+    /// Submits a leadership transfer to `address`. Returns `None` if another one is pending.
     pub fn submit(&self, address: String) -> Option<Arc<TransferRequest>> {
         let request = Arc::new(TransferRequest { address, outcome: OnceLock::new() });
         let previous = self.0.compare_and_swap(&None::<Arc<_>>, Some(request.clone()));

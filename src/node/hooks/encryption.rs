@@ -1,7 +1,7 @@
 //! Encrypted configs (`wire/plugins.md` 3): dataIds `cipher-aes-…`.
 //!
-//! gRPC clients encrypt and decrypt themselves, so their content is stored as sent. For HTTP
-//! clients the server does it. A config stored as plaintext has no key and is left unchanged.
+//! gRPC clients do their own encryption, so their content is stored as sent. For HTTP clients the
+//! server encrypts and decrypts. A config stored as plaintext has no key and is left unchanged.
 
 mod aes;
 
@@ -26,10 +26,9 @@ pub fn uses_encryption(data_id: &str) -> bool {
     data_id.strip_prefix(PREFIX).is_some_and(|rest| rest.split('-').next() == Some(aes::NAME))
 }
 
-/// Encrypts a content that is published without a key. `None` if it is stored unchanged: the dataId
-/// does not select encryption, or the content is blank, which is rejected later.
-///
-/// Unchanged content reuses the ciphertext and key, so that a repeated publish is a no-op.
+/// Encrypts content that is published without a data key. Returns `None` if the dataId does not
+/// select encryption, or if the content is blank (which is rejected later). If the content equals
+/// `current`, its ciphertext and key are reused, so that a repeated publish is a no-op.
 pub fn encrypt(
     data_id: &str,
     content: &str,
@@ -51,13 +50,13 @@ pub fn encrypt(
     aes::encrypt(&key, content).map(|content| EncryptedContent { content, key })
 }
 
-/// Encrypts a content with a given data key. The algorithm is deterministic, so this restores the
-/// stored form of a content that a server has decrypted. `None` if the key is not an AES key.
+/// Encrypts `content` with the data key `key`; `None` if that is not an AES key. Encryption is
+/// deterministic, so this restores the stored ciphertext of content that a server has decrypted.
 pub fn encrypt_with_key(key: &str, content: &str) -> Option<String> {
     aes::encrypt(key, content)
 }
 
-/// Reserves memory to decode or decrypt a stored content of `bytes`, and to copy the result.
+/// Reserves memory to decode or decrypt `bytes` of stored content, and to copy the result.
 pub fn reserve_decoding_memory(bytes: usize) -> Result<Reservation, CallError> {
     heap::reserve_copies(bytes, 2).ok_or_else(|| CallError::busy(heap::RESPONSE_REJECTED))
 }
@@ -67,8 +66,8 @@ pub fn try_plaintext<'a>(data_id: &str, variant: &'a Variant) -> Result<Cow<'a, 
     reserve_decoding_memory(variant.escaped.len()).map(|_reservation| plaintext(data_id, variant))
 }
 
-/// Returns a variant's decrypted content, for readers without an encryption plugin. The caller must
-/// have accounted for its memory.
+/// Returns a config's decrypted content, for readers without an encryption plugin. The caller must
+/// have reserved memory for the result.
 pub fn plaintext<'a>(data_id: &str, variant: &'a Variant) -> Cow<'a, str> {
     decrypt(data_id, variant.details().encrypted_data_key, variant.content())
 }
@@ -81,7 +80,7 @@ pub fn decrypt<'a>(data_id: &str, key: &str, content: Cow<'a, str>) -> Cow<'a, s
     aes::decrypt(key, &content).map_or(content, Cow::Owned)
 }
 
-/// Whether stored content is ciphertext that only clients with its data key can decrypt.
+/// Whether `content` is ciphertext that clients can decrypt with its data key, but nacre cannot.
 pub fn is_client_encrypted(data_id: &str, key: &str, content: &str) -> bool {
     !key.trim().is_empty() && (!uses_encryption(data_id) || aes::decrypt(key, content).is_none())
 }
@@ -92,10 +91,8 @@ pub fn is_client_encrypted_variant(data_id: &str, variant: &Variant) -> bool {
     !key.is_empty() && is_client_encrypted(data_id, key, &variant.content())
 }
 
-/// Maps a client's MD5 of the plaintext to the MD5 of the stored ciphertext.
-///
-/// As in Nacos, the MD5 of an encrypted config is that of the ciphertext, but an HTTP client may
-/// send the MD5 of the plaintext. `None` if it must be compared as sent.
+/// Maps `client_md5` from the plaintext's MD5 to the ciphertext's; `None` if it needs no mapping.
+/// As in Nacos, an encrypted config has its ciphertext's MD5, but HTTP clients may send the other.
 pub fn stored_md5(entry: &Entry, client_md5: &str) -> Result<Option<String>, CallError> {
     let data_id = entry.key.name().data_id;
     let variants = || entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));

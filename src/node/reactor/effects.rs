@@ -90,7 +90,7 @@ impl CoreState {
         }
     }
 
-    /// Counts a response that exceeds [`RESPONSE_BYTES_MAX`], and returns the error message.
+    /// Increments the metric for responses over [`RESPONSE_BYTES_MAX`]; returns the error message.
     #[cold]
     pub(super) fn reject_oversized(&self, bytes: usize) -> String {
         self.metrics.inc(Counter::LimitResponseBytes);
@@ -133,7 +133,7 @@ impl CoreState {
         self.after_send(sends, conn, backlog, outcome);
     }
 
-    /// Closes the connection if a send exceeded its backlog limit, else updates its congestion.
+    /// Closes the connection if a send exceeded its backlog limit, else updates its congested flag.
     pub(super) fn after_send(
         &mut self,
         sends: &mut SendQueues,
@@ -183,7 +183,7 @@ impl CoreState {
         self.after_send(sends, conn, backlog, outcome);
     }
 
-    /// Notifies the shard when a client's congestion, which pauses its pushes, starts or ends.
+    /// Notifies the shard when a client becomes or stops being congested, which pauses its pushes.
     pub(super) fn update_congestion(&mut self, conn: ConnKey, backlog: Option<usize>) {
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         let pending = backlog.unwrap_or(0) + link.grpc.pending_bytes();
@@ -237,7 +237,6 @@ impl CoreState {
     }
 }
 
-/// Assembles the parts of a payload into one gRPC message, and passes it to the callback.
 fn with_message<T>(
     head: &mut Vec<u8>,
     json: &Json,
@@ -253,7 +252,7 @@ fn with_message<T>(
     }
 }
 
-/// The counter for a request rejected before it reached the shard, which counts the other ones.
+/// Returns the metric for a request rejected outside the shard, which counts its own rejections.
 fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     let is = |code: Code| error_code == code.number();
     match kind {
@@ -265,8 +264,8 @@ fn rejection_counter(kind: Kind, error_code: i32) -> Option<Counter> {
     }
 }
 
-/// Removes a pending call from those of the current read (`fresh`), or from those that waited for
-/// another core (`waiting`).
+/// Removes and returns the pending call of `stream`. `fresh` holds the calls from the current
+/// socket read, and `waiting` those that wait for another core.
 fn take_pending_call(
     fresh: &mut Vec<PendingUnaryCall>,
     waiting: &mut Vec<PendingUnaryCall>,

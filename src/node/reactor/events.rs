@@ -23,13 +23,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-/// A reader's cursor into the journals of all cores.
+/// Reads the change events in the journals of all cores, keeping a cursor for each.
 pub struct EventReader {
     shard_client: ShardClient,
     filter: EventFilter,
     /// One cursor per core, each with its pending request for the next events.
     cursors: Vec<Cursor>,
-    /// The core that is polled first; rotates for fairness.
+    /// The core to poll first; it rotates so that no core is starved.
     first: usize,
     is_lost: bool,
 }
@@ -39,7 +39,7 @@ struct Cursor {
     pending: Option<Pin<Box<dyn Future<Output = CallResult>>>>,
 }
 
-/// A batch of changes; empty after [`nacre_shards::limits::JOURNAL_HOLD_MS`] without any.
+/// A batch of change events; empty if none came within [`nacre_shards::limits::JOURNAL_HOLD_MS`].
 #[derive(Debug)]
 pub struct EventBatch {
     pub events: Vec<Arc<Event>>,
@@ -49,7 +49,7 @@ pub struct EventBatch {
 }
 
 impl EventReader {
-    /// Starts after a token from [`EventReader::read_resume_token`], or from now if it is empty.
+    /// Starts reading after a token from [`EventReader::resume_token`], or from now if it is empty.
     /// `shard_client` belongs to the caller's core; `cores` is the number of cores.
     ///
     /// # Errors
@@ -114,8 +114,8 @@ impl EventReader {
         Poll::Pending
     }
 
-    /// A token with which another reader on this node continues after the last batch. It is valid
-    /// until the node stops, or has had no reader for a minute.
+    /// Returns a token from which another reader on this node can continue after the last batch.
+    /// The token is valid until the node stops, or has had no reader for a minute.
     pub fn resume_token(&self) -> String {
         let text = |Cursor { position: Position { journal, number }, .. }: &Cursor| {
             format!("{journal:x}-{number:x}")

@@ -14,7 +14,7 @@ use tracing_subscriber::{EnvFilter, reload};
 /// errors, because it warns ten times a second about an unreachable member.
 const DEFAULT_FILTER: &str = "warn,openraft=error,nacre::start=info,nacre::kubernetes=info";
 
-/// Monitored clients are logged unless the filter disables them.
+/// Enables the logging of monitored clients' traffic, unless the user's filter disables it.
 const WATCHED_FILTER: &str = "nacre::watched=info";
 
 /// Silences the Kubernetes client, which logs every retry, and responses that may contain Secrets.
@@ -36,14 +36,12 @@ pub enum LogError {
     Name,
 }
 
-/// Installs the global log subscriber.
-///
-/// The filter is malformed, or a subscriber is already installed.
+/// Installs the global log subscriber. Fails if `filter` is malformed or one is already installed.
 pub fn init(filter: Option<&str>, json: bool) -> Result<(), LogError> {
     init_with_writer(filter, json, io::stderr)
 }
 
-/// As [`init`], but the text format reaches standard error through `writer`.
+/// Like [`init`], but text-format logs go to standard error through `writer`.
 pub fn init_with_writer<W: io::Write + 'static>(
     filter: Option<&str>,
     json: bool,
@@ -76,7 +74,7 @@ static FILTER: OnceLock<Box<FilterUpdate>> = OnceLock::new();
 fn store_reload_handle<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     let change = move |directive: Directive| {
         let changed = handle.modify(|filter| {
-            // A directive replaces the previous one of the same target, so their number is bounded.
+            // A directive replaces any earlier one for the same target, so the filter stays small.
             *filter = std::mem::take(filter).add_directive(directive);
         });
         changed.map_err(LogError::Reload)

@@ -26,7 +26,7 @@ struct InstanceState {
     origin: Origin,
     /// A client has registered the instance since the last stored baseline.
     is_unsynced: bool,
-    /// A client has re-registered an instance that was in a stored baseline.
+    /// A client has re-registered the instance since it was recorded in a stored baseline.
     is_claimed: bool,
 }
 
@@ -36,7 +36,7 @@ struct Server {
     snapshots: Vec<InstanceState>,
     is_exact: bool,
     is_watched: bool,
-    /// The last stored baseline has the instance, and it has not been absent since.
+    /// The instance is in the last stored baseline, and has existed ever since.
     is_in_baseline: bool,
 }
 
@@ -48,7 +48,7 @@ struct Simulation {
     registrations: Registrations,
     stamps: u64,
     has_faults: bool,
-    /// How often each result occurred: in sync, copy, delete, conflict, unwatched, registered.
+    /// Counts per outcome: in sync, copy, delete, conflict, unwatched, registered.
     results: [u64; 6],
 }
 
@@ -60,7 +60,7 @@ impl Simulation {
     fn new(seed: u64) -> Self {
         Self {
             random: StdRng::seed_from_u64(seed),
-            // The remote side is a Nacos in every second run.
+            // The remote server simulates Nacos for odd seeds.
             servers: [true, seed.is_multiple_of(2)]
                 .map(|is_exact| Server { is_exact, ..Server::default() }),
             cluster: 1,
@@ -72,7 +72,6 @@ impl Simulation {
         }
     }
 
-    /// Randomly injects a crash of the reconciler. Returns true if it crashed.
     fn maybe_crash(&mut self) -> bool {
         let crashes = self.has_faults && self.random.random_ratio(1, 12);
         self.servers.iter_mut().for_each(|server| server.is_watched &= !crashes);
@@ -99,7 +98,7 @@ impl Simulation {
         }
     }
 
-    /// Only `nacre restore` generates a cluster id; a disk snapshot keeps it.
+    /// Restores a server. `nacre restore` generates a new cluster id; a disk snapshot keeps it.
     fn restore(&mut self, at: usize) {
         let server = &mut self.servers[at];
         let chosen = self.random.random_range(0..=server.snapshots.len());
@@ -154,7 +153,7 @@ impl Simulation {
         self.results[kind] += 1;
         if kind == 0 && !self.maybe_crash() {
             let registrations = self.registrations.after_in_sync(pending, &|side| self.stamp(side));
-            // A registration during an interrupted write is indistinguishable from that write.
+            // The reconciler cannot tell a client's registration from its own interrupted write.
             pending.inspect(|side| self.servers[side_index(*side)].state.is_claimed = false);
             self.store_baseline(seen.synced_baseline(self.baseline.as_ref()), registrations);
         }
@@ -185,7 +184,7 @@ impl Simulation {
             return;
         }
         self.write(side_index(target), seen.version(target.other()).digest, Origin::Reconciler);
-        // A client's registration that a user has overwritten is no longer protected.
+        // Once a user has overwritten a client's registration, the invariants no longer protect it.
         self.servers[side_index(target)].state.is_claimed &=
             self.registrations.for_side(target).is_claimed;
         if !self.maybe_crash() {

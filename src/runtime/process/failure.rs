@@ -1,6 +1,6 @@
 //! Fatal errors and exit codes.
 
-/// Exit codes, listed by `--help`. 2 is used by the parser of the command line.
+/// The process exit codes, as listed by `--help`. The command-line parser uses code 2.
 pub mod exit {
     pub const FAILED: u8 = 1;
     pub const SETTINGS: u8 = 3;
@@ -9,7 +9,6 @@ pub mod exit {
     pub const ADDRESS: u8 = 6;
 }
 
-/// A startup failure: the exit code, and a message for the operator.
 #[derive(Debug, PartialEq, Eq)]
 pub struct FatalError {
     pub exit: u8,

@@ -15,12 +15,11 @@ use std::time::Instant;
 #[derive(Debug)]
 pub enum Verification {
     Configs(Vec<ConfigKey>),
-    /// All configs. Completes after a full pass over both tables.
+    /// Verifies all configs, which takes a full pass over the config and gray release tables.
     All,
 }
 
 impl TableWatcher {
-    /// Begins to verify `keys`, or all configs if it is `None`.
     pub fn begin_verification(&mut self, keys: Option<Vec<ConfigKey>>) -> Verification {
         if keys.is_none() {
             self.resync();
@@ -47,7 +46,7 @@ impl TableWatcher {
                 return Ok(!self.is_behind() && self.retries.is_empty() && !awaits_restore);
             }
         };
-        // The keys from `end` on were already compared in this call, but inconclusively.
+        // `keys[end..]` holds the keys that this call has compared without a definite result.
         let mut end = keys.len();
         while end > 0 && now.elapsed() < READ_TIME_PER_POLL {
             let start = end.saturating_sub(CONFIGS_PER_BATCH);
@@ -58,8 +57,8 @@ impl TableWatcher {
         Ok(keys.is_empty())
     }
 
-    /// Reads the configs whose rows have changed. Returns those whose rows are gone, because only a
-    /// poll can distinguish a deletion from a restore.
+    /// Rereads the configs whose rows have changed. Returns the keys whose rows are gone, because
+    /// only a regular poll can distinguish a deletion from a database restore.
     fn verify_batch(
         &mut self,
         session: &mut dyn Session,
@@ -68,7 +67,7 @@ impl TableWatcher {
     ) -> Result<Vec<ConfigKey>, SqlError> {
         let mut undecided = Vec::new();
         let [formal_rows, grays] = match self.read_fingerprints(session, keys) {
-            // The database may reject a name that a client chose, so retry the configs one by one.
+            // One client-chosen name can make the database reject the batch, so retry each config.
             Err(SqlError::Rejected(_)) => {
                 for key in keys.chunks(1).filter(|_| keys.len() > 1) {
                     undecided.extend(self.verify_batch(session, key, sink)?);

@@ -7,7 +7,6 @@ use std::sync::Arc;
 /// The header of an encrypted file or chunk. Its last digit is the format version.
 const SEALED_HEADER: &[u8] = b"nacre sealed 1\n";
 
-/// Encrypts small files, if the data directory has a key.
 #[derive(Debug, Clone, Default)]
 pub struct SmallFileCipher(Option<Arc<DataKey>>);
 
@@ -16,8 +15,8 @@ impl SmallFileCipher {
         Self(key)
     }
 
-    /// Encrypts a file's contents, if there is a key. Files that may replace each other need the
-    /// same associated data `aad`.
+    /// Encrypts a file's contents if a key is set. A file that may be renamed over another must use
+    /// the same associated data (`aad`).
     pub fn seal(&self, aad: &str, plaintext: Vec<u8>) -> io::Result<Vec<u8>> {
         match &self.0 {
             Some(key) => Ok([SEALED_HEADER, &key.seal(aad.as_bytes(), &plaintext)?].concat()),
@@ -33,7 +32,6 @@ impl SmallFileCipher {
         opened.ok_or_else(|| io::Error::other("cannot decrypt with this node's data key"))
     }
 
-    /// Whether these bytes are plaintext and should be rewritten encrypted.
     pub fn needs_encryption(&self, bytes: &[u8]) -> bool {
         self.0.is_some() && !bytes.starts_with(SEALED_HEADER)
     }

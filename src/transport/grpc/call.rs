@@ -9,7 +9,6 @@ use crate::upload::Upload;
 pub enum CallKind {
     #[default]
     Unary,
-    /// Any number of messages in both directions.
     Bidi,
 }
 
@@ -24,17 +23,16 @@ pub enum CallStage {
     /// The call is complete or is not gRPC. Further input is dropped.
     #[default]
     Done,
-    /// The request is being received.
     Reading,
     /// The request is complete and was passed to the service.
     Serving,
 }
 
-/// An incomplete message, beginning with its prefix.
+/// A partly received gRPC message, including its length prefix.
 #[derive(Debug, Default)]
 pub struct PartialMessage {
     pub bytes: Vec<u8>,
-    /// The length of prefix and message; 0 until the prefix is complete.
+    /// The length of the gRPC prefix plus the message; 0 until the whole prefix has arrived.
     pub total_bytes: usize,
     pub started_ms: u32,
     pub(crate) upload: Upload,
@@ -50,7 +48,6 @@ pub struct Call {
     pub method: Method,
     pub stage: CallStage,
     pub encoding: Encoding,
-    /// True once the first message of a bidirectional stream has been received.
     pub received_first: bool,
 }
 
@@ -66,10 +63,10 @@ impl Call {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RequestKind<'a> {
     Call {
-        /// `/service/method`
+        /// The gRPC request path: `/service/method`.
         path: &'a [u8],
         encoding: Encoding,
-        /// 0 if there is no timeout.
+        /// The call's timeout; 0 if the client set none.
         timeout_ms: u32,
     },
     Plain {
@@ -104,7 +101,7 @@ pub fn parse_head<'a>(head: &'a Head, atoms: &'a Atoms) -> RequestKind<'a> {
         (false, ..) => RequestKind::NotGrpc,
         (_, None, _) => RequestKind::BadEncoding,
         (.., Err(_)) => RequestKind::BadTimeout,
-        // A timeout of zero is treated as one millisecond, because 0 means none here.
+        // A zero timeout becomes one millisecond, because `timeout_ms` 0 means no timeout.
         (_, Some(encoding), Ok(timeout)) => {
             let timeout_ms = timeout.map_or(0, |ms| ms.max(1));
             RequestKind::Call { path, encoding, timeout_ms }
@@ -112,7 +109,6 @@ pub fn parse_head<'a>(head: &'a Head, atoms: &'a Atoms) -> RequestKind<'a> {
     }
 }
 
-/// Matches `application/grpc`, optionally followed by a suffix such as `+proto` or by parameters.
 fn is_grpc_content_type(value: &[u8]) -> bool {
     match value.strip_prefix(b"application/grpc") {
         Some(rest) => matches!(rest.first(), None | Some(b'+' | b';' | b' ')),

@@ -10,7 +10,7 @@ use crate::upload::Upload;
 pub struct Counters {
     pub messages: u64,
     pub unknown_methods: u64,
-    /// Messages over the size limit, compressed or inflated.
+    /// Messages that exceeded the size limit before or after decompression.
     pub messages_too_large: u64,
     /// Requests rejected because the connection or the core had too many request bytes buffered.
     pub bodies_rejected: u64,
@@ -25,17 +25,15 @@ pub struct Counters {
 }
 
 pub struct Codec {
-    /// The shared HTTP/2 state, with its own counters.
     pub http2: http2::Core,
     pub counters: Counters,
     pub(super) limits: Limits,
     pub(super) now_ms: u64,
-    /// Request bytes buffered on this core.
     pub(super) body_bytes: usize,
     pub(super) inflated: Vec<u8>,
     /// Scratch buffer for encoding the header blocks of error responses.
     pub(super) block: Vec<u8>,
-    /// Reusable buffers. Boxed, because a call holds its buffer in a box.
+    /// Reusable message buffers. They stay boxed because `Call::partial` holds a box.
     #[allow(clippy::vec_box)]
     pool: Vec<Box<PartialMessage>>,
 }
@@ -61,8 +59,8 @@ impl Codec {
         }
     }
 
-    /// Sets the current time. Needed only before a send that does not follow
-    /// [`Connection::receive`](super::Connection::receive) or a deadline check, which set it too.
+    /// Sets the current time. [`Connection::receive`](super::Connection::receive) and deadline
+    /// checks set it too, so call this only before a send that follows neither.
     pub fn set_now(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
         self.http2.now_ms = now_ms as u32;

@@ -23,11 +23,10 @@ impl Chunk {
     }
 }
 
-/// Tracks the memory of all pending chunks of one core.
 #[derive(Debug, Default)]
 pub struct PendingMemory {
     bytes: usize,
-    /// The number of chunks of each shared body.
+    /// The number of pending chunks that refer to each shared body.
     references: HashMap<(usize, usize), usize, RandomState>,
 }
 

@@ -22,8 +22,8 @@ pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
     build_config(None)
 }
 
-/// A client configuration that verifies the server's certificate. A certificate that is itself a
-/// trust root passes in both modes, which supports self-signed certificates for a single server.
+/// Builds a TLS client configuration that verifies the server's certificate. In either `mode`, a
+/// certificate that is itself in `cas` is accepted, so that a server can be self-signed.
 pub fn verified_config(
     mode: VerifyMode,
     cas: Vec<CertificateDer<'static>>,
@@ -76,7 +76,7 @@ impl ServerCertVerifier for CertVerifier {
             return Ok(ServerCertVerified::assertion());
         }
         match policy.webpki.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
-            // webpki checks the name last, so all other checks have passed.
+            // webpki checks the host name last, so a name mismatch means all other checks passed.
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
             )) if policy.mode == VerifyMode::Ca => Ok(ServerCertVerified::assertion()),

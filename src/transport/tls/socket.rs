@@ -6,7 +6,6 @@ use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
 
-/// The response to a client that sends plain HTTP to a TLS port.
 const PLAINTEXT_REJECTION: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\n\
     content-type: text/plain;charset=UTF-8\r\ncontent-length: 39\r\n\r\n\
     this port requires TLS: use https://...";
@@ -21,11 +20,9 @@ pub struct Socket {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HandshakeStage {
-    /// No bytes have been received yet.
     New,
     Handshake,
     Open,
-    /// The handshake failed, and the failure has been counted.
     Failed,
 }
 
@@ -67,7 +64,7 @@ impl Socket {
         read
     }
 
-    /// Detects plain HTTP by its first byte.
+    /// Rejects a client that sends plain HTTP, which is detected from its first byte.
     fn reject_plaintext(&mut self) -> io::Result<()> {
         let mut first = [0];
         let count = self.stream.sock.peek(&mut first)?;

@@ -42,7 +42,7 @@ fn use_most_memory(server: &Server, client: &NacosClient) {
     for data_id in 0..(free() as u64).saturating_sub(5 << 20) >> 19 {
         let config = json!({"dataId": data_id, "group": "g", "content": "x".repeat(1 << 19)});
         let body = config.to_string();
-        // Ignore a rejection, which also means that the budget is nearly exhausted.
+        // A rejection is acceptable: it also shows that the memory budget is nearly exhausted.
         client.client.call_raw("ConfigPublishRequest", body.as_bytes(), &[]).expect("a response");
     }
 }
@@ -113,7 +113,7 @@ fn client_that_disconnects_during_a_server_stall_keeps_its_lock() {
     assert_eq!(client.hold_count("ACQUIRE", "k"), Some(1));
     let pid = Pid::from_raw(server.pid() as i32).expect("a pid");
     kill_process(pid, Signal::STOP).expect("stop the server");
-    // Stall the server for 4 s. An idle core attributes up to a second of that to its own sleep.
+    // Stall the server for 4 s, because an idle core mistakes up to 1 s of a stall for sleep.
     std::thread::sleep(Duration::from_secs(4));
     client.client.kill();
     kill_process(pid, Signal::CONT).expect("continue the server");
@@ -146,7 +146,7 @@ fn fencing_tokens_increase_after_crash_and_restore_waits_for_leases() {
     run_backup_command("restore", &backup, &home.path().join("data"));
     let started = Instant::now();
     let restored = Server::start_in(home, &[], &[]);
-    // This lock is not in the backup, but it could have been granted after the backup was taken.
+    // The node must refuse even this new lock, since it could have been granted after the backup.
     let third = wait_for("the end of the waiting period", || {
         let result = typed_client(&restored).try_acquire("other", "c", LEASE_MS);
         result.inspect_err(|status| assert!(status.contains("restored from a backup"), "{status}"))
@@ -161,8 +161,7 @@ fn run_admin_command(server: &Server, arguments: &[&str]) -> (Option<i32>, Strin
     (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Starts a node after `nacre cluster recover`. A lock with a lease of `lease_ms` was acquired and
-/// released before the recovery.
+/// Takes and releases a lock with `lease_ms`, runs `nacre cluster recover` and restarts the node.
 fn start_recovered_server(lease_ms: u32) -> Server {
     let mut server = Server::start();
     typed_client(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");

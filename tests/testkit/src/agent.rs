@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
-/// A plain HTTP server, which responds with its port. It has no handler for SIGTERM.
+/// A Python HTTP server that responds with its port. It has no SIGTERM handler.
 pub const APPLICATION: &str = "
 import http.server, socketserver, sys
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -29,7 +29,7 @@ socketserver.ThreadingTCPServer(('127.0.0.1', int(sys.argv[1])), Handler).serve_
 pub struct AgentEnv {
     directory: Directory,
     pub environment: Vec<(&'static str, String)>,
-    /// A command prefix that the agent runs under.
+    /// A wrapper command, with its arguments, that is prepended to the agent's command line.
     pub wrapper: Vec<&'static str>,
 }
 
@@ -106,7 +106,7 @@ impl AgentEnv {
         Agent { child, status_port: 0, logs, _home: self.directory.clone() }
     }
 
-    /// Runs [`APPLICATION`] as an instance of `orders`. Returns its port.
+    /// Starts an agent that runs [`APPLICATION`] as an instance of `orders`; also returns its port.
     pub fn start_application(&self, flags: &str) -> (Agent, u16) {
         let port = free_port();
         self.write(&format!("{port}.py"), APPLICATION);
@@ -146,7 +146,7 @@ impl Agent {
         fs::read_to_string(self.logs.path().join("stderr")).unwrap_or_default()
     }
 
-    /// Waits for the exit, and returns the log.
+    /// Asserts that the agent exits with `code`, and returns its log.
     #[track_caller]
     pub fn assert_exit(&mut self, code: i32) -> String {
         assert_eq!(self.wait(), Some(code));

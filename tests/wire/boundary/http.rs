@@ -13,7 +13,7 @@ const QUERY_BYTES_MAX: usize = 60_000;
 #[derive(Debug, Clone)]
 pub struct Parameter {
     pub name: String,
-    /// `query`, `path`, `header` or `json`.
+    /// Where the parameter is sent: `query`, `path`, `header` or `json`.
     pub location: String,
     pub is_number: bool,
     pub is_required: bool,
@@ -92,7 +92,7 @@ pub fn build_request(path: &str, parameters: &[&Parameter]) -> (String, String, 
     }
 }
 
-/// Creates the objects that the requests name, so that handlers get past their lookups.
+/// Creates the config and instance that the requests name, so that handlers find them.
 pub fn create_objects(http: &mut RawConnection, token: &str) {
     let end = format!("content=x&ip={IP}&port=1&accessToken={token}");
     for group in [NAME, "DEFAULT_GROUP"] {
@@ -127,7 +127,7 @@ fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
                         let value = abbreviate(&tested.value);
                         panic!("no response to {method} {path} with {}={value}", tested.name);
                     };
-                    // The server closes a connection whose request it has not read.
+                    // The server closes the connection if it has not read the whole request.
                     if !body.is_empty() || response.header("connection") == Some("close") {
                         http = RawConnection::connect(server);
                     }

@@ -18,17 +18,15 @@ use std::time::Duration;
 const BACKOFF_STEP_NS: u64 = 100_000_000;
 const BACKOFF_STEPS_MAX: u8 = 50;
 
-/// Limits concurrent reconnects to a quarter of the usual listen backlog. Higher than for the first
-/// connect, because real clients do not wait for each other.
+/// Limits concurrent reconnects to a quarter of the usual listen backlog. This is higher than the
+/// limit for initial connects, because real clients do not wait for each other.
 const CONNECTING_MAX: usize = 1_024;
 
-/// The value of `Reconnector::lost_ns` for a client that is not in an outage.
 const NO_OUTAGE: u64 = u64::MAX;
 
-/// How often the Java SDK's redo task repeats lost registrations and subscriptions.
 pub(super) const REDO_PERIOD: Duration = Duration::from_secs(3);
 
-/// The gRPC port minus the HTTP port. A redirect contains the HTTP port.
+/// The gRPC port minus the HTTP port. Needed because a redirect names the HTTP port.
 const GRPC_OFFSET: u16 = 1_000;
 
 /// Counts the clients whose connection has failed, excluding those that were only redirected.
@@ -36,12 +34,11 @@ const GRPC_OFFSET: u16 = 1_000;
 pub(in crate::scenario) struct FailoverStats {
     pub(in crate::scenario) lost: u64,
     pub(in crate::scenario) recovered: u64,
-    /// The time of the first loss and of the last recovery.
+    /// When the first client lost its connection, and when the last client recovered.
     pub(in crate::scenario) first_ns: Option<u64>,
     pub(in crate::scenario) last_ns: u64,
 }
 
-/// Schedules the reconnects of disconnected clients, and records their outages.
 #[derive(Debug)]
 pub(in crate::scenario) struct Reconnector {
     /// Period of the task that registers and subscribes again.
@@ -52,9 +49,8 @@ pub(in crate::scenario) struct Reconnector {
     /// Min-heaps of (due time, client): reconnects, and redos of registrations and subscriptions.
     reconnects: BinaryHeap<Reverse<(u64, u32)>>,
     redos: BinaryHeap<Reverse<(u64, u32)>>,
-    /// Per client: true while it waits for the next run of its redo task.
     awaits_redo: Vec<bool>,
-    /// Per client: true while it is counted as lost in `failover` and has not recovered.
+    /// Per client: true from when `failover` counts its connection as lost until it recovers.
     failing_over: Vec<bool>,
     pending_disconnects: Vec<u32>,
     /// The IP address and gRPC port to which a client was redirected.
@@ -97,7 +93,6 @@ impl Reconnector {
         self.failing_over.fill(false);
     }
 
-    /// Handles a connection that has failed or that the server has closed.
     pub(super) fn on_disconnected(&mut self, client: u32, was_complete: bool, now_ns: u64) {
         if !std::mem::replace(&mut self.failing_over[client as usize], true) {
             self.failover.lost += 1;
@@ -123,8 +118,8 @@ impl Reconnector {
         self.reconnects.push(Reverse((due_ns, client)));
     }
 
-    /// Handles a completed connection setup. If the client was complete before it lost its
-    /// connection, schedules its redo task and returns true.
+    /// Handles a completed connection setup. If the client had finished registering and subscribing
+    /// before it lost its connection, schedules its redo task and returns true.
     pub(super) fn schedule_redo(&mut self, client: u32, now_ns: u64) -> bool {
         self.attempts[client as usize] = 0;
         let redoes = self.lost_ns[client as usize] != NO_OUTAGE;

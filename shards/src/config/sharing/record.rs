@@ -4,9 +4,9 @@ use crate::codec::fields::{Field, encoded, named};
 use crate::codec::{DecodeError, Reader};
 use crate::config::sharing::pattern;
 
-/// Limit on exports, and on links, per namespace. Name resolution scans them linearly.
+/// Maximum exports, and maximum links, per namespace, because name resolution scans them all.
 pub const PER_NAMESPACE_MAX: usize = 64;
-/// Limit on exports, and on links, per cluster. Every edit copies the index of all records.
+/// Maximum exports, and maximum links, per cluster, because every edit copies their whole index.
 pub const RECORDS_MAX: usize = 8_192;
 /// Maximum consumer namespaces of one export. Each change of an exported config visits them all.
 pub const CONSUMERS_MAX: usize = 2_000;
@@ -47,12 +47,12 @@ encoded! {
         pub name: String,
         pub kind: Kind,
         pub group: String,
-        /// Matches service names or data IDs.
+        /// The pattern that a service name or data ID must match.
         pub pattern: String,
         pub comment: String,
         pub user: String,
         pub modified_ms: u64,
-        /// Assigned when the command is applied.
+        /// The record's revision, which is assigned when its edit command is applied.
         pub revision: u64,
     }
 }
@@ -60,14 +60,14 @@ encoded! {
 encoded! {
     pub struct Export {
         pub header: Header,
-        /// Sorted, without duplicates.
+        /// The namespaces that may use the export; sorted, without duplicates.
         pub consumers: Vec<String>,
     }
 }
 
 encoded! {
     pub struct LinkSource {
-        /// Reserved for a remote site; must be empty.
+        /// Reserved for the name of a remote site to share from; must currently be empty.
         pub site: String,
         pub namespace: String,
         /// The group in the source namespace; empty means the group that the client requested.
@@ -82,7 +82,7 @@ encoded! {
         pub mode: Mode,
         pub min_available: u32,
         pub stable_seconds: u32,
-        /// Whether the link may serve configs that its namespace's approval policies cover.
+        /// Whether the link may serve configs that would require approval in the link's namespace.
         pub bypasses_approval: bool,
     }
 }
@@ -97,7 +97,7 @@ encoded! {
 
 encoded! {
     pub struct EditRequest {
-        /// The revision that the record must have; 0 if it must not exist.
+        /// The revision that the export or link must have; 0 if it must not exist.
         pub if_revision: Option<u64>,
         pub edit: Edit,
     }

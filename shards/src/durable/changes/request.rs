@@ -1,4 +1,4 @@
-//! The command that modifies a change or a policy.
+//! The Raft command that modifies a config change (a draft or rollout) or an approval policy.
 
 use crate::codec::fields::{Field, encoded};
 use crate::codec::{DecodeError, Reader, Writer};
@@ -8,7 +8,7 @@ use crate::config::change::policy::Policy;
 use crate::config::change::{Actor, ChangeAction, Digest};
 
 encoded! {
-    /// Identifies a change by its ID and by the digest that the caller was authorized for.
+    /// Identifies a config change by its ID and by the digest for which the caller was authorized.
     #[derive(Copy)]
     pub struct ChangeRef {
         pub id: u64,
@@ -20,11 +20,11 @@ encoded! {
     pub enum ChangeOperation {
         SetPolicy { policy: Policy } = 1,
         DeletePolicy { name: String } = 2,
-        /// Creates or edits a draft, with the items of the command's batch.
+        /// Creates or edits a draft change. Its config writes are in the command's batch.
         Save { replaces: Option<ChangeRef>, digest: Digest, plan: Option<Plan> } = 3,
-        /// A user's action on a change. For an advance, `stage` is the stage to end.
+        /// A user's action on a config change. When advancing a rollout, `stage` is the one to end.
         Act { target: ChangeRef, action: ChangeAction, stage: u32 } = 4,
-        /// A rollout step. `revision` is the change's revision when the leader chose the step.
+        /// A step in the rollout of change `id`, which had `revision` when the leader chose it.
         Step { id: u64, revision: u64, step: Step } = 5,
     }
 }
@@ -33,7 +33,7 @@ encoded! {
     pub struct ChangeRequest {
         pub namespace: String,
         pub at_ms: u64,
-        /// The oldest closed changes of the namespace are evicted beyond this total size.
+        /// The namespace's oldest closed changes are evicted while their total size exceeds this.
         pub closed_bytes_max: u64,
         pub actor: Actor,
         pub comment: String,

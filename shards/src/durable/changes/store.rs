@@ -1,4 +1,4 @@
-//! The working copy of changes and policies, and their records.
+//! The state machine's mutable copy of config changes and approval policies, and their records.
 
 use crate::budget::usage::Amount;
 use crate::codec::fields::{Field, encoded};
@@ -16,7 +16,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 encoded! {
-    /// The parts of a change, stored separately so that a transition does not rewrite the contents.
+    /// The parts of a change, stored separately so that a state transition rewrites no content.
     #[derive(Copy)]
     pub enum ChangePart {
         Change = 1,
@@ -51,9 +51,9 @@ fn encode(value: &impl Field) -> Vec<u8> {
     writer.finish()
 }
 
-/// The bytes that a change counts against the memory budget and the storage quota.
+/// Returns the bytes that a config change counts against the memory budget and storage quota.
 fn footprint(stored: &StoredChange) -> usize {
-    /// The size of the decoded structs, relative to their encoding.
+    /// The approximate ratio of a change's decoded size to its encoded size.
     const EXPANSION: usize = 3;
     OBJECT_BYTES + EXPANSION * encode(&stored.change).len() + content_bytes(stored)
 }
@@ -84,7 +84,7 @@ impl ChangeStore {
         self.modify(namespace, |all| all.policies = Arc::new(policies));
     }
 
-    /// Stores the changes that one command modified, and stamps their new events with the revision.
+    /// Stores the config changes that a command modified; their new events get its revision.
     pub fn commit(&mut self, modified: Vec<StoredChange>, cx: &mut ApplyContext) {
         if modified.is_empty() {
             return;
@@ -121,7 +121,7 @@ impl ChangeStore {
     pub fn evict_closed(&mut self, namespace: &str, bytes_max: u64, cx: &mut ApplyContext) {
         let all = self.table.in_namespace(namespace);
         let mut closed: Vec<_> = all.filter(|it| !it.change.state.is_open()).cloned().collect();
-        // Keep completed changes longest, because they can be reverted.
+        // Evict completed changes last, because they can still be reverted.
         closed.sort_by_key(|it| {
             (it.change.state != ChangeState::Completed, Reverse(it.change.revision()))
         });
@@ -180,7 +180,7 @@ impl ChangeStore {
             RecordKey::Change { namespace, id, part } => {
                 let find = |table: &ChangeTable| table.get(&namespace, id).cloned();
                 let mut stored = Arc::unwrap_or_clone(find(&self.table).unwrap_or_default());
-                // Readers keep the old table while a snapshot is loaded; share its contents.
+                // Readers keep the old table during a snapshot load, so reuse its equal buffers.
                 let visible = find(&cx.tables.changes()).unwrap_or_default();
                 let share = |old: &Bytes, new: &[u8]| match old == new {
                     true => old.clone(),

@@ -66,7 +66,7 @@ impl Configs {
         batch.check_capacity(&self.capacities, counts, batch.net_creations())
     }
 
-    /// Adds the batch's entry to the apply log of its source, unless a concurrent apply conflicts.
+    /// Logs the batch in the apply log of its source (e.g. Git). Fails if a newer apply is logged.
     pub fn record_apply(
         &mut self,
         batch: &Batch<'_>,
@@ -87,7 +87,7 @@ impl Configs {
         for item in batch.items() {
             let (reply, md5, claims) = match item.operation {
                 batch::Operation::Publish(mut publish) => {
-                    // A quota may be exceeded until a later item has deleted its config.
+                    // Skip the quotas here: a later item of the batch may free up the excess.
                     publish.limits.quotas = None;
                     (self.publish_config(&publish, cx), Some(publish.md5), true)
                 }
@@ -110,7 +110,7 @@ impl Configs {
     ) -> Result<(), CommandReply> {
         let formal = entry.and_then(|entry| entry.formal.as_ref());
         let cas = Some(publish.cas_md5).filter(|md5| !md5.trim().is_empty());
-        // If there is no config, any md5 is accepted (`config.md` 18).
+        // The compare-and-swap accepts any MD5 if the config does not exist (`config.md` 18).
         let differs = |current: Option<&Variant>| {
             cas.is_some_and(|cas| current.is_some_and(|current| !current.md5.eq_hex(cas)))
         };
@@ -213,7 +213,7 @@ impl Configs {
         self.put(Entry { key, formal, grays: grays.into() }, existed, notifies, cx);
     }
 
-    /// Removes a formal config or gray variant. Succeeds without a change if it does not exist.
+    /// Removes a config or one of its gray (canary) releases. Succeeds if it does not exist.
     pub(super) fn remove(&mut self, remove: &Remove<'_>, cx: &mut ApplyContext) -> CommandReply {
         let Some(current) = self.entries.get(remove.name).cloned() else { return cx.done_reply() };
         let key = &current.key;
@@ -233,7 +233,7 @@ impl Configs {
             cx.records.push(record::delete(Table::Config, record::config_key(remove.name)));
             self.counts.decrement(remove.name.namespace);
         } else {
-            // Nacos uses the tag as the variant's name. Both are accepted (`config.md` 18).
+            // Nacos names a gray release by its tag, so accept name or tag (`config.md` 18).
             let has_tag = |gray: &Gray| gray.name.strip_prefix(TAG_PREFIX) == Some(remove.gray);
             let exact = grays.iter().position(|gray| *gray.name == *remove.gray);
             let at = exact.or_else(|| grays.iter().position(has_tag));
@@ -295,8 +295,8 @@ impl Configs {
         cx: &mut ApplyContext,
     ) {
         if omits_history(limits, cx) {
-            // Drop the config's whole history instead of leaving a gap, because an insert row takes
-            // its content from the next row.
+            // Drop the config's whole history instead of leaving a gap: an insert's history row
+            // stores no content and reads it from the next row.
             return self.history.remove_all(key, &mut cx.records);
         }
         let number = cx.revision;
@@ -314,15 +314,14 @@ impl Configs {
         );
     }
 
-    /// `existed` is whether the formal config existed before the write.
+    /// Stores a config entry. `existed` is whether its formal (non-gray) config existed before.
     pub fn put(&mut self, entry: Entry, existed: bool, notifies: bool, cx: &mut ApplyContext) {
         self.dirty.push(DirtyConfig { key: entry.key.clone(), existed, notifies });
         self.store_entry(entry, cx);
     }
 }
 
-/// Builds the new variant of a config. Its modification time never decreases, even if the
-/// proposers' clocks differ.
+/// Builds a config's new version. Its modification time never decreases, despite clock skew.
 fn variant_draft<'a>(
     publish: &Publish<'a>,
     old: Option<&Variant>,

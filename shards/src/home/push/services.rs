@@ -3,7 +3,7 @@
 //! The owner core of a service knows only whether this core has subscribers. The first
 //! `CoreRequest::Subscribe` registers that interest, and `CoreRequest::NoSubscribers` withdraws it;
 //! both use one ordered queue. Invariant: once the owner has processed all requests sent so far, it
-//! lists this core exactly if the service has subscribers here.
+//! lists this core if and only if the service has subscribers here.
 //!
 //! With a configured push delay, each change is sent after the delay, ignoring acks, as in Nacos.
 
@@ -33,12 +33,12 @@ pub type FilterId = u32;
 
 #[derive(Debug)]
 pub struct ServiceState {
-    /// The latest state; `None` until the owner's first reply.
+    /// The service's latest state; `None` until the first reply from the core that owns it.
     pub view: Option<Arc<View>>,
     pub bodies: BodyCache,
     /// Tick of the timer entry that ends the service's push delay.
     timer: Tick,
-    /// When this core received the service's first state. Wraps around.
+    /// When this core first received the service's state, in wrapping milliseconds.
     since_ms: u32,
 }
 
@@ -83,8 +83,8 @@ impl PushModule for Services {
         hidden.is_some_and(|it| it.has_service(service))
     }
 
-    /// A change that is pushed before the delayed first push may overtake the subscribe response
-    /// inside the client. Some SDKs then keep the older list, so their delayed push is still sent.
+    /// Whether the delayed first push must still be sent. An earlier push of a change may overtake
+    /// the subscribe response inside the client, and some SDKs then keep the older list.
     fn prepare_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,
@@ -121,7 +121,7 @@ impl PushModule for Services {
             cx.latency.record_ack(Module::Naming, topic, revision);
         }
         let subscription = &all.records[index];
-        // If a newer state is deferred, the deadline belongs to that state, not to the sent push.
+        // If a newer push is deferred, `deadline` refers to it and cannot time the acked push.
         if !subscription.held_back {
             let sent = expand_deadline(subscription.deadline, now_ms)
                 .saturating_sub(u64::from(cx.env.settings.push_timeout_ms));
@@ -155,7 +155,7 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Stores the service's view if it is newer than the cached one, and starts the fan-out.
+    /// Caches the service's view if it is newer, and starts pushing it to the subscribers.
     pub(crate) fn update_view(
         &mut self,
         cx: &mut Context,
@@ -184,8 +184,8 @@ impl Subscriptions<Services> {
         }
     }
 
-    /// Returns the delay before a change is pushed: the configured one, or the storm delay while
-    /// the service's clients are reconnecting.
+    /// Returns the delay before a change is pushed: the configured delay, or the reconnect-storm
+    /// delay while the service's clients are reconnecting in large numbers.
     pub(crate) fn push_delay_ms(
         &mut self,
         cx: &mut Context,

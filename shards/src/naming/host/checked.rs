@@ -10,11 +10,10 @@ const PORT_KEY: &str = "preserved.health.grpc.port";
 const SERVICE_KEY: &str = "preserved.health.grpc.service";
 const TLS_KEY: &str = "preserved.health.grpc.tls";
 
-/// Metadata keys of instances imported from Kubernetes, by settings and by a `ServiceDiscovery`.
+/// Metadata keys that mark instances imported from Kubernetes, via settings or `ServiceDiscovery`.
 pub const KUBERNETES_METADATA_KEYS: [&str; 2] = ["kubernetes.service", "kubernetes.discovery"];
 
-/// Whether an instance has opted in to gRPC checks. Cached outside the metadata, because every
-/// registration reads it.
+/// An instance's opt-in to gRPC checks, cached from its metadata as every registration reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CheckOptIn {
     No,
@@ -36,7 +35,7 @@ impl CheckOptIn {
 pub enum CheckStatus {
     Healthy,
     Unhealthy,
-    /// The instance is not listed until it responds again.
+    /// The instance is omitted from instance lists until it responds to a check again.
     Hidden,
 }
 
@@ -57,7 +56,7 @@ impl Host {
         self.opt_in == CheckOptIn::Hidden
     }
 
-    /// The port and the gRPC service to check, if the instance has opted in.
+    /// Returns the port and gRPC service name to health-check, if the instance has opted in.
     pub fn grpc_check_target(&self) -> Option<(i32, Arc<str>)> {
         if !self.opts_in_to_checks() {
             return None;
@@ -68,7 +67,6 @@ impl Host {
         Some((port.unwrap_or(self.port()), service.into()))
     }
 
-    /// Applies a health check result to the instance. Returns true if its status changed.
     fn set_check_status(&mut self, status: CheckStatus) -> bool {
         let hidden =
             if status == CheckStatus::Hidden { CheckOptIn::Hidden } else { CheckOptIn::Yes };

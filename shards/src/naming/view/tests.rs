@@ -52,7 +52,7 @@ fn parse_json(body: &[u8]) -> Value {
     serde_json::from_slice(body).unwrap()
 }
 
-/// The listed IPs (unhealthy ones prefixed with `!`), and whether protection is on.
+/// Returns the listed IPs (unhealthy ones prefixed with `!`) and `reachProtectionThreshold`.
 fn listed_ips(body: &[u8]) -> (Vec<String>, bool) {
     let json = parse_json(body);
     let mark = |host: &Value| if host["healthy"] == true { "" } else { "!" };
@@ -92,7 +92,6 @@ fn clusters_are_echoed_as_they_were_sent() {
     }
 }
 
-/// An exact capacity means that a view is allocated once and holds no spare bytes.
 #[test]
 fn reserved_capacity_is_exact() {
     let specs =
@@ -141,7 +140,7 @@ fn filter_selects_by_cluster_and_health_and_omits_disabled() {
     assert_eq!(listed_ips(&everything).0, ["1", "!2", "3", "!4", "5"]);
 }
 
-/// Covers thresholds 0, 0.5 and 1, with and without `healthyOnly` (`naming.md` 5.2, 17).
+/// Covers protect thresholds 0, 0.5 and 1, with and without `healthyOnly` (`naming.md` 5.2, 17).
 #[test]
 fn protection_applies_only_at_or_below_an_explicit_threshold() {
     let two: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", false, true)];

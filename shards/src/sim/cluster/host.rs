@@ -1,18 +1,18 @@
-//! A host: the state that survives a restart of its node.
+//! A simulated machine: the state that survives a restart of its node.
 
 use crate::distro::item::{Items, RunId};
 use crate::settings::PlantedBug;
 use crate::sim::cluster::node::Node;
 use crate::sim::random::Random;
 
-/// Revisions that a node skips after a crash, because it reserves them on disk in advance.
+/// The revisions that a node reserves on disk in advance, and therefore skips after a crash.
 const RESERVED_REVISIONS: u64 = 240_000;
 
 pub struct Host {
     pub id: u64,
     cores: u16,
     pub node: Option<Node>,
-    /// The `instances` file of the last run.
+    /// The contents of the `instances` file that the node's last run saved.
     pub file: Vec<Items>,
     revision: u64,
     /// How far the host's wall clock is ahead of the simulated time.

@@ -56,7 +56,7 @@ fn publish_request_is_converted_to_a_command() {
     assert_eq!(publish.details, details);
 }
 
-/// Includes the blank values that the Go and Python SDKs send.
+/// Also covers the blank `betaIps` and `tag` values that the Go and Python SDKs send.
 #[test]
 fn beta_ips_and_tag_select_gray_release() {
     let table = [
@@ -86,7 +86,7 @@ fn blank_tenant_means_public() {
     }
 }
 
-/// Covers the errors of the handler and of the parameter check, which runs first.
+/// Covers errors from both the parameter check, which runs first, and the publish handler.
 #[test]
 fn publish_errors_match_nacos_messages() {
     let long = |units: usize| "x".repeat(units);

@@ -29,7 +29,7 @@ pub enum ClientData {
 }
 
 impl ClientData {
-    /// Last activity, Unix ms; 0 if unknown.
+    /// The time of the client's last activity in Unix ms; 0 if unknown.
     pub fn active_ms(&self) -> u64 {
         match self {
             ClientData::Connection(row) => row.active_ms,
@@ -55,7 +55,6 @@ pub fn persistent_client_id(instance: &PersistentInstance) -> String {
     format!("{}:{}#false", instance.host.ip(), instance.host.port())
 }
 
-/// Formats a subscriber's address as `ip:port`, or as `ip` if the port is 0.
 pub fn format_address(row: &SubscriberRow) -> String {
     if row.port == 0 { row.ip.clone() } else { format!("{}:{}", row.ip, row.port) }
 }
@@ -93,7 +92,7 @@ pub async fn find_connection(api: &Api, id: &str) -> Result<Option<ConnectionRow
     Ok(result)
 }
 
-/// Calls `each` for all connections that are set up, or for the one with this id.
+/// Calls `each` for every connection that has completed its setup, or only for connection `id`.
 pub async fn for_each_connection(
     api: &Api,
     id: Option<&str>,
@@ -114,7 +113,7 @@ pub async fn for_each_connection(
     Ok(())
 }
 
-/// Iterates over the clients that are identified by address, on all cores, one query at a time.
+/// Iterates over the HTTP clients, which are identified by address, one core query at a time.
 pub struct AddressScan {
     address: Option<Address>,
     core: u16,
@@ -171,7 +170,7 @@ pub async fn for_each_persistent_instance(
     Ok(())
 }
 
-/// Number of addresses with persistent instances. Nacos counts each as a client.
+/// Counts the addresses that have persistent instances, because Nacos counts each as a client.
 pub async fn count_persistent_clients(api: &Api) -> Result<u64, CallError> {
     let hasher = RandomState::new();
     let mut seen = HashSet::new();
@@ -206,7 +205,7 @@ async fn persistent_instances_at(
 
 /// The instances that a connection publishes, read from the owner core of each of its services.
 pub async fn fetch_publications(api: &Api, conn: ConnKey) -> Result<Vec<PublisherRow>, CallError> {
-    // Rows are ordered by service, then by arrival.
+    // Rows are ordered by service, then by the order in which they were received.
     let mut rows = BTreeMap::new();
     let mut from = Some(0);
     while let Some(offset) = from {
@@ -259,7 +258,7 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow
     Ok(rows)
 }
 
-/// Each connection's ID (blank if it has closed meanwhile) and last activity in Unix ms.
+/// Returns each connection's ID (blank if it has closed meanwhile) and last activity in Unix ms.
 pub async fn fetch_connection_ids(
     api: &Api,
     conns: &[ConnKey],

@@ -17,7 +17,6 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-/// Nacos' `ClientConfigMetricResponse`.
 #[derive(Deserialize)]
 struct MetricResponse {
     metrics: Option<Map<String, Value>>,

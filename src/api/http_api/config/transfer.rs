@@ -47,7 +47,7 @@ const CLONE_ITEMS_MAX: usize = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ConflictPolicy {
-    /// Stop at the first existing config.
+    /// Stops the import or clone at the first config that already exists.
     Abort,
     Skip,
     Overwrite,
@@ -70,7 +70,7 @@ impl ConflictPolicy {
     }
 }
 
-/// Exports configs as a zip file, which the core's helper thread generates while it is sent. The
+/// Exports configs as a zip file, which the core's helper thread generates as it is streamed. The
 /// export permit is held until the client has read the file.
 pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
     let filter = export_filter(api, input)?;
@@ -123,16 +123,15 @@ async fn next_archive_chunk(
 }
 
 struct ExportStream {
-    /// Chunks that are generated but not yet sent.
     ready: VecDeque<Vec<u8>>,
     writer: ArchiveWriter<ExportItems>,
     tenant: Tenant,
-    /// Held until the last chunk is sent or the client disconnects.
+    /// The export permit, held until the last chunk is sent or the client disconnects.
     _permit: Permit,
 }
 
 impl ExportStream {
-    /// Streams the chunks; each one restarts the client's read deadline.
+    /// Streams the archive's chunks; each chunk sent restarts the client's read deadline.
     fn into_chunks(
         self,
         deadline: Option<DeadlineExtension>,
@@ -276,7 +275,7 @@ struct CloneItem {
     data_id: Option<String>,
     #[serde(alias = "targetGroupName")]
     group: Option<String>,
-    /// nacre extensions: the MD5s that the source and the target must still have.
+    /// nacre extensions: the source and the target config must still have these MD5s.
     #[serde(rename = "sourceMd5")]
     source_md5: Option<String>,
     #[serde(rename = "casMd5")]
@@ -287,7 +286,7 @@ struct CloneItem {
 struct PublishOptions {
     /// The data key, if the content is ciphertext.
     data_key: Option<String>,
-    /// The MD5 that the target must have. The MD5 of empty content means that it must not exist.
+    /// The MD5 that the target config must have; the MD5 of "" means that it must not exist.
     cas_md5: Option<String>,
 }
 
@@ -311,13 +310,11 @@ impl PublishOptions {
 type LoadedItem = Result<(Item, PublishOptions), CallError>;
 
 impl CloneItem {
-    /// The id may be a number or a string.
     fn id(&self) -> Option<u64> {
         self.id.as_u64().or_else(|| self.id.as_str()?.trim().parse().ok())
     }
 }
 
-/// Copies configs, under new names if these are given.
 pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let policy = ConflictPolicy::from_input(input)?;
     let named =
@@ -444,7 +441,7 @@ async fn publish_all(
     let (mut done, mut failed, mut skipped) = (0, Vec::new(), Vec::new());
     let mut names = names.iter();
     for (loaded, (data_id, group)) in items.zip(names.by_ref()) {
-        // A skipped config awaits nothing, but copying it may take milliseconds, so yield.
+        // Skipping a config involves no await, but its copy may have taken milliseconds, so yield.
         nacre_runtime::executor::yield_now().await;
         let name = ConfigName { data_id, group, namespace: target };
         let is_present =
@@ -489,13 +486,12 @@ async fn publish_all(
     Ok(report)
 }
 
-/// Returns the data key if only clients can decrypt the content.
 fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
     encryption::is_client_encrypted_variant(name.data_id, formal)
         .then(|| formal.details().encrypted_data_key.to_owned())
 }
 
-/// The existing data key to keep when `content` replaces a config. Archives contain no keys, so
+/// Returns the data key to keep when `content` replaces a config. Archives contain no keys, so
 /// replacing client-encrypted content with different content is an error.
 fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, CallError> {
     let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
@@ -544,7 +540,7 @@ async fn publish_item(
     commit_result(api.call_shard(Call::Config(call)).await?)
 }
 
-/// Why nothing was imported or cloned. Reported as HTTP 200 with an error code in the body.
+/// Why an import or clone failed entirely. Reported as HTTP 200 with an error code in the body.
 #[derive(Debug, Clone, Copy)]
 enum TransferError {
     NoNamespace,
@@ -554,8 +550,8 @@ enum TransferError {
     NothingSelected,
 }
 
-/// Builds the response to a failed import or clone. The reason is appended to Nacos' message,
-/// except in v1, whose clients compare the message: there it is a separate field.
+/// Builds the response to a failed import or clone. `reason` is appended to Nacos' error message,
+/// except in v1: v1 clients compare the message, so the reason gets a separate field.
 fn failure_reply(input: &Input<'_>, failure: TransferError, reason: &str) -> Reply {
     failure_reply_with_data(input, failure, reason, json!({ "succCount": 0 }))
 }

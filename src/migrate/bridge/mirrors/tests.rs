@@ -31,7 +31,6 @@ fn create_step(original: &Instance) -> [MirrorStep; 1] {
     }]
 }
 
-/// Plans a round and records its steps as done.
 fn round(
     records: &mut MirrorRecords,
     originals: &[&Instance],

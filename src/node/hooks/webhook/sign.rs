@@ -1,5 +1,5 @@
-//! Signs events according to the Standard Webhooks specification, so that receivers can use its
-//! libraries: `v1,` and the Base64 of HMAC-SHA256 over `id.timestamp.body`.
+//! Signs events as Standard Webhooks specifies, so that receivers can use its libraries. A
+//! signature is `v1,` followed by the Base64 HMAC-SHA256 of `id.timestamp.body`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -21,7 +21,6 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
-    /// Parses a Base64 secret, with an optional `whsec_` prefix.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let bytes = STANDARD.decode(text.strip_prefix(SECRET_PREFIX).unwrap_or(text)).ok()?;

@@ -1,5 +1,5 @@
-//! Retries a renewal across a leader change, because the Java client stops renewing after one
-//! error. Applying a renewal twice only restarts its lease again. No other request is retried.
+//! Retries a lock renewal across a leader change, because the Java client stops renewing after one
+//! error. Applying a renewal twice merely restarts the lease. No other lock request is retried.
 
 use super::LockService;
 use nacre_runtime::executor::{now, sleep, with_timeout};
@@ -9,14 +9,14 @@ use nacre_shards::durable::locks::claim::Session;
 use nacre_shards::message::lock::LockError;
 use std::time::Duration;
 
-/// How long after its arrival a renewal is retried. The Java client waits 15 s for the response.
+/// A lock renewal is retried for this long after it arrives. The Java client waits 15 s for it.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(12);
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl LockService {
-    /// Completes a renewal whose `first` attempt has been proposed. The call holds its slot in the
-    /// queue between two cores, which bounds the number of pending renewals.
+    /// Retries a lock renewal after its `first` attempt, if needed. The call keeps its slot in the
+    /// inter-core queue meanwhile, which bounds the number of pending renewals.
     pub(super) async fn renew_with_retries(
         &self,
         renewal: LockOperation<'_>,
@@ -24,7 +24,7 @@ impl LockService {
     ) -> Result<LockOutcome, LockError> {
         let LockOperation::Renew { lease_ms, session, .. } = renewal else { return first.await };
         let is_typed = session == Session::NONE;
-        // A typed API client retries on another node, and needs the rest of its lease to do so.
+        // Leave a typed API client enough of its lease to retry on another node.
         let deadline = match is_typed {
             true => now() + RETRY_TIMEOUT.min(Duration::from_millis(lease_ms.into()) / 3),
             false => now() + RETRY_TIMEOUT,
@@ -34,8 +34,8 @@ impl LockService {
             && now() + RETRY_DELAY < deadline
         {
             sleep(RETRY_DELAY).await;
-            // Stop if the connection has closed: a renewal moves the lock to its session, and the
-            // client may have a new session by now.
+            // Stop if the connection has closed: the client may have a new session by now, and the
+            // renewal would move the lock back to the old one.
             if !is_typed && self.sessions.borrow().connection_waiter(session).is_none() {
                 break;
             }

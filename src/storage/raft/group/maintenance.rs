@@ -35,7 +35,7 @@ impl<M: Machine> Inner<M> {
             if ticks >= ticks_per_checkpoint {
                 ticks = 0;
                 if self.applied.has_unsaved_entries() && self.store.first_error().is_none() {
-                    // The next call of `update_state` handles an error.
+                    // A checkpoint error is handled by the next call of `update_state`.
                     let _ = self.applied.checkpoint_now().await;
                 }
             }
@@ -44,8 +44,8 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Returns unused memory to the system after a burst of commands, once its checkpoint is
-    /// written. `released_at`: the command count at the last release.
+    /// Returns unused memory to the system after a burst of commands has been checkpointed.
+    /// `released_at` is the command count at the last release.
     fn release_memory(&self, released_at: &mut u64) {
         let commands = self.store.shared.counters.commands.get();
         if commands - *released_at >= RELEASE_MEMORY_COMMANDS && !self.applied.has_unsaved_entries()
@@ -55,7 +55,6 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    /// Decides whether writes are accepted, from disk errors and free space.
     pub(super) fn update_state(&self) {
         let state = self.state.borrow().clone();
         if matches!(state, State::Stopped | State::Latched(_)) {
@@ -91,7 +90,7 @@ impl<M: Machine> Inner<M> {
         Some(StoreError::Latched(format!("the replicated log has stopped: {fatal}; restart nacre")))
     }
 
-    /// Reopens the files and restarts openraft once there is space. The state in memory is kept.
+    /// Reopens the files and restarts openraft once the disk has space. In-memory state is kept.
     async fn recover_from_full_disk(&self) {
         let reserve = self.settings.reserve_bytes;
         let enough = (reserve + reserve / 4).max(REOPEN_FREE_BYTES_MIN);
@@ -143,7 +142,7 @@ impl<M: Machine> Inner<M> {
                 |metrics| metrics.snapshot >= checkpointed || metrics.running_state.is_err(),
                 "checkpoint completed",
             );
-            // On a timeout, the purge is left to the next call.
+            // If the wait times out, the next call of `trim_log` purges the log instead.
             let _ = reported.await;
         }
         if let Some(upto) = self.max_purge_index(&raft) {

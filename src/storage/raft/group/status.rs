@@ -1,4 +1,4 @@
-//! The state of the group and its disk, for health checks, metrics and operators.
+//! The state of the Raft group and its disk, for health checks, metrics and operators.
 
 use super::Inner;
 use crate::raft::counters::CounterSnapshot;
@@ -10,11 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Whether writes are accepted, and why not. Reads are served in every state.
+/// Whether this node accepts writes and, if it does not, why. Reads are served in every state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum State {
     Starting,
-    /// Writes are accepted (by the leader).
     Ok,
     /// The disk is full; writes are accepted again once there is space.
     ReadOnly(Arc<str>),
@@ -29,7 +28,7 @@ pub enum Role {
     Follower,
     Candidate,
     Learner,
-    /// Not participating: stopped, or storage has failed.
+    /// The node does not take part in the Raft group: it has stopped, or its storage has failed.
     None,
 }
 
@@ -44,17 +43,17 @@ pub struct GroupStatus {
     pub leader: Option<u64>,
     /// The leader's commit index, if this member is the leader or has recently received it.
     pub leader_committed: Option<u64>,
-    /// True if there is a leader and an entry of its term is applied, and so all earlier commits.
+    /// True once an entry of the current leader's term, and thus every earlier commit, is applied.
     pub is_current: bool,
     /// On the leader: the number of entries that each other member lacks.
     pub follower_lag: BTreeMap<u64, u64>,
-    /// How long the log thread has been busy without completing a write.
+    /// How long the log writer thread has been busy without completing a write.
     pub disk_stall: Duration,
     /// The leader's log contradicts entries that this member has applied.
     pub is_forked: bool,
     /// Addresses that may join and are not voters yet, with the ids of the members they replace.
     pub invitations: BTreeMap<String, BTreeSet<u64>>,
-    /// Index of the entry that set `members`.
+    /// The index of the log entry that set `members`.
     pub membership_index: Option<u64>,
     /// Each member's id, address, and whether it is a voter.
     pub members: Vec<(u64, String, bool)>,

@@ -1,4 +1,4 @@
-//! One storage thread: receives jobs, and sends one result for each.
+//! A storage thread, which receives jobs and sends one result for each.
 
 use crate::raft::error::StoreError;
 use crate::raft::limits::{STORAGE_IDLE, STORAGE_JOBS_MAX};
@@ -18,7 +18,7 @@ use std::task::Poll;
 use std::thread;
 use std::time::Instant;
 
-/// A job: a function that runs on the thread with access to its file.
+/// A function that runs on a storage thread, with access to that thread's file.
 pub type Job<F> = Box<dyn FnOnce(&mut F) -> Result<Box<dyn Any + Send>, StoreError> + Send>;
 
 type JobSender<F> = SyncSender<(u64, Job<F>)>;
@@ -27,11 +27,11 @@ pub type JobResult = (u64, Result<Box<dyn Any + Send>, StoreError>);
 
 /// The file, or other state, that a storage thread owns and passes to its jobs.
 pub trait WorkerState: Send + 'static {
-    /// Runs between jobs: after [`STORAGE_IDLE`] without a job, and about as often under load.
+    /// Runs maintenance between jobs: after [`STORAGE_IDLE`] idle, and about as often under load.
     fn maintain(&mut self, is_idle: bool);
 }
 
-/// The channel for results, and the eventfd that announces them.
+/// Sends job results over a channel, and wakes the receiving core through an eventfd.
 #[derive(Clone)]
 pub struct ResultSender {
     pub sender: SyncSender<JobResult>,
@@ -76,8 +76,8 @@ struct JobRunner<F> {
     inbox: Receiver<(u64, Job<F>)>,
     results: ResultSender,
     maintained_at: Instant,
-    /// Set when a job panics, which means that redb cannot process the file. A release build
-    /// aborts; in other builds every later job fails.
+    /// Set when a job panics, which means that redb cannot process the file. Release builds abort
+    /// on the panic; in other builds every later job fails.
     has_failed: bool,
 }
 
@@ -96,7 +96,7 @@ impl<F: WorkerState> JobRunner<F> {
         }
     }
 
-    /// Returns false if the result channel is closed.
+    /// Runs a job and sends its result. Returns false if the result channel is closed.
     fn run_job(&mut self, ticket: u64, job: Job<F>) -> bool {
         let mut result = Err(thread_failed_error());
         if !self.has_failed {
@@ -134,7 +134,6 @@ pub struct WorkerHandle<F> {
     runner: Option<Rc<RefCell<JobRunner<F>>>>,
 }
 
-/// Counts unfinished jobs, and holds the tasks that wait to submit another.
 #[derive(Debug, Default)]
 struct JobLimiter {
     in_flight: Cell<usize>,
@@ -196,7 +195,7 @@ impl<F: WorkerState> WorkerHandle<F> {
         nacre_runtime::executor::spawn(run).detach();
     }
 
-    /// Ends the thread after its remaining jobs.
+    /// Makes the storage thread exit after it has run its remaining jobs.
     pub fn close(&self) {
         self.jobs.borrow_mut().take();
     }

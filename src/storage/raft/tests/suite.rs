@@ -1,4 +1,4 @@
-//! openraft's test suite for log storage and state machines, and our additions to its contract.
+//! Runs openraft's log storage and state machine test suite, plus nacre's own storage tests.
 
 use super::{SimFiles, TestMachine, block_on, start_storage};
 use crate::raft::files::Directory;

@@ -12,10 +12,10 @@ use std::thread;
 
 pub struct MockRequest {
     pub method: String,
-    /// The path and the query.
+    /// The request target: the path and the query string.
     pub target: String,
     pub body: Vec<u8>,
-    /// The connection, for streamed or malformed responses.
+    /// The raw connection, for tests that send streamed or malformed responses.
     pub stream: TcpStream,
     headers: HeaderMap,
     keep_alive: Cell<bool>,
@@ -72,7 +72,7 @@ impl MockRequest {
 
 pub const CLOSE: (&str, &str) = ("connection", "close");
 
-/// A server that runs until the test process exits.
+/// A mock HTTP server that runs until the test process exits.
 pub struct MockServer {
     port: u16,
     connection_count: Arc<AtomicUsize>,
@@ -115,7 +115,6 @@ fn serve(stream: TcpStream, handler: &Mutex<impl FnMut(&MockRequest)>) {
     }
 }
 
-/// A [`MockServer`] that responds to every request with the same status.
 pub struct StatusServer {
     server: MockServer,
     status: Arc<AtomicU16>,

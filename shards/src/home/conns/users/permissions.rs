@@ -13,7 +13,7 @@ use crate::home::turn::Turn;
 use crate::key::ConnKey;
 
 impl ConnectionUsers {
-    /// Records the user who was allowed to create a subscription on this connection.
+    /// Records `user` as the connection's user, after it was authorized to subscribe.
     pub(crate) fn set_user(&mut self, connection: &mut Connection, user: &Subject) {
         if connection.stage != ConnectionStage::Registered {
             return;
@@ -25,7 +25,7 @@ impl ConnectionUsers {
         self.release_user(before);
     }
 
-    /// Records the user of a registration, unless the connection has one.
+    /// Records `user`, who registered an instance, as the connection's user unless it has one.
     pub(crate) fn set_user_if_absent(&mut self, connection: &mut Connection, user: &Subject) {
         if connection.user == END {
             self.set_user(connection, user);
@@ -51,8 +51,8 @@ impl ConnectionUsers {
 }
 
 impl Connections {
-    /// Whether a change of the resource may be pushed. If a new sharing link may need external
-    /// authorization, which only runs on requests, schedules a reconnect and returns false.
+    /// Whether a change of `resource` may be pushed. A new sharing link may need external
+    /// authorization, which only runs on requests; then this schedules a reconnect and is false.
     pub(crate) fn authorize_push(&mut self, env: &Env, slot: u32, resource: &Resource<'_>) -> bool {
         let (connection, tables) = (self.table.at(slot), &env.tables);
         if let (Some(connection), Resource::Item { namespace, .. }) = (connection, resource)
@@ -64,14 +64,13 @@ impl Connections {
         self.connection_users.may_read(connection, tables, resource)
     }
 
-    /// Sends the reconnect requests that [`Self::authorize_push`] has scheduled.
     pub(crate) fn request_reauthorization(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
         for conn in std::mem::take(&mut self.connection_users.to_reauthorize) {
             self.send_reset_to(env, conn, None, turn);
         }
     }
 
-    /// The items of a namespace that are hidden from this connection's user, if there are any.
+    /// Returns the namespace's items that this connection's user may not see; `None` if none.
     pub(crate) fn hidden_items(
         &self,
         env: &Env,

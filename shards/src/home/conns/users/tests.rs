@@ -47,7 +47,7 @@ fn authenticate(node: &mut ConfigFixture, conn: ConnKey, user: &str) {
     assert_eq!(node.core.handle(Message::SubscriberIdentity { conn, user: &user.into() }), []);
 }
 
-/// Connects a client as `user` that listens to config `d` and has its current content.
+/// Connects a client, logged in as `user`, that listens to config `d` and has its current content.
 fn connect_listener(node: &mut ConfigFixture, slot: u32, user: &str) -> ConnKey {
     let conn = node.connect_client(slot);
     authenticate(node, conn, user);
@@ -103,7 +103,7 @@ fn latest_user_determines_connection_permissions() {
     let conn = connect_listener(&mut node, 1, "bob");
     authenticate(&mut node, conn, "eve");
     assert_eq!(pushes(&node.publish("d", "two")), []);
-    // A request by an allowed user creates the subscription again.
+    // Listening as a permitted user creates the subscription again.
     authenticate(&mut node, conn, "bob");
     let md5 = md5("two");
     node.listen(conn, "d", "null", &md5);

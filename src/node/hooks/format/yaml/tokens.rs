@@ -23,7 +23,7 @@ pub enum Kind {
     Comma,
     /// The `-` that starts a list item.
     Item,
-    /// `?`, or the start of a key without it.
+    /// An explicit `?` key indicator, or the implied start of a key that has none.
     Key,
     /// The `:` that starts a mapping value.
     Value,
@@ -51,7 +51,7 @@ struct KeyCandidate<'a> {
     start: Cursor<'a>,
     token_index: usize,
     flow_level: usize,
-    /// The candidate is indented like its sibling keys, so it must be a key.
+    /// True if the candidate is indented like the mapping's other keys, so it must be a key.
     is_required: bool,
 }
 
@@ -67,11 +67,11 @@ impl KeyCandidate<'_> {
 pub struct Tokenizer<'a> {
     cursor: Cursor<'a>,
     queue: VecDeque<Token<'a>>,
-    /// The number of tokens that have left the queue.
+    /// The number of tokens already taken from the queue.
     consumed: usize,
-    /// The pending key candidates: at most one per bracket level, outermost first.
+    /// Nodes that may turn out to be mapping keys: at most one per bracket level, outermost first.
     candidates: VecDeque<KeyCandidate<'a>>,
-    /// The columns of the open blocks.
+    /// The indentation column of each open YAML block.
     indents: Vec<isize>,
     /// The number of open brackets. Indentation has no meaning inside them.
     flow_level: usize,
@@ -118,7 +118,6 @@ impl<'a> Tokenizer<'a> {
         Ok(self.peek()?.offset)
     }
 
-    /// The offset and the source of the next token.
     pub fn position(&mut self) -> Result<(usize, &'a str)> {
         self.peek().map(|token| (token.offset, token.source))
     }
@@ -139,7 +138,7 @@ impl<'a> Tokenizer<'a> {
         if self.skip(kind)? { Ok(()) } else { Err(Error::new(self.offset()?, reason)) }
     }
 
-    /// Queues the next token, and those that it implies.
+    /// Queues the next token, and any implied tokens such as the start or end of a block.
     fn scan_token(&mut self) -> Result<()> {
         self.cursor.skip_spaces_and_comment();
         while is_break(self.cursor.peek()) {
@@ -188,7 +187,7 @@ impl<'a> Tokenizer<'a> {
         })
     }
 
-    /// Updates the keys, blocks and brackets for a token that starts at the cursor.
+    /// Updates the key candidates, open blocks and bracket depth for the token at the cursor.
     fn track_structure(&mut self, kind: Kind) -> Result<()> {
         let is_in_block = self.flow_level == 0;
         self.may_start_key = match kind {
@@ -239,7 +238,7 @@ impl<'a> Tokenizer<'a> {
         Ok(())
     }
 
-    /// Moves past a token, and returns its source.
+    /// Advances the cursor past a token, and returns the token's source text.
     fn read_token(&mut self, kind: Kind) -> Result<&'a str> {
         let (indent, start) = (self.indent(), self.cursor);
         let cursor = &mut self.cursor;
@@ -281,7 +280,7 @@ impl<'a> Tokenizer<'a> {
         self.indents.last().copied().unwrap_or(-1)
     }
 
-    /// Opens a block at `start` if that is indented further; `index` is its place in the queue.
+    /// Opens a block if `start` is indented past the current one, queueing its token at `index`.
     fn open_block(&mut self, kind: Kind, start: Cursor<'a>, index: usize) {
         if self.flow_level == 0 && start.column > self.indent() {
             self.indents.push(start.column);

@@ -17,13 +17,12 @@ use bytes::{Buf, BufMut, Bytes};
 /// Alignment of all writes. Equals the system's page size, which avoids a read-modify-write.
 pub const BLOCK_BYTES: usize = 4_096;
 
-/// Bytes at the beginning of a slot that are reserved for its header.
 pub const SLOT_HEAD_BYTES: usize = BLOCK_BYTES;
 
-/// Bytes before the records of a commit.
+/// Size of a commit's header, which precedes its records.
 pub const COMMIT_HEAD_BYTES: usize = 32;
 
-/// Bytes before the contents of a record: kind, key, length.
+/// Size of a log record's header: kind, key and length.
 pub const RECORD_HEAD_BYTES: usize = 13;
 
 const FILE_MAGIC: &[u8; 8] = b"nacrelog";
@@ -39,7 +38,7 @@ pub const SLOT_BYTES_MAX: usize = 2 << 20;
 /// Smallest size of a slot, for small disks. It must hold the longest record.
 pub const SLOT_BYTES_MIN: usize = 64 << 10;
 
-/// The slot size is at most the free disk space at file creation divided by this value.
+/// A log slot takes at most 1/N of the disk space that is free when the log file is created.
 const FREE_SPACE_DIVISOR: u64 = 256;
 
 const _: () = assert!(SLOT_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
@@ -50,7 +49,7 @@ pub fn slot_bytes_for(free_bytes: u64) -> usize {
     (part / BLOCK_BYTES * BLOCK_BYTES).clamp(SLOT_BYTES_MIN, SLOT_BYTES_MAX)
 }
 
-/// The file header. It never changes.
+/// The header of the log file, which never changes after the file is created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileHeader {
     pub identity: Identity,
@@ -122,8 +121,7 @@ impl FileHeader {
     }
 }
 
-/// The header of a slot. It repeats the current vote and purge point, because earlier slots may
-/// have been reused.
+/// A log slot's header. It repeats the vote and purge point, as earlier slots may be overwritten.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SlotHeader {
     /// Sequence number of the slot, independent of its position in the file.
@@ -193,7 +191,7 @@ pub struct CommitHeader {
 }
 
 impl CommitHeader {
-    /// Completes a commit by writing its header to the beginning of `commit`.
+    /// Completes the buffer `commit` by writing the commit header to its first bytes.
     pub fn encode(file: &FileHeader, slot: u64, number: u64, commit: &mut [u8]) {
         let (mut head, body) = commit.split_at_mut(COMMIT_HEAD_BYTES);
         let checksum = file.checksum(body);
@@ -223,7 +221,6 @@ impl CommitHeader {
         })
     }
 
-    /// The records of the commit, if their checksum is right.
     pub fn verified_body<'a>(&self, file: &FileHeader, commit: &'a [u8]) -> Option<&'a [u8]> {
         let end = COMMIT_HEAD_BYTES.checked_add(self.bytes as usize)?;
         let body = commit.get(COMMIT_HEAD_BYTES..end)?;
@@ -238,10 +235,10 @@ impl CommitHeader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum LogRecordKind {
-    /// A part of an entry ([`crate::raft::encoding::StoredEntry::write_rows`]), with its key.
+    /// A part of a log entry ([`crate::raft::encoding::StoredEntry::write_rows`]), with its key.
     Row = 1,
     Vote = 2,
-    /// Removes all entries from the index in the record's key onward.
+    /// Removes all log entries whose index is at least the record's key.
     Truncate = 3,
     /// Purges all entries up to the log ID in the record.
     Purge = 4,
@@ -266,7 +263,7 @@ pub fn append_record(into: &mut Vec<u8>, kind: LogRecordKind, key: u64, bytes: u
     &mut into[begin..]
 }
 
-/// Decodes the next record of a verified commit. Fails if it is invalid or of a newer version.
+/// Decodes the next record of a verified commit. Fails if it is invalid or has a newer format.
 pub fn decode_record<'a>(body: &mut &'a [u8]) -> Result<LogRecord<'a>, DecodeError> {
     let truncated = || DecodeError::Truncated("log record");
     if body.len() < RECORD_HEAD_BYTES {
