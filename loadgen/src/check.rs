@@ -1,7 +1,5 @@
-//! Checks responses: valid protobuf, the expected type, a success, and the expected content.
-//!
-//! Only the first of several byte-equal responses is decoded; the others cost one comparison. This
-//! keeps the generator fast enough to measure the server.
+//! Checks responses for valid protobuf, the expected type, success, and the expected content.
+//! Byte-equal responses are decoded only once, so that the generator outpaces the server.
 
 use nacre_client::envelope;
 use nacre_proto::client::response::Response;
@@ -26,7 +24,7 @@ pub struct ResponseChecker {
 }
 
 impl ResponseChecker {
-    /// Accepts responses of this type whose body passes `test`.
+    /// Accepts successful responses of type `kind` whose body passes `test`.
     pub fn new(kind: &'static str, test: BodyCheck) -> Self {
         Self { kind: Some(kind), ..Self::raw(test) }
     }

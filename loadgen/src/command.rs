@@ -130,7 +130,7 @@ fn parse_node(addr: &str) -> Result<SocketAddr, String> {
     Ok(grpc)
 }
 
-/// Parses `5s`, `250ms`, `1.5s`, `2m`.
+/// Parses a duration such as `5s`, `250ms`, `1.5s` or `2m`.
 fn parse_duration(text: &str) -> Result<Duration, String> {
     let is_number = |c: char| c.is_ascii_digit() || c == '.';
     let digits = text.len() - text.trim_start_matches(is_number).len();
@@ -238,7 +238,6 @@ impl CommonArgs {
     }
 }
 
-/// Returns a service name prefix that is unique to this run.
 fn run_name(scenario: &str, round: usize) -> String {
     format!("{scenario}-{}-{round}", std::process::id())
 }

@@ -4,7 +4,7 @@ use crate::fault::ParseError;
 use crate::form::{self, form};
 use crate::text::{Flags, Pairs, Text};
 
-/// `ConnectionSetupRequest`, the first message on the bidirectional stream.
+/// The first message that a client sends on the bidirectional stream.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ConnectionSetupRequest<'a> {
     pub client_version: Option<Text<'a>>,
@@ -26,7 +26,7 @@ form!(ConnectionSetupRequest {
 #[derive(Debug, Clone, PartialEq)]
 pub struct PushAck<'a> {
     pub request_id: Option<Text<'a>>,
-    /// 200 when absent (Jackson's initial value).
+    /// The result code; 200 if the field is absent, as in Nacos' Java class.
     pub result_code: i64,
     pub error_code: i64,
     pub message: Option<Text<'a>>,

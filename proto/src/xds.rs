@@ -1,5 +1,5 @@
 //! The messages of xDS and of Istio's configuration sources, generated from the schemas in
-//! `external/`. Fields that those omit are skipped on input.
+//! `external/`. Decoding skips fields that are missing from these schemas.
 
 pub mod envoy;
 pub mod istio;

@@ -16,7 +16,7 @@ pub struct Sample {
     pub type_url: String,
     pub headers: BTreeMap<String, String>,
     pub body: Box<RawValue>,
-    /// File name without its extension.
+    /// The name of the file that this sample comes from, without its extension.
     #[serde(skip)]
     pub source: String,
 }
@@ -25,7 +25,7 @@ pub fn load_requests() -> Vec<Sample> {
     load_samples("requests")
 }
 
-/// Messages sent by Nacos servers.
+/// Loads the recorded messages that Nacos servers sent.
 pub fn load_responses() -> Vec<Sample> {
     load_samples("answers")
 }

@@ -1,7 +1,5 @@
-//! Authorization: users, roles, permissions and access decisions.
-//!
-//! Callers authenticate the user first, with the `nacre-auth` crate. Decisions in this module read
-//! no clock, so they are the same on every node.
+//! Authorization: users, roles, permissions and access decisions. Callers first authenticate the
+//! user with the `nacre-auth` crate. Decisions read no clock, so they are the same on every node.
 
 pub mod api_token;
 pub mod credential;

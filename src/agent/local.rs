@@ -69,7 +69,7 @@ fn listen<F: Future + 'static>(
                     let _ = stream.set_nodelay(true);
                     let connection = serve(context.clone(), stream);
                     spawn_local(async move {
-                        // A connection error affects only its client and is ignored.
+                        // Errors are ignored, because they affect only this connection's client.
                         connection.await;
                         drop(permit);
                     });
@@ -85,7 +85,7 @@ fn listen<F: Future + 'static>(
     Ok(())
 }
 
-/// Returns a slot's value. Waits briefly if it has none yet, as a client may start with the agent.
+/// Returns a slot's cached value. Waits briefly for it, as the agent may have just started.
 async fn wait_for_value<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
     let arrival = async {
         tokio::select! {

@@ -39,13 +39,13 @@ pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, ParseError> {
 pub enum Node {
     Null,
     String(String),
-    /// A number or a boolean. Its text is at its position in the document.
+    /// A number or a boolean. Its text is read from the document, at the node's span.
     Literal,
     List(Vec<Spanned<Node>>),
     Map(Vec<(Spanned<String>, Spanned<Node>)>),
 }
 
-/// The text of a scalar; empty for any other node. `1.10` does not become `1.1`.
+/// A scalar's text as written, so `1.10` does not become `1.1`. Empty for any other node.
 pub fn scalar_text<'a>(node: &'a Spanned<Node>, document: &'a str) -> &'a str {
     let span = node.defined.span();
     match (&node.value, span.byte_offset(), span.byte_len()) {

@@ -20,7 +20,7 @@ impl JsonType {
     pub const OBJECTS: Self = Self::List(&Self::OBJECT);
     pub const STRINGS: Self = Self::List(&Self::Str);
 
-    /// Checks `value`, and removes the null members of the objects that this type describes.
+    /// Checks that `value` has this type. Removes null members from objects with declared fields.
     pub fn validate(self, path: &str, value: &mut Value) -> Result<()> {
         match (self, value) {
             (Self::Str, Value::String(_)) | (Self::Bool, Value::Bool(_)) => Ok(()),

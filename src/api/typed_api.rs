@@ -100,7 +100,7 @@ impl Op {
         }
     }
 
-    /// The rate limit point of the call, which is that of the equivalent Nacos request.
+    /// The call's rate limit category (Nacos' "point"): that of the equivalent Nacos request.
     fn rate_limit_point(self) -> Option<Point> {
         Some(match self {
             Op::Register | Op::Deregister | Op::Hold => {
@@ -120,7 +120,6 @@ impl Op {
     }
 }
 
-/// Each method's path, operation and kind (unary or streaming).
 const METHODS: &[(&str, Op, CallKind)] = &[
     ("/nacre.naming.v1.NamingService/RegisterInstance", Op::Register, CallKind::Unary),
     ("/nacre.naming.v1.NamingService/DeregisterInstance", Op::Deregister, CallKind::Unary),
@@ -157,7 +156,7 @@ pub struct TypedApi {
     pub plugins: Arc<PluginSettings>,
     pub limits: Arc<RateLimits>,
     pub readiness: Readiness,
-    /// `None` on a standalone node.
+    /// The barrier for linearizable reads; `None` on a standalone node.
     pub read_barrier: Option<ReadBarrier>,
     pub lists: ListCache,
     pub feeds: Rc<Feeds>,
@@ -195,7 +194,7 @@ impl TaskCallHandler for TypedApi {
             _ => naming::parse_register_call(message),
         };
         match prepared {
-            // An audited write needs a task, which attributes it to its caller.
+            // An audited write must run in a task, so that the audit log can name its caller.
             Ok((message::call::Call::Register { instance, .. }, _))
                 if !instance.ephemeral && is_audited() =>
             {
@@ -213,7 +212,7 @@ impl TaskCallHandler for TypedApi {
 
     fn handle(self: Rc<Self>, call: TaskCall) -> Pin<Box<dyn Future<Output = ()>>> {
         let (api, op) = (self, METHODS[usize::from(call.method.id - FIRST_METHOD_ID)].1);
-        // A future is as large as its largest branch, so each long-lived stream gets its own.
+        // A future is as large as its largest branch, so each stream type gets a separate future.
         match op {
             // The server ends a stream only with an error; otherwise the client ends it.
             Op::Hold => Box::pin(serve_call(api, op, call, naming::hold)),
@@ -227,8 +226,7 @@ impl TaskCallHandler for TypedApi {
     }
 }
 
-/// Completes a call with the result of `handler`. This returns an async block because the future of
-/// an `async fn` would store the call twice.
+/// Completes a call with `handler`'s result. An `async fn` would store the call twice.
 #[allow(clippy::manual_async_fn, reason = "see above")]
 fn serve_call<M: Into<EncodedMessage>>(
     api: Rc<TypedApi>,
@@ -277,8 +275,8 @@ fn is_large(message: &[u8]) -> bool {
     message.len() > heap::UNCHECKED_BYTES
 }
 
-/// Authenticates a large request before it is decoded, and limits its number of fields. Requests
-/// with config content are exempt from the limit, because the content may parse as fields.
+/// Authenticates a large request and limits its number of fields before it is decoded. Requests
+/// with config content have no field limit, because the content might be miscounted as fields.
 async fn check_large_request(op: Op, caller: &Caller<'_>, message: &[u8]) -> RpcResult<()> {
     caller.authenticate().await?;
     if matches!(op, Op::Publish | Op::Batch | Op::SaveChange)
@@ -347,8 +345,8 @@ impl TypedApi {
     }
 }
 
-/// Decodes a request, if there is memory for the worst case: an element of a repeated field may
-/// have two bytes on the wire and 24 in memory.
+/// Decodes a request after reserving memory for the worst case: each element of a repeated field
+/// may take two bytes on the wire but 24 in memory.
 pub fn decode<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     const DECODED_SIZE_FACTOR: usize = 24;
     let bytes = if is_large(message) { message.len() * DECODED_SIZE_FACTOR } else { 0 };
@@ -357,7 +355,6 @@ pub fn decode<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     decode_flat(message)
 }
 
-/// Decodes a request that has no repeated fields.
 fn decode_flat<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     M::decode(message).map_err(|error| RpcError::invalid("", format!("malformed: {error}")))
 }

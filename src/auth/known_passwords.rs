@@ -1,6 +1,5 @@
-//! Detects well-known passwords, such as `nacos`/`nacos` from Nacos' database schema.
-//!
-//! bcrypt is slow, so the check has its own thread, and each stored hash is checked once.
+//! Detects well-known passwords, such as `nacos`/`nacos` from Nacos' database schema. bcrypt is
+//! slow, so the check has its own thread, and each stored hash is checked once.
 
 use super::limits::KNOWN_PASSWORD_USERS_MAX;
 use super::policy::has_reserved_prefix;
@@ -11,11 +10,10 @@ use nacre_shards::auth::{Identities, Subject, User};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Common passwords that are tried for each administrator and for the user `nacos`. The user name
-/// itself is tried first.
+/// Passwords that are tried, after the user name, for administrators and the user `nacos`.
 const GUESSES: [&str; 3] = ["nacos", "123456", "admin"];
 
-/// The hash of `nacos` in Nacos' schema. Comparing with it is cheap, so all users are checked.
+/// The hash of the password `nacos` in Nacos' schema. It is cheap to compare with every user's.
 const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
 
 #[derive(Debug, Default)]
@@ -36,12 +34,12 @@ impl KnownPasswords {
 #[derive(Debug, Default)]
 pub struct KnownPasswordChecker {
     epoch: Option<u64>,
-    /// For each credential of the last check, whether its password is well known.
+    /// Whether each user's password is well known, as of the last check.
     results: HashMap<Subject, bool>,
 }
 
 impl KnownPasswordChecker {
-    /// Checks credentials added since the last call, then logs and publishes the findings.
+    /// Checks the credentials added since the last call, and reports the well-known passwords.
     pub fn check(&mut self, identities: &Identities, policy: &AuthPolicy) {
         if self.epoch.replace(identities.epoch()) == Some(identities.epoch())
             || !policy.has_local_users()

@@ -84,7 +84,7 @@ impl fmt::Debug for TokenSigner {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Claims {
     pub user: Subject,
-    /// Unix time.
+    /// The expiry time, in Unix seconds.
     pub expires_s: u64,
 }
 
@@ -110,7 +110,7 @@ impl Claims {
 struct Payload<'a> {
     sub: &'a str,
     exp: u64,
-    /// The roles of an identity provider's user.
+    /// The user's roles, if the user comes from an external identity provider.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     nacre_roles: &'a [Box<str>],
     /// The fingerprint of the user's credential, as 16 hexadecimal digits.
@@ -122,7 +122,7 @@ struct Payload<'a> {
 struct ParsedPayload {
     sub: String,
     exp: u64,
-    /// Unix seconds before which the token is not valid; other issuers set it.
+    /// The Unix time in seconds before which the token is not valid. Only other issuers set it.
     #[serde(default)]
     nbf: u64,
     #[serde(default)]
@@ -133,7 +133,7 @@ struct ParsedPayload {
 #[derive(Deserialize)]
 struct Header {
     alg: String,
-    /// Whether the header lists critical extensions, none of which is supported.
+    /// Whether the JWT header lists critical extensions. nacre supports none of them.
     #[serde(default, deserialize_with = "is_present")]
     crit: bool,
 }
@@ -144,8 +144,7 @@ pub(crate) fn is_present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<b
 }
 
 impl TokenSigner {
-    /// Creates a signer whose algorithm depends on the key's length. `None` if the key is too
-    /// short.
+    /// Creates a signer whose algorithm depends on the key length; `None` for too short a key.
     pub fn new(key: &[u8]) -> Option<Self> {
         let keyed = if key.len() < KEY_BYTES_MIN {
             return None;
@@ -167,7 +166,7 @@ impl TokenSigner {
         }
     }
 
-    /// The Base64 encoding of `{"alg":"HS…"}`. Nacos compares this header byte for byte.
+    /// The JWT header `{"alg":"HS…"}` in Base64. Nacos compares it byte for byte.
     const fn header(&self) -> &'static str {
         match self.0 {
             KeyedMac::Hs256(_) => "eyJhbGciOiJIUzI1NiJ9",
@@ -188,11 +187,10 @@ impl TokenSigner {
         token
     }
 
-    /// Verifies a token. The signature is compared in constant time, before the payload is parsed.
-    /// Takes about 2 µs.
+    /// Verifies the signature in constant time, and only then parses the payload. Takes about 2 µs.
     ///
     /// # Errors
-    /// The token is not signed with this key, has expired, or is not valid yet.
+    /// Fails if the token is not signed with this key, has expired, or is not valid yet.
     pub fn verify(&self, token: &str, now_s: u64) -> Result<Claims, Denial> {
         let ParsedPayload { sub, exp, nbf, nacre_roles, nacre_cred } =
             self.parse_verified(token)?;
@@ -229,7 +227,7 @@ impl TokenSigner {
         Ok(received)
     }
 
-    /// Checks that the header names the key's algorithm. Allows extra fields, such as `typ`.
+    /// Checks that the JWT header names the key's algorithm. Allows extra fields, such as `typ`.
     fn check_header(&self, header: &str) -> Result<(), Denial> {
         if header == self.header() {
             return Ok(());

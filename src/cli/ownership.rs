@@ -1,6 +1,5 @@
-//! When root runs a command, chowns the files that it creates to the data directory's owner.
-//!
-//! The node runs as that owner, and could not open a store that root has restored or recovered.
+//! When root runs a command, chowns the files that it creates to the data directory's owner. The
+//! node runs as that owner, and otherwise could not open a store that root restored or recovered.
 
 use crate::startup::data::{DataDirError, DataDirectory};
 use nacre_api::local_admin::reset::REPLACED_PREFIX;
@@ -13,7 +12,7 @@ use std::io::Write;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
-/// The commands create only entries with these prefixes. Others, such as `conf`, keep their owner.
+/// Name prefixes of the files that commands create. Other files, like `conf`, are not chowned.
 const PREFIXES: [&str; 4] = ["raft", "recovery-", REPLACED_PREFIX, LOCK_FILE];
 
 /// Maximum recursion depth. The store and backups have no subdirectories.

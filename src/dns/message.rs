@@ -22,7 +22,7 @@ pub enum Rcode {
     NxDomain = 3,
     NotImp = 4,
     Refused = 5,
-    /// An unknown version of EDNS. Its high bits are in the OPT record.
+    /// The EDNS version is unknown. The high bits of this response code go in the OPT record.
     BadVersion = 16,
 }
 
@@ -91,7 +91,7 @@ pub struct Header {
 pub enum ParseError {
     /// Send no response: the message is not DNS, or is itself a response.
     Ignore,
-    /// Send an error response, with an OPT record if the message has one (RFC 6891 7).
+    /// Send an error response, with an OPT record if the query has one (RFC 6891 7).
     Respond(Header, Rcode, Option<Edns>),
 }
 
@@ -133,7 +133,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Skips a name that may end with a pointer.
+    /// Skips a domain name, which may end with a compression pointer.
     fn skip_name(&mut self) -> Option<()> {
         loop {
             match self.read_u8()? {
@@ -145,8 +145,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads a record and returns its EDNS fields if it is an OPT record. The outer `None` is an
-    /// error.
+    /// Reads a record. Returns `None` if it is malformed, and `Some(None)` if it is not OPT.
     fn read_record(&mut self) -> Option<Option<Edns>> {
         self.skip_name()?;
         let kind = self.read_u16()?;
@@ -159,8 +158,7 @@ impl<'a> Reader<'a> {
         Some((kind == TYPE_OPT).then_some(edns))
     }
 
-    /// Whether the options exactly fill the data of the OPT record that was just read. Their
-    /// format is known only for version 0.
+    /// Whether the EDNS options fill the OPT record just read. Only version 0 has a known format.
     fn has_valid_options(&self, edns: Edns) -> bool {
         // RDATA starts after the CLASS, TTL and RDLENGTH fields.
         let mut options = &self.bytes[edns.bytes_max_at + 8..self.at];
@@ -187,7 +185,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The first OPT record of a message that is not a valid query.
+/// Finds the first OPT record in a message that failed to parse, for use in the error response.
 fn find_edns(bytes: &[u8], questions: u16) -> Option<Edns> {
     let mut reader = Reader { bytes, at: HEADER_BYTES };
     for _ in 0..questions {
@@ -226,7 +224,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// `dig orders.NACOS` with EDNS, version 0, 1,232 bytes.
+    /// The query of `dig orders.NACOS`, with EDNS version 0 and a UDP size of 1,232 bytes.
     const SAMPLE_QUERY: &[u8] =
         b"\x12\x34\x01\x20\0\x01\0\0\0\0\0\x01\x06orders\x05NACOS\0\0\x01\0\x01\
                             \0\0\x29\x04\xd0\0\0\0\0\0\0";

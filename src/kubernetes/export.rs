@@ -1,5 +1,4 @@
-//! Maps a nacre service to Kubernetes objects: a headless `Service`, and slices with its instances.
-//! The rules are in `docs/kubernetes.md`.
+//! Maps a nacre service to a headless `Service` and its slices; see `docs/kubernetes.md`.
 
 use super::objects::{Endpoint, EndpointSlice, Metadata, SERVICE_NAME_LABEL, Service};
 use super::publication::{DISCOVERY_MARK, OWNER_LABEL, SETTINGS_MARK};
@@ -21,7 +20,7 @@ const ENDPOINTS_MAX: usize = 1_000;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct ServiceExport {
-    /// `namespace/group/name` in nacre.
+    /// The exported nacre service, as `namespace/group/name`.
     pub source: String,
     /// The lowest port of the service's instances; `None` if it has none.
     pub port: Option<u16>,
@@ -32,12 +31,12 @@ pub struct ServiceExport {
 pub struct ExportedSlice {
     pub address_type: &'static str,
     pub port: u16,
-    /// Addresses with their zones, sorted.
+    /// Pairs of address and availability zone, sorted.
     pub endpoints: Vec<(IpAddr, String)>,
 }
 
-/// The name of a service's objects: the service name as a DNS label, plus the group unless it is
-/// the default. Several services may map to the same name.
+/// Returns the name of a service's Kubernetes objects: the service name as a DNS label, plus the
+/// group unless it is the default. Several services may map to the same name.
 pub fn name(key: &ServiceKey) -> String {
     let text = match key.group() {
         DEFAULT_GROUP => key.service().to_owned(),
@@ -56,8 +55,8 @@ pub fn is_imported(instance: &Instance) -> bool {
     [SETTINGS_MARK, DISCOVERY_MARK].into_iter().any(has_key)
 }
 
-/// Builds the Kubernetes objects for these instances. Skips imported instances, and invalid
-/// addresses, for which Kubernetes would reject the whole slice.
+/// Builds the Kubernetes objects for these instances. Skips imported instances, and skips invalid
+/// addresses because Kubernetes would reject the whole slice.
 pub fn build_export(key: &ServiceKey, name: &str, instances: &[Instance]) -> ServiceExport {
     let mut groups: BTreeMap<(bool, u16), BTreeMap<IpAddr, String>> = BTreeMap::new();
     for instance in instances.iter().filter(|it| it.healthy && it.enabled && it.weight > 0.0) {
@@ -84,7 +83,7 @@ pub fn build_export(key: &ServiceKey, name: &str, instances: &[Instance]) -> Ser
     ServiceExport { source: it, port, slices }
 }
 
-/// Makes `object` an update of `existing`, keeping foreign labels, annotations and finalizers.
+/// Makes `object` an update of `existing`, keeping others' labels, annotations and finalizers.
 pub fn merge_existing_metadata(object: &mut Value, existing: &Metadata) {
     let metadata = &mut object["metadata"];
     metadata["uid"] = json!(existing.uid);
@@ -128,7 +127,7 @@ impl ServiceExport {
         })
     }
 
-    /// Updates an existing Service. Fields that others have added are kept.
+    /// Updates the manifest of an existing Service. Fields that others have added are kept.
     pub fn update_service(&self, mut service: Value) -> Value {
         if self.port.is_some() {
             service["spec"]["ports"] = self.ports_json();
@@ -245,7 +244,7 @@ mod tests {
             export.slices.iter().map(|(name, it)| (&**name, it.endpoints.len())).collect();
         assert_eq!(sizes, [("a-v4-80-0", 2), ("a-v4-90-0", 1), ("a-v6-80-0", 1)]);
         assert_eq!((export.port, &*export.source), (Some(80), "n/DEFAULT_GROUP/a"));
-        // The written objects match the desired state when read back.
+        // The manifests match the desired state after they are parsed again.
         let service = export.manifest(("shop", "a"), "me");
         let Object::Service(service) = Kind::Service.parse(&service).unwrap() else { panic!() };
         assert!(export.matches(&service));

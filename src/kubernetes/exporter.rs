@@ -1,7 +1,6 @@
-//! The reconciler that publishes nacre services as Kubernetes Services and EndpointSlices.
-//!
-//! The exporter changes only objects that carry its owner label. Each write is conditional on the
-//! UID and resource version that were read; after a conflict, the service is reconciled again.
+//! The reconciler that exports nacre services as Kubernetes Services and EndpointSlices. It changes
+//! only objects that carry its owner label. Each write is conditional on the UID and resource
+//! version that were read; after a conflict, the service is reconciled again.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -45,7 +44,7 @@ pub struct Exporter {
     /// Maps nacre namespaces to the Kubernetes namespaces that receive their services.
     pub namespaces: BTreeMap<String, String>,
     pub owner: String,
-    /// If set, the services of private MCP servers are omitted: any pod can resolve a Service.
+    /// If set, used to omit the services of private MCP servers, as any pod can resolve a Service.
     pub tables: Option<Arc<Tables>>,
     pub cores: u16,
     pub shards: ShardCaller,
@@ -58,7 +57,7 @@ pub struct Exporter {
     pub local: ExportState,
 }
 
-/// The state of nacre's services in one leader term.
+/// The exporter's view of nacre's services, valid for one leader term.
 #[derive(Debug, Default)]
 pub struct ExportState {
     revisions: BTreeMap<ServiceKey, u64>,
@@ -168,7 +167,7 @@ impl Exporter {
         Ok(())
     }
 
-    /// Dequeues the names that are due for reconciliation, except paused deletions.
+    /// Dequeues the Service names that are due for reconciliation. Omits deletions that are paused.
     fn next_batch(&mut self, now_ms: u64) -> Vec<String> {
         if self.counts.problems.take_confirmation(SyncJob::Publish) {
             self.cache.due.extend(self.local.deletions.confirm().into_iter().map(|it| (it, 0)));
@@ -281,7 +280,7 @@ impl Exporter {
         info.map(|info| info.hosts).map_err(|error| ExportError::Failed(error.to_string()))
     }
 
-    /// Picks one of the services that map to a Kubernetes name, preferring the published one.
+    /// Picks one of the nacre services that map to a Kubernetes name, preferring the exported one.
     fn published_key(&self, object: &str) -> Option<ServiceKey> {
         let candidates = self.local.by_name.get(object)?;
         let existing = self.cache.objects.service(object);
@@ -293,7 +292,7 @@ impl Exporter {
         candidates.iter().find(is_published).or(candidates.first()).cloned()
     }
 
-    /// Fails if services are left unpublished because another service maps to the same name.
+    /// Fails if several nacre services map to this Kubernetes name, which leaves some unpublished.
     fn check_name_collision(&self, object: &str) -> Result<(), ExportError> {
         let chosen = self.published_key(object);
         let all = self.local.by_name.get(object).into_iter().flatten();
@@ -318,15 +317,15 @@ impl Exporter {
         let Some(key) = self.published_key(object) else { return self.unpublish(api, object) };
         let instances = self.healthy_instances(&key)?;
         let export = export::build_export(&key, name, &instances);
-        // Create a Service only if it has an endpoint. Otherwise the empty nacre service left over
-        // from an import would recreate the deleted Service.
+        // Create a Service only if it has an endpoint. Otherwise a deleted Service would be
+        // recreated from the empty nacre service that its import left behind.
         if export.slices.is_empty()
             && !self.cache.objects.service(object).is_some_and(|it| self.is_owned(it))
         {
             return Ok(self.delete_slices(api, object)?);
         }
         let Some(service) = self.upsert_service(api, (namespace, name), &export)? else {
-            // Leftover slices of an earlier export would add endpoints to the user's Service.
+            // An earlier export's slices would add endpoints to the user's own Service.
             self.delete_slices(api, object)?;
             let error =
                 format!("a Service with this name exists and is not owned by '{}'", self.owner);
@@ -393,7 +392,7 @@ impl Exporter {
         self.cache.due.entry(object.to_owned()).or_insert(at_ms);
     }
 
-    /// Creates or updates the Service. Returns `None` if it has another owner.
+    /// Creates or updates the Kubernetes Service. Returns `None` if this exporter does not own it.
     fn upsert_service(
         &self,
         api: &Api,
@@ -424,12 +423,12 @@ impl Exporter {
         slices.try_for_each(|slice| delete_and_log(api, Kind::EndpointSlice, &slice.metadata))
     }
 
-    /// Whether a published Service may be deleted: not while its providers may still re-register.
+    /// Whether an exported Service may be deleted: not while its providers may still re-register.
     fn may_delete(&self, object: &str) -> bool {
         self.redo.is_over() || self.local.fully_registered.contains(object)
     }
 
-    /// Deletes the Service and slices of a name that no nacre service maps to any more.
+    /// Deletes the Service and EndpointSlices of a name that no nacre service maps to any more.
     fn unpublish(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         if !self.may_delete(object) {
             if self.cache.objects.service(object).is_some() {

@@ -1,5 +1,4 @@
-//! The thread that does all I/O with the API server. It runs the watches while this node is the
-//! leader, and the requests of the reconciler threads.
+//! The thread for all API server I/O: reconciler requests and, on the leader, the watches.
 
 use super::counts::SyncCounters;
 use super::limits::{LEADER_POLL_INTERVAL, backoff};
@@ -11,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 pub fn run_io_thread(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCounters) {
-    // Operations isolate their own panics; this guard covers tasks that libraries spawn.
+    // Our own operations catch their panics. This guard catches those of library tasks.
     for failures in 1.. {
         let _ = isolate("kubernetes runtime", || {
             runtime.block_on(supervise_watches(watches, counts));

@@ -1,8 +1,7 @@
-//! Finds the AI resources of a Nacos server that are not stored as configs or services.
-//!
-//! Nacos 3.0 and 3.1, and nacre, store the whole AI registry as configs and services, which the
-//! import copies. From 3.2 on, Nacos keeps metadata in the tables `ai_resource` and
-//! `ai_resource_version`, and hides the contents from the config list. Only its AI API lists them.
+//! Finds the AI resources of a Nacos server that are not stored as configs or services. Nacos 3.0,
+//! 3.1 and nacre store the whole AI registry as configs and services, which the import copies. From
+//! 3.2 on, Nacos keeps metadata in the tables `ai_resource` and `ai_resource_version`, and hides
+//! the contents from the config list, so only its AI API lists them.
 
 use super::http::{HttpError, Method, Pair};
 use super::side::{Server, rows, text};
@@ -18,11 +17,11 @@ const AI_TABLES_SINCE: NacosRelease = (3, 2);
 /// A type of AI resource. Paths are relative to `/v3/admin/ai`.
 struct ResourceType {
     title: &'static str,
-    /// The first release that keeps this type in its tables.
+    /// The first Nacos release that stores this resource type in its database tables.
     since: NacosRelease,
     path: &'static str,
     name_field: &'static str,
-    /// The paths of one resource's versions, on Nacos and on nacre.
+    /// The API paths that list a resource's versions: the first on Nacos, the second on nacre.
     version_paths: [&'static str; 2],
     /// Whether online versions are fully stored in configs, which the import copies.
     has_online_configs: bool,
@@ -71,18 +70,16 @@ const RESOURCE_TYPES: [ResourceType; 5] = [
     },
 ];
 
-/// The AI resources that an import does not copy.
 #[derive(Debug, Default)]
 pub struct UncopiedResources {
-    /// One line for each resource that has versions which the target lacks.
+    /// One message for each resource that has versions which the target server lacks.
     pub missing: Vec<String>,
-    /// Notes on other AI data that the import does not copy.
+    /// Messages for the user about other AI data that the import does not copy.
     pub notes: Vec<String>,
-    /// The resource lists that could not be read, with the reason.
+    /// One message for each resource list that could not be read, with the reason.
     pub failures: Vec<String>,
 }
 
-/// Lists the AI resources of these namespaces that are not stored as configs or services.
 pub fn find_uncopied<'a>(
     [source, target]: [&Server; 2],
     namespaces: impl Iterator<Item = &'a str>,
@@ -160,8 +157,7 @@ impl ResourceType {
     }
 }
 
-/// Fetches all rows of a list endpoint, which may return pages, a plain array, or a resource's
-/// metadata with its versions.
+/// Fetches all rows of a list endpoint, whether paged, a plain array or a resource's versions.
 fn list_all_rows(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Value>, HttpError> {
     let (path, mut found) = (format!("/v3/admin/ai/{path}"), Vec::new());
     for number in 1_u64.. {

@@ -1,7 +1,6 @@
-//! `nacre bridge`: keeps two servers in sync while clients migrate from one to the other.
-//!
-//! Ephemeral instances, service names and stored items each have their own thread, so that a slow
-//! listing in one does not delay the others. The main thread reports their latest results.
+//! `nacre bridge`: keeps two servers in sync while clients migrate from one to the other. Ephemeral
+//! instances, service names and stored items (configs, persistent instances) each have a thread, so
+//! that a slow listing delays only its own. The main thread reports their latest results.
 
 mod access;
 pub mod conflicts;
@@ -42,7 +41,7 @@ use std::{fs, thread};
 pub use stored::RoundError;
 use stored::{StoredReconciler, StoredReport};
 
-/// Intervals between the starts of consecutive rounds.
+/// The intervals between the starts of consecutive reconciliation rounds.
 const INSTANCES_INTERVAL_MS: u64 = 400;
 const STORED_INTERVAL_MS: u64 = 1_000;
 const NAMES_INTERVAL_MS: u64 = 2_000;
@@ -50,7 +49,7 @@ const STATUS_INTERVAL_MS: u64 = 200;
 
 const STATUS_LINE_INTERVAL_MS: u64 = 5_000;
 
-/// What the bridge neither copies nor compares.
+/// The kinds of data that the bridge neither copies nor compares, as text for the user.
 pub const NOT_COMPARED: &str = "users, roles, permissions, beta and tag releases, changes of \
                                 namespaces, and settings of services without persistent instances";
 
@@ -64,7 +63,6 @@ pub struct Bridge<'a> {
     pub clock: Epoch,
 }
 
-/// The latest result of each thread.
 #[derive(Default)]
 struct LatestResults {
     names: ArcSwapOption<[ServiceNames; 2]>,
@@ -73,8 +71,8 @@ struct LatestResults {
 }
 
 impl Bridge<'_> {
-    /// Runs until the process ends or the new server takes over the old server's address. After an
-    /// exit, mirrors survive for up to a minute, so that a restarted bridge can adopt them.
+    /// Runs until the process ends or the new server takes over the old one's address. Mirrored
+    /// instances survive an exit for up to a minute, so that a restarted bridge can adopt them.
     pub fn run(&self) -> Result<(), StateError> {
         let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
         let instances = self.ephemeral_reconciler(false)?;
@@ -190,7 +188,7 @@ impl Bridge<'_> {
                     eprintln!("nacre: {error}");
                     return 2;
                 }
-                // Each problem is logged when it appears. A closed pipe must not stop the bridge.
+                // Log each problem once, when it appears. A closed pipe must not stop the bridge.
                 let current = problem_lines(&status);
                 for line in current.iter().filter(|line| !logged.contains(*line)) {
                     let _ = writeln!(io::stderr(), "{line}");
@@ -235,7 +233,7 @@ impl Bridge<'_> {
     }
 }
 
-/// One line for each skipped change, hold, failure and conflict.
+/// Returns a line for each skipped change, instance held offline, failure and conflict.
 fn problem_lines(status: &BridgeStatus<'_>) -> Vec<String> {
     let StoredReport { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();

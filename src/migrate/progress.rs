@@ -4,7 +4,7 @@ use nacre_runtime::clock::Epoch;
 
 const REPORT_INTERVAL_MS: u64 = 2_000;
 
-/// Counts completed items and reports to standard error.
+/// Counts completed items and reports the progress to standard error.
 pub struct Progress {
     clock: Epoch,
     label: &'static str,
@@ -29,7 +29,6 @@ impl Progress {
         }
     }
 
-    /// The final progress line, with count and rate.
     pub fn summary(&self) -> String {
         self.format_line(self.clock.elapsed_ms())
     }

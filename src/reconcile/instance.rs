@@ -1,37 +1,37 @@
 //! Reconciliation rules for persistent instances.
 //!
-//! An instance differs from a config in two ways. It has no history, so a change can be attributed
-//! to a user only if the server has not restarted. Also, a registration matters even if the content
-//! is unchanged: a client that moves to the server with the copy simply registers there.
+//! Unlike a config, an instance has no history, so a change can be attributed to a user only if the
+//! server has not restarted. And a registration matters even if the content is unchanged, because a
+//! client that migrates to the other server registers its copy there again.
 //!
-//! The caller follows the protocol of the crate with this module's [`decide`]. With each baseline
-//! it stores [`Registrations::after_in_sync`] or [`Registrations::after_write`].
+//! Callers follow the crate's protocol, but use this module's [`decide`], and store the result of
+//! [`Registrations::after_in_sync`] or [`Registrations::after_write`] with each baseline.
 
 use crate::{Baseline, Decision, Observation, Replica};
 use serde::{Deserialize, Serialize};
 
-/// A number that changes whenever an instance is registered.
+/// A number that changes each time the instance is registered, to detect re-registrations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RegistrationStamp {
     pub value: u64,
-    /// True if only a registration changes the stamp, and not a health check or a restart.
+    /// True if the stamp changes only on a registration, never on a health check or a restart.
     pub is_exact: bool,
 }
 
-/// What was observed of an instance on one side, besides its version.
+/// The observed facts about an instance on one server, other than its version.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct InstanceEvidence {
-    /// `None` if the instance is absent, or the server does not report registrations.
+    /// The registration stamp; `None` if the instance is absent or the server does not report one.
     pub stamp: Option<RegistrationStamp>,
-    /// True if neither server nor caller has restarted since this side last equalled the baseline.
+    /// True if neither the server nor the caller restarted since this side matched the baseline.
     pub is_watched: bool,
 }
 
-/// The last registration on one side that the baseline accounts for.
+/// An instance's last registration on one side, as recorded in the baseline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registration {
     pub stamp: Option<u64>,
-    /// A client has re-registered the existing instance, so it is no longer just a copy.
+    /// True if a client has re-registered the instance here, so it is no longer only a synced copy.
     pub is_claimed: bool,
 }
 
@@ -42,12 +42,12 @@ pub struct Registrations {
     pub remote: Registration,
 }
 
-/// The reason why a write that the versions allow might still undo a user's change.
+/// Why a write that the version comparison allows might still undo a user's change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ambiguity {
-    /// The change on this side may be a restore or data loss.
+    /// The change on this side may come from a restore or from data loss, not from a user.
     Unwatched(Replica),
-    /// The write would replace or delete a client's registration on this side.
+    /// The write would replace or delete an instance that a client registered on this side.
     Registered(Replica),
     /// This side does not report whether a client has registered the instance to be deleted.
     Unreported(Replica),
@@ -104,7 +104,7 @@ impl Registrations {
         Self { local: registration(Replica::Local), remote: registration(Replica::Remote) }
     }
 
-    /// The state to store after [`Decision::InSync`]. `pending` is the target of a pending write.
+    /// The value to store after [`Decision::InSync`]. `pending` is the side with a pending write.
     #[must_use]
     pub fn after_in_sync(
         &self,

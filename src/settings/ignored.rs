@@ -57,7 +57,7 @@ pub(super) fn warnings(
     warnings
 }
 
-/// One warning for each disabled feature whose keys are set and not reported yet.
+/// Returns a warning for each disabled feature that has keys set, unless already reported.
 pub(super) fn inactive_key_warnings(settings: &Settings) -> Vec<String> {
     let mut by_feature = BTreeMap::<_, Vec<_>>::new();
     for IgnoredSetting { name, reason, .. } in &settings.inventory.ignored {

@@ -1,8 +1,6 @@
-//! The container image is a drop-in replacement for the Nacos image: it has the same directory
-//! layout and honours the variables of the Nacos start script.
-//!
-//! Most of these variables are aliases of keys ([`crate::settings::keys`]). `MODE` is too generic a
-//! name, so it applies only where [`HOME`] is set, as in the image.
+//! The container image is a drop-in replacement for the Nacos image, with the same directories and
+//! environment variables. Most variables are aliases of keys ([`crate::settings::keys`]). `MODE` is
+//! too generic a name, so it applies only where [`HOME`] is set, as in the image.
 
 use crate::settings::keys;
 use std::path::PathBuf;
@@ -28,17 +26,15 @@ pub fn standalone_value(mode: &str) -> &str {
     }
 }
 
-/// The database settings that Nacos' images take from variables: variable, key and value.
-///
-/// Kubernetes itself sets the host and the port for a service named mysql, so a URL is built only
-/// if the name of the database is set.
+/// Maps the database variables of Nacos' images to (variable, key, value). Builds a URL only if the
+/// database name is set, as Kubernetes itself sets host and port for a service named mysql.
 pub fn database_settings(environment: &[(String, String)]) -> Vec<(String, &'static str, String)> {
     let get = |name: &str| {
         let found =
             environment.iter().find(|(variable, value)| variable == name && !value.is_empty());
         found.map(|(_, value)| value.as_str())
     };
-    // Images before 1.2 use the longer prefix.
+    // Nacos images before 1.2 use the prefix `MYSQL_MASTER_SERVICE_`.
     let is_old = get("MYSQL_MASTER_SERVICE_DB_NAME").is_some();
     let mysql = |suffix: &str| match is_old {
         true => format!("MYSQL_MASTER_SERVICE_{suffix}"),
@@ -67,8 +63,8 @@ pub fn database_settings(environment: &[(String, String)]) -> Vec<(String, &'sta
     url.into_iter().chain(others).collect()
 }
 
-/// Returns true if a variable that is not a known key is meant for Nacos or its images. `has_url`
-/// is true if [`database_settings`] has built a URL from the variables.
+/// Whether an environment variable that is not a known key is meant for Nacos or its images.
+/// `has_url` says whether [`database_settings`] has built a database URL from the variables.
 pub fn is_nacos_variable(name: &str, value: &str, has_url: bool) -> bool {
     const PREFIXES: [&str; 12] = [
         "DB_POOL_",

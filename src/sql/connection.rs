@@ -9,13 +9,13 @@ pub struct Connection {
     pub session: Box<dyn Session>,
     pub is_writable: bool,
     pub target: String,
-    /// The features that an older Nacos schema cannot store.
+    /// A description of the features that cannot be stored, if the Nacos schema is an older one.
     pub unsupported: Option<String>,
-    /// The seconds by which the URL's time zone is ahead of the server's.
+    /// How many seconds the JDBC URL's time zone is ahead of the database server's.
     pub zone_lead_s: i32,
 }
 
-/// Opens a session. Also returns the seconds by which the URL's time zone is ahead of the server's.
+/// Opens a session, and also returns the value of [`Connection::zone_lead_s`].
 #[cfg(feature = "drivers")]
 fn open_session(target: &DatabaseTarget) -> Result<(i32, Box<dyn Session>), SqlError> {
     use super::target::Platform;

@@ -1,11 +1,11 @@
 use std::time::Duration;
 
-/// Maximum queued commands and queries. Further ones are rejected as busy.
+/// Maximum number of queued commands and queries. Further ones are rejected as busy.
 pub const JOBS_MAX: usize = 4_096;
 
 pub const JOB_BYTES_MAX: usize = 64 << 20;
 
-/// Maximum reports queued for the core. The database thread blocks at this limit.
+/// Maximum reports from the database thread that may wait for the core. Then the thread blocks.
 pub const REPORTS_MAX: usize = 256;
 
 /// Maximum attempts of a transaction that conflicts with others.
@@ -27,7 +27,7 @@ pub const READ_TIME_PER_POLL: Duration = Duration::from_millis(250);
 /// Maximum number of changed configs that one statement reads.
 pub const CONFIGS_PER_BATCH: usize = 25;
 
-/// Interval of checking the server's clock and schema.
+/// The interval between checks of the database server's clock and schema.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// A larger skew between the database's clock and this node's is reported as a problem.
@@ -36,24 +36,24 @@ pub const CLOCK_SKEW_MAX_S: u64 = 10;
 /// A restore is suspected if at least this many rows, and most of a page, vanish without history.
 pub const MASS_DELETION_ROWS: usize = 10;
 
-/// How long vanished rows are still served during a suspected restore.
+/// How long vanished rows are still served while a database restore is suspected.
 pub const RESTORE_GRACE: Duration = Duration::from_secs(30);
 
-/// Maximum problems that are logged and listed individually. All are counted.
+/// Maximum number of problems that are logged and listed individually. All are counted.
 pub const PROBLEMS_LISTED_MAX: usize = 20;
 
 pub const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Interval of searching for a writable server while there is none.
+/// The interval between searches for a writable database server while there is none.
 pub const FIND_WRITABLE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Maximum rows compared per statement. Their contents are not fetched.
+/// Maximum number of row fingerprints that one statement reads. Contents are not fetched.
 pub const FINGERPRINTS_PER_PAGE: u64 = 1_000;
 
-/// Maximum content bytes that the database checksums per statement, based on the known row sizes.
+/// Maximum content bytes that one statement makes the database hash, going by known row sizes.
 pub const HASHED_BYTES_PER_PAGE: u64 = 4 << 20;
 
-/// Configs read per statement at startup, including their contents.
+/// The number of configs, with their contents, that one statement reads at startup.
 pub const CONFIGS_PER_PAGE: u64 = 100;
 
 /// Recent history rows that each poll re-reads, because transactions may commit out of id order.
@@ -62,12 +62,12 @@ pub const HISTORY_OVERLAP: u64 = 100;
 /// If more history rows than this arrive between two polls, a full table scan runs instead.
 pub const HISTORY_BACKLOG_MAX: u64 = 10_000;
 
-/// Total history rows searched at startup for configs that were deleted under only one of `''` and
-/// `public`, in pages of `REMOVALS_PER_PAGE`.
+/// Maximum history rows searched at startup, in pages of `REMOVALS_PER_PAGE`, to find configs that
+/// were deleted under only one of the default namespace's names, `''` and `public`.
 pub const DELETION_SEARCH_ROWS: u64 = 1_000_000;
 pub const REMOVALS_PER_PAGE: usize = 10_000;
 
-/// Rows of history searched for the latest changes of a namespace.
+/// Maximum number of history rows that are searched for the latest changes of a namespace.
 pub const HISTORY_SEARCHED_MAX: u64 = 50_000;
 
 /// History rows deleted per transaction. One sweep runs up to `SWEEPS_MAX` transactions.

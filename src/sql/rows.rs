@@ -20,7 +20,7 @@ pub struct TenantMapping {
 }
 
 impl TenantMapping {
-    /// Both `tenant_id` values of a namespace. If it has only one, that one is repeated.
+    /// Returns the two `tenant_id` values of a namespace, which are equal if it has only one.
     pub fn tenant_ids<'a>(&self, namespace: &'a str) -> [&'a str; 2] {
         [namespace, if self.both && namespace == PUBLIC { "" } else { namespace }]
     }
@@ -38,7 +38,7 @@ impl TenantMapping {
         }
     }
 
-    /// A row's config key; `None` if its name is invalid or its namespace is not served.
+    /// Returns a row's config key; `None` if its name is invalid or its namespace is not served.
     pub fn key(&self, data_id: &str, group: &str, tenant: &str) -> Option<ConfigKey> {
         let name = ConfigName { data_id, group, namespace: self.namespace(tenant)? };
         ConfigKey::new(name).ok()
@@ -51,11 +51,11 @@ pub fn stored_author(user: &str) -> &str {
     if user == NAMESPACE_COPY_AUTHOR { "nacos_namespace_migrate (client)" } else { user }
 }
 
-/// The prefix of a copy's `src_ip`, which records its baseline.
+/// The prefix of the `src_ip` column in a copied row; see [`encode_baseline`].
 const BASELINE_PREFIX: &str = "md5:";
 
-/// Returns the `src_ip` of a copy: a prefix of the MD5 that both rows had when they were written,
-/// which later shows which row was edited. Its 20 characters fit the column in Nacos 1.
+/// Returns the `src_ip` for a row copied between `''` and `public`: a prefix of both rows' MD5,
+/// which later reveals the edited row. Its 20 characters fit the column in Nacos 1.
 pub fn encode_baseline(md5: Md5) -> String {
     format!("{BASELINE_PREFIX}{}", &md5.to_hex()[..16])
 }
@@ -64,16 +64,16 @@ pub fn encode_baseline(md5: Md5) -> String {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RowFingerprint {
     pub id: u64,
-    /// A hash of all columns that are served, with a checksum in place of the content.
+    /// A hash of all served columns. The content is represented by its checksum.
     pub fingerprint: u64,
     pub content_bytes: u64,
-    /// The row's config; `None` if the row is not served.
+    /// The key of the config in this row; `None` if nacre does not serve the row.
     pub key: Option<ConfigKey>,
     pub problem: Option<String>,
 }
 
 impl RowFingerprint {
-    /// Reads the first columns of a row, and also returns its tenant.
+    /// Reads the fingerprint from the first columns of a row. Also returns the row's tenant.
     pub fn read(row: &mut Row, tenants: TenantMapping) -> (Self, String) {
         let columns = row.remaining();
         let mut hasher = DefaultHasher::new();
@@ -104,7 +104,7 @@ pub fn describe_config(key: &ConfigKey) -> String {
     format!("config {data_id:?} (group {group:?}, namespace {namespace:?})")
 }
 
-/// The author and time of a row; decides between the two rows of a config in the default namespace.
+/// A row's authorship and time, used to choose between a default-namespace config's two rows.
 #[derive(Debug, Clone)]
 pub struct Origin {
     pub tenant: String,
@@ -112,9 +112,9 @@ pub struct Origin {
     /// True if the row's author is [`NAMESPACE_COPY_AUTHOR`].
     pub is_copy: bool,
     pub md5: Md5,
-    /// The column `md5`, which is outdated after an SQL edit of the content alone.
+    /// The row's `md5` column, which is outdated if someone edited only the content with SQL.
     pub stored_md5: Option<Md5>,
-    /// The MD5 prefix of the content at the time of the copy; see [`encode_baseline`].
+    /// The start of the content's MD5 when the row was copied; see [`encode_baseline`].
     pub baseline: Option<String>,
 }
 
@@ -272,7 +272,7 @@ pub fn encode_ext_info(
             if !source_user.is_empty() {
                 json.insert("src_user".to_owned(), source_user.into());
             }
-            // Nested JSON in a string, as in Nacos.
+            // The rule is JSON nested in a string, as in Nacos.
             json.insert("gray_rule".to_owned(), encode_rule(rule).into());
         }
     }
@@ -290,13 +290,13 @@ pub fn parse_ext_info(text: &str) -> ([String; 7], Option<(RuleKind, String, i32
     (fields, rule)
 }
 
-/// The comment in an `ext_info`; empty if there is none.
+/// Returns the publish comment from the JSON of an `ext_info` column; empty if there is none.
 pub fn parse_comment(text: &str) -> String {
     let json: Json = serde_json::from_str(text).unwrap_or_default();
     json[COMMENT].as_str().unwrap_or_default().to_owned()
 }
 
-/// NULL if the text is empty, as Nacos stores unset values.
+/// Converts empty text to NULL, which is how Nacos stores unset values.
 pub fn null_if_empty(text: &str) -> Value {
     if text.is_empty() { Value::Null } else { text.into() }
 }

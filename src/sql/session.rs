@@ -31,7 +31,6 @@ impl From<u64> for Value {
     }
 }
 
-/// The columns of one row, read one after the other.
 #[derive(Debug)]
 pub struct Row(std::vec::IntoIter<Value>);
 
@@ -44,7 +43,7 @@ impl Row {
         self.0.as_slice()
     }
 
-    /// The next column as text; empty if it is NULL.
+    /// Returns the next column as text; empty if it is NULL.
     pub fn next_text(&mut self) -> String {
         match self.0.next() {
             Some(Value::Text(text) | Value::Lossy(text)) => text,
@@ -95,7 +94,7 @@ pub type Statement = &'static str;
 
 /// An open connection. Every call fails after the URL's `socketTimeout` without a response.
 pub trait Session: Send {
-    /// Streams rows to `take`. At most one is buffered, since a content may have 10 MB.
+    /// Streams rows to `take`, buffering at most one, because a config's content may be 10 MB.
     ///
     /// # Errors
     /// After an error, the rows passed so far may be only a part of the result.
@@ -116,7 +115,7 @@ pub trait Session: Send {
     /// Executes a write. Returns the new ID if it has `RETURNING`, else the matched row count.
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError>;
 
-    /// Updates or deletes a row on condition that it still has the values that were read.
+    /// Runs a conditional update or delete, which matches only if the row is as it was read.
     ///
     /// # Errors
     /// [`SqlError::Conflict`] if no row matches.
@@ -141,7 +140,7 @@ pub trait Session: Send {
 pub mod fake {
     use super::*;
 
-    /// Returns these rows for every query, and accepts every write.
+    /// A session that returns the given rows for every query, and accepts every write.
     pub struct FakeSession(pub Vec<Vec<Value>>);
 
     impl Session for FakeSession {

@@ -1,8 +1,7 @@
-//! All SQL statements, in the dialect of [`Statement`](super::session::Statement).
-//!
-//! They are written for the tables of Nacos 2.5 and later (`schema/`); `legacy_schema` adapts them
-//! to earlier ones. Values are always bound as parameters. Names are always compared with `==`:
-//! most collations ignore trailing spaces, and some of Nacos' tables also ignore case and accents.
+//! All SQL statements, in the dialect of [`Statement`](super::session::Statement), for the tables
+//! of Nacos 2.5 and later (`schema/`); `legacy_schema` adapts them to earlier ones. Values are
+//! always bound as parameters. Names are always compared with `==`: most collations ignore trailing
+//! spaces, and some of Nacos' tables also ignore case and accents.
 
 use super::session::Statement;
 
@@ -59,7 +58,7 @@ macro_rules! config {
 
 pub const CONFIG: Statement = config!("content FROM config_info WHERE ", named!());
 
-/// The rows of one config, locked until the transaction ends.
+/// Selects the rows of one config, and locks them until the transaction ends.
 pub const CONFIG_LOCKED: Statement =
     config!("content FROM config_info WHERE ", named!(), " FOR UPDATE");
 
@@ -102,7 +101,7 @@ pub const GRAYS_LOCKED: Statement =
 pub const GRAY_FINGERPRINTS: Statement =
     gray!("'' FROM config_info_gray WHERE id > ? ORDER BY id LIMIT ?");
 
-/// The rows of one config in `config_info` and in `config_info_gray`, without contents.
+/// Selects one config's rows, without contents, from `config_info` and `config_info_gray`.
 pub const FINGERPRINTS_OF_CONFIG: [Statement; 2] = [
     config!("'' FROM config_info WHERE ", named!()),
     gray!("'' FROM config_info_gray WHERE ", named!()),
@@ -172,7 +171,7 @@ pub const HISTORY_SINCE: Statement = "SELECT nid, data_id, group_id, tenant_id \
 pub const DELETIONS: Statement = "SELECT data_id, group_id FROM his_config_info \
     WHERE nid > ? AND nid <= ? AND tenant_id = '' AND op_type LIKE 'D%'";
 
-/// Selects the last changes of one config, ordered by id, which does not depend on clocks.
+/// Selects the latest history rows of one config, ordered by ID because clocks may differ.
 pub const LAST_CHANGES: Statement = concat!(
     "SELECT MS(gmt_modified), tenant_id, publish_type, gray_name, op_type, src_user ",
     "FROM his_config_info WHERE ",
@@ -258,7 +257,7 @@ pub const TENANT_CAPACITIES: Statement = "SELECT tenant_id, quota, max_size, max
 pub const GROUP_CAPACITIES: Statement = "SELECT group_id, quota, max_size, max_aggr_count, \
     max_aggr_size, MS(gmt_create), MS(gmt_modified) FROM group_capacity";
 
-/// Also sets `usage` and `max_history_count`, which have no defaults in the PostgreSQL schemas.
+/// Adds a capacity row. Sets `usage` and `max_history_count`, which lack defaults in PostgreSQL.
 pub const ADD_TENANT_CAPACITY: Statement = "INSERT INTO tenant_capacity (quota, max_size, \
     max_aggr_count, max_aggr_size, gmt_create, gmt_modified, tenant_id, `usage`, \
     max_history_count) VALUES (?, ?, ?, ?, SOON(), SOON(), ?, 0, 0)";

@@ -43,7 +43,7 @@ pub type ChannelPort = Port<CoreRequest, CoreReply>;
 /// Paths that serve a plain `GET` on the gRPC port, for load balancers and test tools.
 const HEALTH_PATHS: [&str; 2] = ["/health", "/"];
 
-/// Connection slots of a core in addition to the node's connection limit.
+/// The spare connection slots that each core has beyond the node's connection limit.
 const EXTRA_SLOTS: u32 = 64;
 
 /// Creates the message queues between all cores. They must exist before any listener does.
@@ -191,7 +191,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
     }
 }
 
-/// Health checks may probe loopback if the server listens there, since clients are then local.
+/// Lets health checks probe loopback if the server listens there, as clients are then local.
 pub fn probe_policy(settings: &Settings) -> health::Policy {
     let mut listen_addresses = settings.http.iter().chain(&settings.grpc);
     health::Policy {

@@ -1,6 +1,5 @@
-//! Checks whether this host can run the server, and suggests fixes if not.
-//!
-//! Makes no system calls, only reads [`Host`], so every case is testable.
+//! Checks whether this host can run the server, and suggests fixes if not. It only reads [`Host`]
+//! and makes no system calls, so every case is testable.
 
 use crate::settings::EngineSettings;
 use crate::startup::host::Host;
@@ -8,9 +7,8 @@ use nacre_runtime::engine::Kind;
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 use std::fmt;
 
-/// The oldest kernel with usable io_uring. Linux 6.1 (December 2022) added
-/// IORING_SETUP_DEFER_TASKRUN, which the event loop relies on to receive completions only when it
-/// asks. Multishot receive, provided buffer rings and direct accepts are older.
+/// The oldest kernel with usable io_uring. Linux 6.1 added the newest feature that nacre needs:
+/// IORING_SETUP_DEFER_TASKRUN, with which the event loop gets completions only when it asks.
 pub const KERNEL_MIN: (u32, u32) = (6, 1);
 
 /// Before Linux 6.13, a ring releases a closed socket only after all older requests have ended. An
@@ -20,8 +18,8 @@ pub const KERNEL_SOCKET_RELEASE_FIX: (u32, u32) = (6, 13);
 /// Minimum open-files limit, for listeners, rings, the log and HTTP.
 pub const NOFILE_MIN: u64 = 256;
 
-/// A lower open-files limit causes a warning: a ring holds at most this many connections, and a
-/// core uses at most a few dozen rings.
+/// A lower open-files limit causes a warning. The limit caps the connections of each io_uring ring,
+/// and a core uses at most a few dozen rings.
 pub const NOFILE_RECOMMENDED: u64 = 4_096;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,7 +77,7 @@ pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostRepo
 }
 
 fn io_uring_problems(host: &Host, cores: usize) -> Vec<HostProblem> {
-    // An old kernel also refuses the ring; report only the kernel, which is the cause.
+    // An old kernel also makes io_uring setup fail. Report only the kernel, which is the cause.
     check_kernel(host)
         .or_else(|| check_ring(host))
         .into_iter()
@@ -111,7 +109,7 @@ fn new_problem(description: impl Into<String>, remedy: impl Into<String>) -> Hos
     HostProblem { description: description.into(), remedy: remedy.into() }
 }
 
-/// Reports a kernel that is too old. An unparsable version passes, so that the ring probe decides.
+/// Reports a kernel that is too old. If the version cannot be parsed, the io_uring probe decides.
 fn check_kernel(host: &Host) -> Option<HostProblem> {
     let current = kernel_version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;

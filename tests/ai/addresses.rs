@@ -1,4 +1,4 @@
-//! Fixed addresses of MCP servers, in services that also have other instances or references.
+//! Tests of MCP servers' fixed addresses in services that have other instances or references.
 
 use crate::ai::mcp::{
     config_json, direct_spec, field_values, list_instances, put_server_with_address, server,
@@ -23,7 +23,6 @@ pub fn release_server(http: &Http, name: &str, version: &str, endpoint: &str) ->
     try_release(http, name, version, endpoint, false).data().as_str().unwrap().to_owned()
 }
 
-/// Reads the server's versions from the config that gateways watch.
 pub fn gateway_versions(http: &Http, id: &str) -> Value {
     let file = config_json(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
     file.map_or(json!([]), |file| field_values(&file["versionDetails"], "version"))
@@ -71,7 +70,7 @@ fn fixed_address_is_registered_once_ephemeral_instances_are_gone() {
 #[test]
 fn unregistrable_fixed_address_does_not_block_other_mcp_versions() {
     let (http, name) = (shared_node().admin(0), "fixed-blocked");
-    // Simulates an ephemeral registration that arrives after a submit has passed its check.
+    // Simulates an ephemeral instance that registers just after a submit has checked for none.
     let id = try_release(&http, name, "1", &direct_spec(81), true).data();
     change_instance(&http, "POST", "fixed-blocked::1", "80", "true");
     let mut record = config_json(&http, "nacre-ai-record", "mcp.fixed-blocked.json").unwrap();
@@ -121,7 +120,7 @@ fn fixed_address_is_kept_while_its_service_is_referenced() {
     wait_for_ports(&http, "fixed-target::2", &[82]);
 }
 
-/// Checks that a deletion racing with releases converges. Runs on the cluster test's nodes.
+/// Checks, on a cluster, that the state converges if an MCP server's deletion races a release.
 pub fn check_delete_release_race(nodes: &[Http]) {
     let retry = |request: &dyn Fn() -> Response| {
         until("the request has an outcome", || {

@@ -43,7 +43,7 @@ fn try_release(grpc: &Grpc, server: &Value, mut request: Value) -> Value {
     grpc.call("ReleaseMcpServerRequest", request)
 }
 
-/// Releases a remote server with tools, and returns its ID.
+/// Releases a remote MCP server, and returns its ID.
 #[track_caller]
 fn release(grpc: &Grpc, name: &str, version: &str) -> String {
     let server = server(name, version, "mcp-sse");

@@ -282,7 +282,7 @@ fn discovery_serves_public_online_skills() {
         let reply = get(&format!("agent-skills/{}", skill["url"].as_str().unwrap()));
         assert_eq!(skill["digest"], format!("sha256:{:x}", Sha256::digest(&reply.body)));
     }
-    // Digests are stored at upload, so later releases must write the same archive.
+    // Digests are stored at upload, so future nacre releases must build an identical archive.
     assert_eq!(
         skills[0]["digest"],
         "sha256:4a149d8a2de1f53878abe2a102f3e01e58ce909dbd96e5477a8fd1c539261ea4"

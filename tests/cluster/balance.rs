@@ -6,7 +6,7 @@ use nacre_testkit::wait::until;
 
 const CLIENTS: usize = 60;
 
-/// The sorted client counts of all nodes, as one node reports them.
+/// Returns the client counts of all nodes, sorted, as one node reports them.
 fn client_counts(nodes: &Nodes) -> Vec<u64> {
     let path = "/nacos/v3/admin/core/loader/cluster";
     let json = get_json(&nodes.nodes[2], path);

@@ -23,7 +23,7 @@ const HTTP_PATHS: [&str; 5] = [
     "v1/cs/configs?search=accurate&dataId=d&group=g&pageNo=1&pageSize=1",
 ];
 
-/// Number of read APIs: the HTTP paths, Nacos' gRPC and the typed API.
+/// The number of read APIs: the HTTP paths, Nacos' gRPC and the typed API.
 const API_COUNT: usize = HTTP_PATHS.len() + 2;
 
 fn read_http(node: &Server, path: &str) -> ReadResult {

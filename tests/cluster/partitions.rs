@@ -10,10 +10,10 @@ use std::time::{Duration, Instant};
 
 const NODES: u8 = 3;
 
-/// The variable that sets how often each host is partitioned in each direction (a minute a round).
+/// Sets the number of one-minute rounds, each of which partitions every host in each direction.
 const ROUNDS_VARIABLE: &str = "NACRE_ALL_PARTITIONS";
 
-/// Longer than an election, shorter than the retention of an unreachable node's instances.
+/// Longer than a leader election, but shorter than an unreachable node's instances are kept.
 const PARTITION_DURATION: Duration = Duration::from_secs(5);
 
 /// The time limit for rejecting a write, even if it is queued behind other blocked writes.

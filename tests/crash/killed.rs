@@ -14,19 +14,18 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// The number of kills if `NACRE_KILLS` is unset: as many as fit into a minute on a busy machine.
 const KILLS: u64 = 25;
-/// Number of kills per data directory. Limited because the stored history grows with each kill (3
-/// MiB on a fast machine), and startup time with it. A remainder is spread over the directories.
+/// Kills per data directory; a remainder is spread over the directories. Limited because each kill
+/// grows the stored history (by 3 MiB on a fast machine), which slows startup.
 const KILLS_PER_DIRECTORY: u64 = 50;
 const _: () = assert!(KILLS_PER_DIRECTORY >= KILLS);
 /// The longest time that clients run before a kill. Short, so that kills often hit a checkpoint.
 const WORK_MS_MAX: u64 = 800;
 /// Longest time from SIGTERM to the kill; an orderly stop of the debug build takes about as long.
 const STOPPING_MS_MAX: u64 = 60;
-/// Longest time from a start to its kill; a start takes about twice as long.
+/// The longest delay from starting the server to killing it. Startup takes about twice as long.
 const STARTING_MS_MAX: u64 = 120;
-/// The maximum number of consecutive kills during startup.
 const STARTS_MAX: u64 = 3;
-/// The number of keys from earlier rounds that are checked after each kill, except the last.
+/// How many keys of earlier rounds are checked after each kill. The final check covers all keys.
 const SPOT_CHECKS: u64 = 20;
 /// The maximum number of keys tracked for later checks. Above it, every second key is dropped.
 const TRACKED_KEYS_MAX: usize = 100_000;
@@ -190,7 +189,6 @@ impl KillTest {
         }
     }
 
-    /// Checks a random sample of the keys that earlier rounds created.
     fn spot_check(&mut self, client: &Client, keys: u64) {
         for _ in 0..keys.min(self.final_values.len() as u64) {
             let at = self.random.below(self.final_values.len() as u64) as usize;

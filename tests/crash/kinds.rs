@@ -1,5 +1,5 @@
-//! Takes every replicated resource kind through restart, snapshot, backup and mixed versions, with
-//! the real Raft group and state machine. The commands are the examples that each kind supplies.
+//! Tests restart, snapshot, backup and mixed versions for every replicated resource kind, with the
+//! real Raft group and state machine. Each kind supplies its own example commands.
 
 use bytes::Bytes;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
@@ -19,7 +19,6 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A Raft group with a single member.
 struct Node {
     replica: Rc<ReplicaHandle>,
     group: Group<Replica>,
@@ -67,7 +66,7 @@ impl Node {
         (RestoreMeta { term: copy.term, index: copy.index, totals, address }, chunks)
     }
 
-    /// Installs a snapshot from the leader of a later term.
+    /// Installs a snapshot as if it came from the leader of a later term.
     async fn install_snapshot(&self, restore_meta: &RestoreMeta, chunks: &[Bytes]) {
         let (leader, term) = (7, 9);
         let last_log_id = Some(log_id(term, 1_000));
@@ -122,8 +121,8 @@ async fn check_recovery(kind: &KindDescriptor, root: &Path) {
     node.group.stop().await;
 }
 
-/// Checks that nothing is committed or stored that cluster version `oldest` does not support, and
-/// that the rejected commands are accepted once the version may rise.
+/// Checks that nothing unsupported by cluster version `oldest` is committed or stored, and that the
+/// rejected commands are accepted once the cluster version can be raised.
 async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     let name = kind.name;
     let node = Node::open(&root.join(format!("version-{oldest}"))).await;

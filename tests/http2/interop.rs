@@ -24,7 +24,7 @@ const CASES: [&str; 16] = [
     "channel_soak",
 ];
 
-/// Cases that only Java's client has.
+/// The interop test cases that only the Java client implements.
 const COMPRESSION_CASES: [&str; 4] = [
     "client_compressed_unary",
     "server_compressed_unary",
@@ -32,7 +32,7 @@ const COMPRESSION_CASES: [&str; 4] = [
     "server_compressed_streaming",
 ];
 
-/// By default the clients allow one second per soak test call, which a busy machine may exceed.
+/// Longer soak test timeouts: a busy machine may exceed the default of one second per call.
 const SOAK_TIMEOUTS: [&str; 2] =
     ["--soak_per_iteration_max_acceptable_latency_ms=60000", "--soak_overall_timeout_seconds=60"];
 

@@ -26,7 +26,6 @@ const CONSUMER_NODE: usize = 2;
 
 type Fields<'a> = &'a [(&'a str, &'a str)];
 
-/// The addresses of the nodes, and the administrator's token.
 struct Cluster {
     addresses: Vec<String>,
     token: String,
@@ -57,7 +56,7 @@ impl Cluster {
         cluster
     }
 
-    /// Sends a request as the administrator, to a path below `/v3`.
+    /// Sends a request as the administrator. `path` is relative to `/v3`.
     fn request(
         &self,
         node: usize,
@@ -91,7 +90,7 @@ impl Cluster {
     }
 }
 
-/// Runs all cases for one SDK that need no node restart. The provider's endpoints stay registered.
+/// Runs one SDK's cases that need no restart. The provider's endpoints stay registered.
 fn run_cases<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
     let mut clients = servers::Clients::connect(cluster, sdk);
     clients.check_mcp_servers();

@@ -12,9 +12,9 @@ use nacre_testkit::http::metric;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 
-/// A little more than twice the time after which an instance without heartbeats is unhealthy.
+/// How long heartbeats are observed: a little more than twice [`UNHEALTHY_AFTER`].
 const HEARTBEAT_DURATION: Duration = Duration::from_secs(35);
-/// Nacos' timeouts. The tolerance is just small enough to distinguish them.
+/// Nacos' heartbeat timeouts. `TOLERANCE` is just small enough to tell the two apart.
 const UNHEALTHY_AFTER: Duration = Duration::from_secs(15);
 const REMOVED_AFTER: Duration = Duration::from_secs(30);
 const TOLERANCE: Duration = Duration::from_secs(14);
@@ -112,7 +112,7 @@ pub fn expires_without_heartbeats(sdk: &str) {
         "unhealthy, but still listed"
     );
     let gone = until(&mut consumer, &instance_set(&[&lasting]), false);
-    // The last heartbeat was after the registration and before the kill.
+    // The last heartbeat lies between the registration and the kill, which bounds the expiry.
     for (seen, after) in [(unhealthy, UNHEALTHY_AFTER), (gone, REMOVED_AFTER)] {
         let (registered, killed) = seen;
         assert!(registered >= after && killed < after + TOLERANCE, "{seen:?}, {after:?}");
@@ -159,7 +159,7 @@ fn wait_for_long_poll(server: &Server) {
     until("a long poll is held", || metric(server, "nacre_config_long_polls") == Some(1.0));
 }
 
-/// After the server was killed and started again, heartbeats restore the registered instances.
+/// After the server is killed and restarted, heartbeats restore the registered instances.
 pub fn reregisters_after_restart(sdk: &str) {
     let mut server = Server::start();
     let mut survivor = SdkDriver::connect(sdk, &server);

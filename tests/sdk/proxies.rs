@@ -23,8 +23,8 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// Starts the proxy with a copy of a file in `tuning/proxies` that has the test's addresses.
-    /// `format_address` uses that file's syntax. `command` receives the copy's path and directory.
+    /// Copies `file` from `tuning/proxies`, inserts the test's addresses as `format_address` writes
+    /// them, and starts the proxy. `command` receives the copy's path and directory.
     fn start(
         file: &str,
         format_address: impl Fn(&str, u16) -> String,
@@ -79,7 +79,7 @@ impl Proxy {
     }
 }
 
-/// SDKs are notified of registrations and disconnects; a generated client keeps a lease.
+/// Checks that SDKs see registrations and disconnects, and a typed API client keeps its lease.
 fn check_clients(proxy: &Proxy) {
     let (mut provider, mut consumer) = (proxy.connect_sdk(), proxy.connect_sdk());
     consumer.subscribe("orders");

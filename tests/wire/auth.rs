@@ -211,11 +211,11 @@ fn authentication_bypass_attempts_fail() {
             assert!(!response.text().contains("nacos\""), "{target}: {response:?}");
         }
     }
-    // A request that came through a proxy is not local.
+    // A request that came through a proxy is not local, so it cannot create the administrator.
     let first = "x-forwarded-for: 127.0.0.1\r\n";
     let response = send_with(server, "POST", "/nacos/v3/auth/user/admin", first, b"password=x");
     assert_eq!(response.status, 403);
-    // Each request names a permitted resource in one parameter, and another one in a second.
+    // Requests with conflicting parameters: one names a permitted resource, the other does not.
     let bob = auth.create_user("bob", "dev:G:naming/mine", "r");
     for (query, status) in [
         ("serviceName=mine&groupName=G&namespaceId=dev", 200),
@@ -274,7 +274,6 @@ fn any_login_succeeds_if_authentication_is_disabled() {
     }
 }
 
-/// Each config of a poll, and each row named by its id, is authorized separately.
 #[test]
 fn long_polls_and_row_ids_are_authorized_per_config() {
     let auth = AuthServer::start();
@@ -310,7 +309,7 @@ fn long_polls_and_row_ids_are_authorized_per_config() {
         assert_eq!(poll(&record("prod"), token).status, 403);
     }
     assert_elapsed(started_at.elapsed(), std::time::Duration::from_secs(2));
-    // A row id has no namespace, so the row's namespace is authorized, not the `tenant` sent.
+    // For a row ID, the server authorizes the row's own namespace, not the request's `tenant`.
     let list = "/nacos/v3/admin/cs/config/list?namespaceId=prod";
     let page = send(server, "GET", list, "", admin).json();
     let id = page["data"]["pageItems"][0]["id"].as_str().expect("an id").to_owned();

@@ -159,8 +159,7 @@ fn credentials_are_accepted_in_query_body_and_headers() {
     }
 }
 
-/// Access key signatures, which only commercial Nacos uses (`auth.md` 10), neither grant nor deny
-/// access.
+/// Access key signatures (commercial Nacos only, `auth.md` 10) neither grant nor deny access.
 #[test]
 fn access_key_signatures_are_ignored() {
     let auth = AuthServer::start();
@@ -220,7 +219,7 @@ fn authentication_is_enabled_separately_for_each_api_scope() {
     }
 }
 
-/// CVE-2021-29441 and its bypasses, and headers that once identified a cluster member.
+/// Covers CVE-2021-29441, its variants, and headers that once identified a cluster member.
 #[test]
 fn headers_and_path_spellings_do_not_bypass_authorization() {
     let auth = AuthServer::start();
@@ -287,7 +286,7 @@ fn headers_and_path_spellings_do_not_bypass_authorization() {
     }
 }
 
-/// CVE-2021-29442: unauthenticated scanner requests must not be logged in Raft or break a restart.
+/// CVE-2021-29442: unauthenticated scanner requests must not enter the Raft log or break a restart.
 #[test]
 fn scanner_requests_do_not_reach_the_raft_log() {
     let mut server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
@@ -328,7 +327,6 @@ struct IsolationFixture {
     dev: String,
     config: Client,
     naming: Client,
-    /// All responses and pushes that this user got.
     received: Vec<String>,
 }
 
@@ -379,7 +377,7 @@ impl IsolationFixture {
             (&self.naming, "NamingFuzzyWatchRequest"),
         ] {
             let response = grpc(client, kind, &body, &[("accessToken", &self.dev)]);
-            // A batch listen succeeds for the part in the user's own namespace.
+            // A batch listen is not denied as a whole: part of it is in the user's own namespace.
             let own = kind == "ConfigBatchListenRequest";
             assert!(own || response["errorCode"] == 403, "{kind} {namespace:?}: {response}");
             self.received.push(response.to_string());
@@ -396,7 +394,7 @@ impl IsolationFixture {
         }
     }
 
-    /// Collects all pushes until the user's own config changes.
+    /// Collects all pushes, up to the change notification for the user's own config.
     fn collect_pushes(&mut self) {
         loop {
             let push = self.config.next_push(WAIT).expect("its own config changed");

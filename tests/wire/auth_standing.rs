@@ -1,6 +1,5 @@
-//! A permission change takes effect as soon as it is acknowledged, also for existing subscriptions,
-//! listeners, fuzzy watches, and polls with a UDP port. Each test opens several connections, so
-//! that both cores have some.
+//! Tests that a permission change, once acknowledged, also affects existing subscriptions,
+//! listeners, fuzzy watches and UDP pollers. Tests open several connections to cover both cores.
 
 use crate::wire::auth::{AuthServer, grpc};
 use crate::wire::support::*;
@@ -73,7 +72,7 @@ fn connect_clients(auth: &AuthServer, module: &str) -> Vec<Client> {
     (0..CONNECTIONS).map(|_| client_as(&auth.server, Profile::module(module))).collect()
 }
 
-/// A server with a writer, and a reader whose permission is granted and revoked.
+/// A server with a writing user, and a reading user whose permission is granted and revoked.
 struct PermissionFixture {
     auth: AuthServer,
     reader: String,
@@ -124,13 +123,13 @@ fn subscribers_are_notified_only_while_permitted() {
     );
     assert_eq!(rejected["errorCode"], 403, "{rejected}");
 
-    // Once the permission is back, the missed change is pushed without a new request.
+    // Once read permission is restored, the missed change is pushed without a new request.
     fixture.set_read_permission(true);
     readers.iter().for_each(|reader| wait_for_port(reader, 2));
     register(&writer, &fixture.writer, "s", 3);
     readers.iter().for_each(|reader| wait_for_port(reader, 3));
 
-    // A deleted user has no permission either.
+    // A deleted user gets no more pushes either.
     let deleted = fixture.auth.send(
         "DELETE",
         "/nacos/v3/auth/user?username=reader",
@@ -242,7 +241,7 @@ fn fuzzy_watches_end_when_permission_is_revoked() {
         wait_for_push(&permitted, change);
         assert_no_push(&readers, &[sync, change]);
 
-        // The watch has ended: the client must start it again once it has the permission.
+        // Restoring the permission does not resume the watch: the client must start it again.
         fixture.set_read_permission(true);
         create("third");
         wait_for_push(&permitted, change);

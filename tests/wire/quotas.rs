@@ -43,7 +43,7 @@ fn the_instance_quota_covers_every_kind_of_instance() {
     first.register(&service_in("b", "grpc"), &one).unwrap();
     first.batch_register(&service_in("free", "grpc"), &vec![one.clone(); 10]).unwrap();
 
-    // A reconnecting client may exceed the quota while its old connection is open, but only once.
+    // One reconnect may exceed the quota while the old connection is open, but a second may not.
     let (second, third) = (client(&server), client(&server));
     second.register(&service_in("a", "grpc"), &one).unwrap();
     assert_over_instance_quota(third.register(&service_in("a", "grpc"), &one));

@@ -1,11 +1,9 @@
 //! Measures this host's wake-up latency with two threads that exchange one byte. This is the
 //! baseline for nacre's single-call latency, so it shares no code (and no bugs) with nacre.
 //!
-//! `bare_echo blocking|io_uring|epoll [SECONDS]`
-//!
-//! Both ends wait in the given way: in `recv`, in `io_uring_enter`, or in `epoll_wait` followed by
-//! a non-blocking `recv`. One end is on core 0, the other on core 1 if it exists. Prints `p50_ns N
-//! p99_ns N`.
+//! `bare_echo blocking|io_uring|epoll [SECONDS]` prints `p50_ns N p99_ns N`. The mode selects where
+//! both threads wait: in `recv`, in `io_uring_enter`, or in `epoll_wait` followed by a non-blocking
+//! `recv`. One thread runs on core 0, the other on core 1 if it exists.
 
 use io_uring::{IoUring, opcode, types};
 use rustix::event::epoll;
@@ -89,7 +87,7 @@ fn submit_entry(ring: &mut IoUring, request: &io_uring::squeue::Entry) -> io::Re
     unsafe { ring.submission().push(request) }.map_err(io::Error::other)
 }
 
-/// Pins the thread to a core. If that core does not exist, the threads may share a core.
+/// Pins the thread to a CPU core. If that core does not exist, the thread stays unpinned.
 fn pin_to_core(core: usize) {
     let mut cores = CpuSet::new();
     cores.set(core);

@@ -27,11 +27,10 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub struct Plan {
     pub is_etcd: bool,
     pub clients: usize,
-    /// Whether all clients use one lock.
     pub is_contended: bool,
     pub warmup: Duration,
     pub duration: Duration,
-    /// The prefix of lock names.
+    /// The prefix of the lock names in this run.
     pub run: String,
 }
 

@@ -30,7 +30,7 @@ impl ResourceKind {
 /// The resource that a request accesses. An empty group or name means all groups or names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Resource<'a> {
-    /// `<namespace>:<group>:<kind>/<name>`.
+    /// A resource in a namespace, written as `<namespace>:<group>:<kind>/<name>` in permissions.
     Item { namespace: &'a str, group: &'a str, kind: ResourceKind, name: &'a str },
     /// A fixed resource name that an endpoint declares, such as `console/users` or `/v1/cs/ops`.
     Named(&'a str),
@@ -42,7 +42,7 @@ const CONSOLE_PREFIX: &str = "console/";
 const ALL: &str = "*";
 
 impl Resource<'_> {
-    /// The namespace, group and name to match against patterns, with defaults for blank parts.
+    /// Returns the parts that patterns are matched against, with defaults for the blank ones.
     pub(super) fn parts(&self) -> Option<[&str; 3]> {
         let Resource::Item { namespace, group, name, .. } = *self else { return None };
         Some(with_defaults(namespace, group, name))
@@ -59,7 +59,7 @@ pub struct ResourcePattern {
     text: Box<str>,
     /// Positions of the first two colons in `text`.
     colons: Option<(usize, usize)>,
-    /// The stored text starts with a colon (empty namespace), so `text` has `public` prepended.
+    /// True if the stored pattern has an empty namespace, so `public` was prepended to `text`.
     has_empty_namespace: bool,
 }
 
@@ -81,8 +81,8 @@ impl ResourcePattern {
         self.text == other.text
     }
 
-    /// Returns true if the pattern covers the whole resource. Does not allocate. Takes about 30 ns
-    /// typically; the worst case is the product of the two lengths.
+    /// Whether the pattern covers the whole resource. Does not allocate, and typically takes 30 ns.
+    /// The worst-case time is proportional to the product of the two lengths.
     pub fn covers(&self, resource: &Resource<'_>) -> bool {
         match *resource {
             Resource::Named(name) => glob_matches(self.text.as_bytes(), &Segments::new(&[name])),
@@ -145,10 +145,10 @@ fn non_blank_or<'a>(text: &'a str, default: &'a str) -> &'a str {
     if text.trim().is_empty() { default } else { text }
 }
 
-/// A string split into parts, matched as if concatenated.
+/// A string in several parts, which is matched as if they were concatenated.
 struct Segments<'a> {
     parts: &'a [&'a str],
-    /// Indexes of the parts whose colons are not separators. Out-of-range ones are ignored.
+    /// Indexes of the parts in which a colon is data, not a separator. Out-of-range means none.
     escaped_parts: [usize; 2],
 }
 

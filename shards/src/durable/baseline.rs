@@ -1,5 +1,5 @@
-//! Baselines: for each config, the content that a source, such as a directory in Git, last applied
-//! or confirmed. Only batches write them, so they survive other writers' edits and deletions.
+//! Baselines: for each config, the content that a source, such as a Git directory, last applied or
+//! confirmed. Only config batches write baselines, so other edits and deletions leave them intact.
 
 use crate::budget::usage::Amount;
 use crate::codec::{DecodeError, Reader};
@@ -34,9 +34,9 @@ pub struct SourceState {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BaselinesUnsupported {
-    /// Nacos' schema cannot store them.
+    /// The external database has Nacos' schema, which cannot store baselines.
     Database,
-    /// The cluster version is too low for batches.
+    /// The cluster version is too low for config batches, which write the baselines.
     ClusterVersion,
 }
 
@@ -54,7 +54,7 @@ impl Baselines {
         self.0.get(namespace).cloned().unwrap_or_default()
     }
 
-    /// Sets a source's baseline, or removes it if `md5` is `None`. `claims` makes it the owner.
+    /// Sets a source's baseline; `None` removes it. `claims` makes the source the config's owner.
     pub fn set_baseline(
         &mut self,
         name: ConfigName<'_>,

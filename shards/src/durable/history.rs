@@ -1,10 +1,9 @@
 //! Config history (`config.md` 11): rows on disk, and an index of them in memory.
 //!
-//! The index takes about 40 bytes per row and holds what the limits need: age, rows per config and
-//! total bytes. Contents are in separate records, which are not read at startup.
-//! Each content is on disk only once: the current one in the config's record, a replaced or removed
-//! one in the record of its history row. The row of an insert has no content
-//! ([`ContentLocation::After`]), because the next row or the config itself has it.
+//! The index takes about 40 bytes per row, and tracks age, rows per config and total bytes for the
+//! limits. Contents are in separate records, which are not read at startup. Each content is stored
+//! once: the current one with the config, a replaced or removed one with its history row. So an
+//! insert's row has no content ([`ContentLocation::After`]).
 //!
 //! The index is a queue in write order, with a linked list through each config's rows, so the
 //! oldest row, overall or of one config, is found without a search. Rows removed from the middle
@@ -29,7 +28,7 @@ pub const SWEEP_ROWS_MAX: usize = 1_000;
 /// Maximum rows scanned by one query for recent changes, which takes under a millisecond.
 const SEARCH_ROWS_MAX: usize = 8_192;
 
-/// Minimum number of holes for compacting the queue.
+/// The index is compacted only once it has at least this many holes (removed rows).
 const HOLES_MIN: usize = 1_024;
 
 /// The operation of a history row (Nacos' `op_type`).
@@ -51,7 +50,7 @@ impl Operation {
         }
     }
 
-    /// The letter in the HTTP API.
+    /// The letter that stands for this operation in the HTTP API.
     pub const fn letter(self) -> &'static str {
         match self {
             Operation::Insert => "I",
@@ -65,7 +64,7 @@ impl Operation {
 #[derive(Debug, Clone, Copy)]
 pub struct Row<'a> {
     pub operation: Operation,
-    /// Time of the change, Unix milliseconds.
+    /// The time of the change, in Unix milliseconds.
     pub at_ms: u64,
     pub name: ConfigName<'a>,
     pub source_user: &'a str,
@@ -73,19 +72,19 @@ pub struct Row<'a> {
     /// The comment on this change, not on the content that it replaced. Empty if there is none.
     pub comment: &'a str,
     pub gray: Option<(&'a str, Rule<'a>)>,
-    /// The recorded variant. Its `id` is 0 for an insert.
+    /// The config content and attributes that this row records. Their `id` is 0 for an insert.
     pub draft: VariantParams<'a>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContentLocation {
-    /// In the row itself. Only rows of the first format version.
+    /// The content is in the history row itself. Only the first format version does this.
     Inline,
-    /// In the record of [`Table::HistoryRow`] with the same number.
+    /// The content is in a separate [`Table::HistoryRow`] record, under the row's number.
     Separate,
-    /// In the next row of the same variant, which stores the content that it replaced or removed;
-    /// without such a row, in the current variant. A config's rows are removed oldest first, so the
-    /// next row outlives this one.
+    /// The content is in the next history row of the same variant (formal or gray), which stores
+    /// what it replaced; without such a row, it is the current content. A config's rows are removed
+    /// oldest first, so the next row outlives this one.
     After,
 }
 
@@ -96,7 +95,7 @@ pub struct RowSize(NonZeroU32);
 impl RowSize {
     const OWN_RECORD_BIT: u32 = 1 << 31;
 
-    /// Packs the size of a row's records, clamped to between 1 byte and 2 GiB.
+    /// Creates a row size. `bytes` is clamped to between 1 byte and 2 GiB.
     pub fn new(bytes: usize, has_own_record: bool) -> Self {
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX).clamp(1, Self::OWN_RECORD_BIT - 1);
         let bits = bytes | if has_own_record { Self::OWN_RECORD_BIT } else { 0 };
@@ -132,11 +131,11 @@ struct RowChain {
     rows: u32,
 }
 
-/// The index of all rows. Lives on the Raft core.
+/// The in-memory index of all config history rows. Only the Raft core has it.
 #[derive(Debug, Default)]
 pub struct History {
     items: VecDeque<IndexEntry>,
-    /// Position of the first item. Positions change only when the queue is compacted.
+    /// The position of the first index entry. Positions change only when `items` is compacted.
     base: u64,
     holes: usize,
     chains: crate::containers::slab::Slab<RowChain>,
@@ -146,7 +145,7 @@ pub struct History {
     ledger: Ledger,
 }
 
-/// The memory of one index entry, plus that of its chain if it is the config's only row.
+/// The memory of one index entry, plus that of the config's row list if this is its only row.
 fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     let ConfigName { data_id, group, namespace } = key.name();
     let chain = 2 * size_of::<RowChain>() + data_id.len() + group.len() + namespace.len();
@@ -187,7 +186,7 @@ impl History {
         self.by_key.find(key, |at| self.chains[at].key == *key)
     }
 
-    /// Numbers of one config's rows, oldest first.
+    /// Returns the numbers of one config's rows, oldest first.
     pub fn row_numbers(&self, key: &ConfigKey) -> Vec<u64> {
         let Some(config) = self.find_chain(key) else { return Vec::new() };
         let chain = &self.chains[config];
@@ -201,9 +200,8 @@ impl History {
         numbers
     }
 
-    /// Returns the numbers of a namespace's newest matching rows below `before`, newest first, and
-    /// the cursor for the next call (`None` once all rows were searched). `filter` also receives
-    /// whether the row is its config's newest.
+    /// Returns the numbers of a namespace's matching rows below `before`, newest first, and the
+    /// next cursor (`None` at the end). `filter` also gets whether a row is its config's newest.
     pub fn recent_rows(
         &self,
         namespace: &str,
@@ -216,7 +214,7 @@ impl History {
         while at > first && numbers.len() < size {
             at -= 1;
             let item = &self.items[at];
-            // Skip holes: their chain may no longer exist.
+            // Skip removed rows, because their config's chain may no longer exist.
             let Some(chain) = item.size.map(|_| &self.chains[item.config]) else { continue };
             let is_newest = chain.last == self.base + at as u64;
             if is_listed_in_recent_changes(&chain.key, namespace) && filter(&chain.key, is_newest) {
@@ -226,14 +224,13 @@ impl History {
         (numbers, (at > 0).then(|| self.items[at - 1].number + 1))
     }
 
-    /// If the index takes more than `bytes_max`, returns a `before_ms` for a sweep that shrinks it.
+    /// If the index exceeds `bytes_max`, returns a cutoff time for [`Self::sweep`] to shrink it.
     pub fn sweep_cutoff_ms(&self, bytes_max: u64) -> Option<u64> {
         let last = self.items.get(SWEEP_ROWS_MAX).or(self.items.back())?;
         (self.index_bytes as u64 > bytes_max).then(|| last.at_ms.max(self.items[0].at_ms) + 1)
     }
 
-    /// Adds a row, which must be the newest. Returns the chain number of its config, valid until a
-    /// row is removed.
+    /// Adds the newest row. Returns its config's index in `chains`, valid until a row is removed.
     pub fn add(&mut self, number: u64, at_ms: u64, size: RowSize, key: &ConfigKey) -> u32 {
         let position = self.base + self.items.len() as u64;
         let config = match self.find_chain(key) {
@@ -289,7 +286,7 @@ impl History {
         }
     }
 
-    /// Removes rows older than `before_ms`, at most [`SWEEP_ROWS_MAX`].
+    /// Removes at most [`SWEEP_ROWS_MAX`] rows that are older than `before_ms`.
     pub fn sweep(&mut self, before_ms: u64, records: &mut Vec<Record>) {
         self.ledger.flush();
         for _ in 0..SWEEP_ROWS_MAX {
@@ -309,7 +306,7 @@ impl History {
     }
 
     fn drop_oldest(&mut self, records: &mut Vec<Record>) {
-        // The first item is never a hole, and the oldest row of all is the oldest of its config.
+        // The first entry is never a hole, and the oldest row overall is also its config's oldest.
         if let Some(oldest) = self.items.front() {
             self.drop_oldest_of_config(oldest.config, records);
         }

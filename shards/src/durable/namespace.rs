@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 pub struct Namespace {
     pub name: Box<str>,
     pub description: Box<str>,
-    /// Unix milliseconds.
+    /// The creation time in Unix milliseconds.
     pub created_ms: u64,
     pub modified_ms: u64,
 }
@@ -139,7 +139,7 @@ impl ResourceKind for Namespaces {
         self.0.clear();
     }
 
-    /// Nothing to publish: other cores read namespaces by querying the Raft core.
+    /// Does nothing, because other cores read namespaces by querying the Raft core.
     fn publish_tables(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]

@@ -32,7 +32,7 @@ impl HomeState {
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
         let waiter = Waiter::for_ticket(self.cx.conns.table().home(), ticket);
-        // These calls are also served while the node is starting or stopping.
+        // The calls in this match are served even while the node is starting or stopping.
         let call = match call {
             Call::Inspection { core, query: inspection } => {
                 return self.try_send_to_core(
@@ -100,7 +100,7 @@ impl HomeState {
         Ok(())
     }
 
-    /// Passes an owner core's response to the caller, or an approved command to the Raft core.
+    /// Passes an owner core's reply to the API caller, or proposes the command that it approved.
     pub(crate) fn on_api_reply(&mut self, waiter: Waiter, result: CallResult, turn: &mut Turn<'_>) {
         if waiter == Waiter::for_verification(self.cx.env.home) {
             return self.listeners.on_round_result(&mut self.cx, &result);
@@ -201,7 +201,7 @@ mod tests {
         let effects = fixture
             .deliver_reply(CoreReply::ApiReply { waiter: *waiter, result: CallResult::Done });
         assert_eq!(effects, [Effect::ApiReply { ticket: 7, result: CallResult::Done }]);
-        // A `CoreReply::Response` can also be addressed to a ticket.
+        // The home core also accepts a `CoreReply::Response` for an API call's ticket.
         call(&mut fixture, 9, delete_call());
         let waiter = Waiter::for_ticket(Home(Core(0)), 9);
         let effects =

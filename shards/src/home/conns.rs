@@ -1,11 +1,9 @@
-//! The client connections of one core: their records and setups, and the server's announced
-//! abilities.
-//!
-//! [`Connections`] also detects dead clients and stores each connection's user. Invariants:
+//! The client connections of one core: their records, setups and users, the detection of dead
+//! clients, and the abilities that the server announces. Invariants:
 //!
 //! - A record holds one reference to its interned setup and user until it becomes `Closing`.
-//! - No component closes a connection itself. It returns a `Close`, and `HomeState` removes
-//!   the connection from every component before it handles anything else.
+//! - No component closes a connection itself. It returns a `Close`, and `HomeState` removes the
+//!   connection from every component before it handles anything else.
 
 pub mod ability;
 pub mod connection;
@@ -41,13 +39,13 @@ pub struct Connections {
     setup_rate: StormDetector,
     /// During shutdown, the first slot whose connection has not been sent a reset request.
     reset_cursor: u32,
-    /// Until this process run time (ms), disconnects are attributed to a stall of this process.
+    /// Until this time (ms since startup), disconnects are blamed on a stall of this process.
     stall_window_until_ms: u64,
-    /// Closed connections whose publications take several event loop iterations to withdraw.
+    /// Closed connections whose instances take several event loop iterations to deregister.
     withdrawals: VecDeque<setup::Withdrawal>,
 }
 
-/// The caller must close the connection before anything else, since that affects every component.
+/// Tells the caller to close a connection first, because closing affects every component.
 #[derive(Debug)]
 pub(crate) struct Close(pub ConnKey, pub CloseReason);
 
@@ -158,7 +156,7 @@ impl Connections {
         self.table.get_mut(waiter.conn)?.resources.as_deref_mut()
     }
 
-    /// Returns true if the connection has a user, whose permissions restrict its pushes.
+    /// Whether the connection has an authenticated user, whose permissions restrict its pushes.
     pub(crate) fn has_user(&self, slot: u32) -> bool {
         self.table.at(slot).is_some_and(|connection| connection.user != END)
     }

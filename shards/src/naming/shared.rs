@@ -1,9 +1,7 @@
-//! The replicated state of services, which every core reads without sending a message.
-//!
-//! As with configs, there is one immutable table per slot, and only the Raft core writes. At each
-//! message, an owner core compares one version number with the last it saw, and loads what changed
-//! since. So once a client has the response to its write, the owner core sees that write, whichever
-//! message arrives there first.
+//! The replicated state of services, which every core reads without sending a message. Each slot
+//! has one immutable table, which only the Raft core replaces. Before handling a message, an owner
+//! core checks a version number and loads any changes. So it sees every acknowledged write, in
+//! whatever order its messages arrive.
 
 use crate::key::{SLOTS, ServiceKey};
 use crate::naming::replicated::Entry;
@@ -23,7 +21,6 @@ impl ServiceSlot {
     }
 }
 
-/// Binary-searches the sorted entries for a service.
 pub fn find_entry(entries: &[Arc<Entry>], key: &ServiceKey) -> Result<usize, usize> {
     entries.binary_search_by(|entry| entry.key.cmp(key))
 }
@@ -66,7 +63,7 @@ impl ServiceTables {
         self.slots[key.slot() as usize].load().get(key).cloned()
     }
 
-    /// Makes a batch visible to all cores. Only the Raft core calls it.
+    /// Makes the slots that a Raft batch changed visible to all cores. Only the Raft core calls it.
     pub(crate) fn store_slots(&self, slots: impl Iterator<Item = (u32, ServiceSlot)>) {
         let version = self.version.load(Ordering::Relaxed) + 1;
         for (slot, table) in slots {

@@ -1,8 +1,7 @@
-//! The service table of one core, and the propagation of its changes.
-//!
-//! Publications and replicated entries change only here. Each change updates the counters, the
-//! quota ledger, the Distro digests, the unsaved changes and the journal in the same step, and
-//! queues the notifications of home cores, polling clients and the directory core.
+//! The service table of one core, and the propagation of its changes. Publications (a client's
+//! instances) and Raft-replicated entries change only here. Each change also updates the counters,
+//! quota usage, Distro digests, unsaved changes and event journal, and queues the notifications of
+//! home cores, polling clients and the directory core.
 
 mod exports;
 mod links;
@@ -51,13 +50,13 @@ pub struct ServiceTable {
     publications: usize,
     instances: usize,
     persistent_instances: usize,
-    /// Each namespace's usage for ephemeral instances on this core.
+    /// The quota usage of each namespace's ephemeral instances on this core.
     ledger: Ledger,
     /// The changes to replicate to other nodes. `None` on a standalone node.
     distro: Option<DistroExchange>,
     unsaved: UnsavedPublications,
     events: EventRecorder,
-    /// The identity epoch of the current [`Self::bump_mcp_revisions`] pass, and the slots left.
+    /// The user table epoch that [`Self::bump_mcp_revisions`] handles, and the unvisited slots.
     scope_pass: (u64, Range<u32>),
 }
 
@@ -69,7 +68,7 @@ impl Deref for ServiceTable {
     }
 }
 
-/// Home cores and polling clients that have not been sent the latest state.
+/// The changed services whose latest state is still to be sent to home cores or polling clients.
 #[derive(Debug)]
 struct ChangeQueues {
     /// Per home core, the services whose latest state is still to be sent. No duplicates.
@@ -79,10 +78,10 @@ struct ChangeQueues {
     polled_services: VecDeque<ServiceId>,
     /// The highest revision assigned so far.
     revision: u64,
-    /// Exclusive lower bound for new revisions.
+    /// New revisions must be greater than this value.
     floor: u64,
     namespaces: Arc<NamespaceRevisions>,
-    /// The last applied snapshot of the sharing rules and the copies of exported services.
+    /// The latest applied snapshot of the cross-namespace sharing rules and shared service copies.
     sharing: Arc<Sharing>,
     exports: exports::Exports,
 }
@@ -171,8 +170,7 @@ impl ServiceTable {
         &mut self.events
     }
 
-    /// Returns a service for changing its caches, subscriptions and queue flags. Publications must
-    /// not be changed through it.
+    /// Returns a service to update its caches, subscriptions or queue flags, never its instances.
     pub fn get(&mut self, id: ServiceId) -> Option<&mut Service> {
         self.services.get_mut(id)
     }
@@ -189,7 +187,7 @@ impl ServiceTable {
         self.services.revision_for_missing_service(unix_ms)
     }
 
-    /// Drops the service's replicated part if it is empty, then the service if it is idle.
+    /// Drops a service's Raft-replicated state if it is empty, then the service if it is unused.
     pub fn prune_replicated_part(&mut self, id: ServiceId) {
         let Some(service) = self.services.get_mut(id) else { return };
         if service.replicated.as_ref().is_some_and(|part| part.is_idle()) {
@@ -207,8 +205,8 @@ impl ServiceTable {
         self.service(key).is_some_and(|service| service.listed)
     }
 
-    /// Bumps the revisions of MCP servers' services after scopes or users have changed. Access to
-    /// their endpoints may have changed, and subscribers ignore a push with an old revision.
+    /// Bumps the revisions of MCP servers' services after a change of visibility or users, which
+    /// may affect access to their endpoints. Subscribers ignore pushes with an old revision.
     pub fn bump_mcp_revisions(&mut self, now: Now, env: &Environment) {
         let epoch = env.tables.identities().load().epoch();
         if self.scope_pass.0 != epoch && self.scope_pass.1.is_empty() {
@@ -224,7 +222,7 @@ impl ServiceTable {
         }
     }
 
-    /// Stores a publication. Returns its service, and whether the publication has changed.
+    /// Stores a client's instances. Returns their service, and whether anything has changed.
     pub fn put_version(
         &mut self,
         now: Now,
@@ -261,7 +259,7 @@ impl ServiceTable {
             let before = service.publishers.set_version(publisher, version);
             distro.record_change(key, publisher, before, version);
         } else if version != 0 {
-            // Without replication, still store the flags of an instance restored from the last run.
+            // Even without replication, store the flags of an instance restored at startup.
             service.publishers.set_version(publisher, version);
         }
         if put != PutOutcome::Unchanged || version != 0 {
@@ -308,8 +306,8 @@ impl ServiceTable {
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
         if let Some(distro) = &mut self.distro {
             match cause {
-                // Do not replicate the removal of a moved client: it might overtake the new
-                // registration, and peers detect the move themselves.
+                // Do not replicate the removal when a client moves to another node: it might
+                // overtake the new registration, and peers detect the move themselves.
                 Cause::Node => distro.update_digests(&service.key, publisher, version, 0),
                 _ => distro.record_change(&service.key, publisher, version, 0),
             }
@@ -399,7 +397,7 @@ impl ServiceTable {
         distro.update_digests(&service.key, to, 0, version);
     }
 
-    /// Replaces the replicated entry of a service. Returns the service and its previous entry.
+    /// Replaces the Raft-replicated entry of a service. Returns the service and its previous entry.
     pub fn set_entry(
         &mut self,
         now: Now,
@@ -460,7 +458,6 @@ impl ServiceTable {
         self.listing.queue_name_update(id, service);
     }
 
-    /// The next service whose polling clients must be notified.
     pub fn pop_polled_service(&mut self) -> Option<ServiceId> {
         self.changes.polled_services.pop_front()
     }
@@ -469,7 +466,7 @@ impl ServiceTable {
         !self.changes.polled_services.is_empty()
     }
 
-    /// Encodes the changes for other nodes. `None` on a standalone node.
+    /// Takes the unsent changes, encoded for other nodes. Returns `None` on a standalone node.
     pub fn take_changes(&mut self, now: Now) -> Option<(Items, Option<Digests>)> {
         let served = self.highest_revision();
         Some(self.distro.as_mut()?.take_changes(now, &self.services, served))
@@ -483,7 +480,7 @@ impl ServiceTable {
         self.unsaved.restart(self.publications);
     }
 
-    /// Notifies home cores and directory cores. Returns true if blocked by credit or throttling.
+    /// Sends queued changes to other cores. Returns true if flow control or throttling blocked it.
     pub fn drain(
         &mut self,
         now: Now,
@@ -572,7 +569,7 @@ impl ServiceTable {
         self.listing.unlist_empty_services(now, &mut self.services, &env.rules, on_unlisted);
     }
 
-    /// Returns this table's counts; the other fields are 0.
+    /// Returns the counts that this table tracks. The other fields of [`ServiceCounts`] are 0.
     pub fn counts(&self) -> ServiceCounts {
         ServiceCounts {
             services: self.services.len(),

@@ -64,7 +64,7 @@ async fn apply_transition<T: ResourceType>(
 ) -> Result<Response> {
     let version = cx.param("version");
     if matches!(transition, Transition::Online | Transition::Offline) {
-        // As in Nacos, online and offline apply to the whole resource unless a version is given.
+        // As in Nacos, an online or offline request without a version affects the whole resource.
         let is_whole =
             |scope: &str| [T::KIND, "skill"].iter().any(|it| scope.eq_ignore_ascii_case(it));
         if version.is_none() || cx.param("scope").is_some_and(is_whole) {

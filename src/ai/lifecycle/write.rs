@@ -1,4 +1,4 @@
-//! Commits changes to a record by CAS.
+//! Commits changes to an AI resource's record by compare-and-swap (CAS).
 
 use super::{
     ResourceType, Resources, Snapshot, check_name, ignore_if_damaged, record_key, retains_owner,
@@ -19,9 +19,8 @@ pub const ATTEMPTS_MAX: u32 = 32;
 /// Maximum size of a record, excluding its pending work.
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
-/// Upper bounds on the size of the pending work for taking versions offline or deleting them: a
-/// fixed part, a part per version, and an extra part for the configs and address of a version
-/// without a blob.
+/// Size bounds of the pending work for taking versions offline or deleting them: a fixed part, one
+/// per version, and an extra one for the configs and address of a version without a blob.
 const PENDING_BYTES: usize = 512;
 const PENDING_VERSION_BYTES: usize = 128;
 const PENDING_FOREIGN_BYTES: usize = 1024;
@@ -101,7 +100,7 @@ impl<T: ResourceType> Resources<'_, T> {
                     return Ok((record, version));
                 }
                 Ok(None) => {}
-                // The commit may have succeeded, so the blob must stay.
+                // The commit may have succeeded, so the stored content must not be deleted.
                 Err(error) if error.reason == ErrorKind::Busy => return Err(error),
                 Err(error) => {
                     outcome = Err(Some(error));
@@ -159,7 +158,7 @@ impl<T: ResourceType> Resources<'_, T> {
             let mut new = old.record.clone();
             let edited = if new.is_absent() { Err(T::not_found(name)) } else { edit(&mut new) };
             if edited.is_err() || new == old.record && !self.cx.store().may_lag() {
-                // The request may be the retry of one that was interrupted after its commit.
+                // This request may be a retry of one that was interrupted after its commit.
                 let record = self.complete_pending_work(old, &|_| edited.is_ok()).await?;
                 return edited.map(|()| record);
             }
@@ -185,7 +184,7 @@ impl<T: ResourceType> Resources<'_, T> {
         self.update(name, clear).await.map(drop)
     }
 
-    /// Loads a record. A retry first backs off randomly and catches up with the conflicting write.
+    /// Loads a record. On a retry, first backs off randomly and waits to see the conflicting write.
     pub(super) async fn reload(&self, name: &str, attempt: u32) -> Result<Snapshot> {
         if attempt > 0 {
             let backoff_ms = rand::random_range(0..=u64::from(attempt) * 10);
@@ -219,11 +218,11 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    /// Replaces `old` by `new`. Returns `None` if another write came first.
+    /// Replaces the stored record `old` by `new`. Returns `None` if a concurrent write changed it.
     async fn commit(&self, old: &Snapshot, mut new: Record) -> Result<Option<Snapshot>> {
         if new.is_absent() {
-            // A config cannot be removed by CAS, so keep a tombstone. Its scope protects the
-            // configs that are still to be removed.
+            // CAS cannot delete the record's config, so write a tombstone. It keeps the visibility
+            // scope, which protects the resource's other configs until they are removed.
             let Record { namespace, name, owner, scope, .. } = new;
             new = Record { namespace, owner, scope, ..Record::new(name) };
         }
@@ -262,7 +261,7 @@ impl<T: ResourceType> Resources<'_, T> {
         }
     }
 
-    /// Computes the pending work for the change from `old` to `new`, including earlier leftovers.
+    /// Computes the follow-up work that replacing `old` by `new` requires, plus unfinished work.
     fn pending_work(&self, old: &Record, new: &Record) -> Result<PendingWork> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
@@ -281,15 +280,15 @@ impl<T: ResourceType> Resources<'_, T> {
                 pending.retired.push(retired);
                 continue;
             }
-            // A version without a blob has its content only in the configs to be removed, so
+            // A version without a content blob exists only in configs that will be removed, so
             // collect their keys now. A damaged version can be deleted, but its configs remain.
             let content = ignore_if_damaged(T::foreign_content(self.cx.store(), old, version))?;
             if let Some(content) = content {
                 let files = T::version_files(old, version, &content).unwrap_or_default();
                 pending.stale.extend(files.into_iter().map(|file| file.key));
                 if let Some(fixed) = T::version_service(old, version, &content) {
-                    // Nacos stores a fixed address only as an instance of its service, so the
-                    // address is known only if there is exactly one.
+                    // Nacos stores an MCP server's fixed address only as a service instance, so the
+                    // address is known only if the service has exactly one instance.
                     let mut stale = ServiceRef::from(&fixed);
                     let address = self.cx.store().sole_address(&fixed.service, &stale.marker);
                     stale.addresses.extend(address);
@@ -326,8 +325,8 @@ fn encode(record: &Record) -> Result<String> {
     serde_json::to_string(record).map_err(encoding_error)
 }
 
-/// Pads a record with spaces, so that taking versions offline or deleting them never grows its
-/// config. These operations then succeed at a full storage quota, which rejects only growth.
+/// Encodes a record and pads it with spaces, so that taking versions offline or deleting them never
+/// grows it. A full storage quota rejects only growth, so these operations still work.
 fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
     let mut json = encode(record)?;
     if record.is_absent() {

@@ -51,7 +51,7 @@ async fn find_server(cx: &Context) -> Result<Record> {
     record.ok_or_else(|| Mcp::not_found(mcp_id.or(name).unwrap_or_default()))
 }
 
-/// The latest version, or the newest if none is online.
+/// Returns the version labeled `latest`, or the newest version if none is online.
 fn default_version(record: &Record) -> Option<&Version> {
     record.latest().or(record.versions.last())
 }
@@ -80,7 +80,7 @@ async fn list(cx: &Context) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-/// Parses a request that publishes without a draft. A remote server must have an endpoint.
+/// Parses a request to publish an MCP server directly. A remote server must have an endpoint.
 async fn parse_direct_publish(cx: &Context) -> Result<Specification> {
     let spec = Specification::from_request(cx).await?;
     match spec.has_endpoint || spec.content.is_stdio() {

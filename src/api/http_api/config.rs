@@ -1,8 +1,5 @@
-//! The config routes of five APIs: `/v1/cs`, `/v2/cs`, `/v3/client/cs`, `/v3/admin/cs` and
-//! `/v3/console/cs` (`http-api.md` 2, 5 to 8).
-//!
-//! Reads are served from the shared tables on the connection's core; writes and long polls go to
-//! the shard.
+//! The config routes: `/v1/cs`, `/v2/cs` and `/v3/{client,admin,console}/cs` (`http-api.md` 2, 5 to
+//! 8). Reads use the shared tables on the same core; writes and long polls go to the shard.
 
 pub mod archive;
 pub(super) mod batch;
@@ -47,7 +44,7 @@ pub(super) use routes::OPERATIONS;
 
 enum HandlerError {
     Rejected(CallError),
-    /// A complete response, in the format of Nacos' web framework.
+    /// A complete error response, in the format of Nacos' web framework.
     Response(Box<Reply>),
 }
 
@@ -75,7 +72,7 @@ impl IntoOutcome for HandlerResult {
     }
 }
 
-/// Handles a client's config read. Other v1 GET operations are boxed, to keep the future small.
+/// Handles a client's config read. Boxes the other v1 GET handlers to keep this future small.
 pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
     let is_variant = read == ConfigRead::Get && selects_other_operation(input);
     let readiness = &api.info.readiness;
@@ -102,7 +99,7 @@ fn selects_other_operation(input: &Input<'_>) -> bool {
     input.form.iter().any(|(name, _)| names.contains(&name))
 }
 
-/// Dispatches the v1 GET operations that a parameter selects, each behind a compatibility switch.
+/// Dispatches a v1 GET to the operation that its parameters select, if that is enabled.
 async fn dispatch_get(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str, value: &str| input.get(name) == Some(value);
     if is("search", "accurate") || is("search", "blur") {
@@ -125,7 +122,6 @@ async fn dispatch_get(api: &Api, input: &Input<'_>) -> HandlerResult {
     read::get_content(api, input)
 }
 
-/// Dispatches the v1 operations of POST, which are selected by a parameter.
 async fn dispatch_post(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str| input.get(name) == Some("true");
     if is("import") {
@@ -139,7 +135,6 @@ async fn dispatch_post(api: &Api, input: &Input<'_>) -> HandlerResult {
     write::publish(api, input).await
 }
 
-/// Dispatches the v1 operations of DELETE, which are selected by a parameter.
 async fn dispatch_delete(api: &Api, input: &Input<'_>) -> HandlerResult {
     if input.get("delType") == Some("ids") {
         check_compat_switch(api, input)?;
@@ -227,7 +222,7 @@ fn required_param<'a>(
     }
 }
 
-/// The error of Nacos' web framework for a missing parameter.
+/// Builds the error that Nacos' web framework returns for a missing parameter.
 fn missing_parameter(input: &Input<'_>, name: &str) -> HandlerError {
     let text = format!(
         "Required request parameter '{name}' for method parameter type String is not present"
@@ -271,7 +266,6 @@ fn config_not_found() -> CallError {
     CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, read::NOT_FOUND_MESSAGE)
 }
 
-/// Adds the no-cache headers that Nacos sends with config content.
 fn with_no_cache(reply: Reply) -> Reply {
     let reply = reply::with_header(reply, nacre_transport::http1::header::PRAGMA, "no-cache");
     reply::with_header(

@@ -66,7 +66,7 @@ fn collect_short_parameters<'a>(
     form.add_urlencoded(head.uri.query().unwrap_or_default().as_bytes())?;
     let kind = content_type.split(';').next().unwrap_or_default().trim();
     if kind.eq_ignore_ascii_case("application/x-www-form-urlencoded") {
-        // Strip a form file's trailing line break, unless it may be part of config content.
+        // Strip the final line break of a form sent from a file, unless it may be config content.
         let line_end = |byte: &u8| matches!(byte, b'\r' | b'\n');
         let end = match route.operation.has_content {
             true => body.len(),
@@ -98,7 +98,7 @@ pub(super) fn client_ip(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAdd
         return peer;
     }
     let parse = |text: &[u8]| str::from_utf8(text).ok()?.trim().parse::<IpAddr>().ok();
-    // Read from the end, because the client chooses the first entries.
+    // Read from the end, because the client can forge the first entries.
     let values = head.headers.get_all(X_FORWARDED_FOR).iter().rev();
     let entries = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
     let untrusted = entries.map_while(parse).find(|address| !trusted.contains(address));

@@ -18,7 +18,7 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Connects to the node that runs on a data directory; `None` if there is none.
 ///
 /// # Errors
-/// A node may be running, but the socket cannot be used.
+/// Fails if a node may be running but its socket cannot be used.
 pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     let (path, _dir) = socket::socket_path(data)?;
     match UnixStream::connect(path) {

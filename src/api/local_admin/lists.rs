@@ -44,8 +44,8 @@ fn page_trailer(next: Option<(u32, u32)>, unresponsive: &[u16]) -> Value {
     json!({ "next": next.map(|(major, minor)| format!("{major}.{minor}")), "silent_cores": unresponsive })
 }
 
-/// Queries each core, starting at the listing's cursor, until enough rows are found. `send`
-/// forwards one reply, and returns its row count and where that core's next query begins.
+/// Queries the cores in turn, from the listing's cursor, until enough rows are found. `send`
+/// forwards one reply, and returns its row count and the cursor for that core's next query.
 async fn scan_cores(
     handler: &AdminHandler,
     listing: &ListRequest,

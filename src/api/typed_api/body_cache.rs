@@ -1,7 +1,5 @@
-//! Encoded bodies that the calls of a core share.
-//!
-//! A body stays available while any connection is sending it, whatever its size. The cache itself
-//! keeps only a few megabytes alive, for the next call.
+//! A cache of encoded response bodies, shared by the calls of a core. A body of any size stays
+//! available while a connection is sending it. Otherwise the cache keeps only a few megabytes.
 
 use ahash::RandomState;
 use bytes::Bytes;
@@ -13,10 +11,10 @@ use std::sync::{Arc, Weak};
 /// Maximum bytes that a cache keeps alive. Beyond that, it releases all its bodies.
 const RETAINED_BYTES_MAX: usize = 4 << 20;
 
-/// Bytes charged per entry in addition to its key and body.
+/// The bytes that each entry counts towards the cache size, in addition to its key and body.
 const OVERHEAD_BYTES: usize = 192;
 
-/// Caches one body for each key `K`, tagged with its version `V`.
+/// A cache that holds one encoded body for each key `K`, along with the body's version `V`.
 #[derive(Debug)]
 pub struct BodyCache<K, V>(RefCell<Entries<K, V>>);
 
@@ -55,7 +53,7 @@ impl<K: Hash + Eq, V> BodyCache<K, V> {
         Some(Bytes::from_owner(SharedBody(entry.body.upgrade()?)))
     }
 
-    /// Stores the body of `key`. `key_bytes` is the heap size of the key.
+    /// Caches the body of `key`. `key_bytes` is the heap size of the key.
     pub fn insert(&self, key: K, key_bytes: usize, version: V, body: Vec<u8>) -> Bytes {
         let (body, mut entries) = (Arc::new(body), self.0.borrow_mut());
         let replaced = entries.by_key.remove(&key);

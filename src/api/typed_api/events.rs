@@ -52,7 +52,7 @@ pub async fn watch(
             resume: events.resume_token(),
             lost: batch.is_lost,
         };
-        // A batch with only events that the client may not read is not sent.
+        // Skip a batch if the client may read none of its events.
         if batch.events.is_empty() || !response.events.is_empty() {
             client.push(response.encode_to_vec()).await;
         }
@@ -62,7 +62,7 @@ pub async fn watch(
     }
 }
 
-/// The filter is limited because the stream holds it and every core compares each event with it.
+/// Limits the filter's size, as the stream holds it and every core matches each event to it.
 fn check_filter_limits(request: &WatchEventsRequest) -> RpcResult<()> {
     let WatchEventsRequest { namespaces, kinds, .. } = request;
     for (field, entries) in [("namespaces", namespaces.len()), ("kinds", kinds.len())] {

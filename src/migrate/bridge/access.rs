@@ -27,7 +27,7 @@ pub enum Content {
 #[derive(Debug)]
 pub struct ItemState {
     pub version: Version<Digest>,
-    /// The instance's provenance stamp; `None` for a config.
+    /// The stamp of the instance's last registration; `None` for a config.
     pub stamp: Option<RegistrationStamp>,
     pub content: Option<Content>,
 }
@@ -46,7 +46,6 @@ pub fn instance_digest(instance: &Instance) -> Md5 {
     Md5::digest(&json!([instance.weight, instance.enabled, instance.metadata]).to_string())
 }
 
-/// Reads a config or a persistent instance from `sides[at]`.
 pub fn read_item(sides: [&Server; 2], at: usize, item: &Item) -> Result<ItemState, HttpError> {
     match item {
         Item::Config(name) => {
@@ -84,8 +83,8 @@ pub fn has_equal_settings(
     }))
 }
 
-/// Reads a config with its revision. These need separate requests, so the read is retried until the
-/// revision is the same before and after the content was read.
+/// Reads a config and its revision, which takes separate requests. Retries until the revision is
+/// the same before and after the content is read.
 fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState, HttpError> {
     let mut before = side.latest_revision(name)?;
     for _ in 0..READ_ATTEMPTS {
@@ -107,11 +106,9 @@ fn read_config(side: &Server, name: &Name, with_usage: bool) -> Result<ItemState
 }
 
 /// Overwrites the item on `sides[to]` with the other server's version, unless it has changed since
-/// `states`. `is_forced` also replaces an operator's override.
-///
-/// Only config publishes use compare-and-swap. Other writes can overwrite a concurrent change,
-/// though a config's history still keeps that change. After an error, the write may still have been
-/// applied.
+/// `states` were read. `is_forced` also replaces an operator's override. Only config publishes use
+/// compare-and-swap; other writes can overwrite a concurrent change, which a config's history still
+/// keeps. After an error, the write may still have been applied.
 pub fn copy_item(
     sides: [&Server; 2],
     to: usize,

@@ -40,7 +40,7 @@ impl PeerStream {
         let timed_out = || io::Error::from(ErrorKind::TimedOut);
         let socket =
             with_timeout(HANDSHAKE_TIMEOUT, connect(address)).await.ok_or_else(timed_out)??;
-        // The name is not verified; only the key is.
+        // Any server name will do, because only the peer's key is verified.
         let name = ServerName::from(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let tls = ClientConnection::new(secret.client.clone(), name).map_err(io::Error::other)?;
         Self::establish(socket, tls.into()).await

@@ -34,7 +34,7 @@ pub struct DeferredCall {
 #[derive(Debug)]
 pub enum DeferredOutcome {
     Authenticated,
-    /// The policy service's decisions, in request order.
+    /// The external policy service's decisions, in the order of the requested checks.
     PolicyChecked(Box<[bool]>),
     Denied(Denial),
     /// The read barrier has passed. Holds the policy service's earlier decision, if there was one.
@@ -79,7 +79,7 @@ struct DeferredState {
 #[derive(Debug, Default)]
 struct DeferredQueue {
     ready: VecDeque<(WaitKind, DeferredCall, DeferredOutcome)>,
-    /// Number of calls and bytes, by [`WaitKind`].
+    /// The number of waiting calls and their total bytes, indexed by [`WaitKind`].
     waiting: [(usize, usize); 3],
 }
 
@@ -93,22 +93,22 @@ impl DeferredCalls {
         self.0.read_barrier.clone()
     }
 
-    /// The barrier that this message must pass before the shard handles it, if any.
+    /// The read barrier that this message must pass before the shard handles it, if any.
     #[inline]
     pub fn barrier_for(&self, kind: Kind, message: &Message<'_>) -> Option<ReadBarrier> {
         let is_read = kind == Kind::ConfigQuery && matches!(message, Message::Call { .. });
         self.0.read_barrier.as_ref().filter(|barrier| is_read && barrier.is_active()).cloned()
     }
 
-    /// Rejects an instance list request while this node's lists are incomplete. The reply is
-    /// delayed, so that the SDK follows its redirect before it retries.
+    /// Rejects an instance list request while this node's instance lists are incomplete. The reply
+    /// is delayed, so that the SDK switches to another node before it retries.
     pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
         let barrier = self.0.read_barrier.as_ref().filter(|_| kind.reads_service_state())?;
         let body = response::naming::typed_error(kind, 503, &barrier.check_lists(conn).err()?.text);
         Some(Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS })
     }
 
-    /// Defers an authorized config query until it passes the barrier, or rejects it at the limit.
+    /// Defers a config query until the read barrier passes. Returns a rejection if too many wait.
     pub fn defer_linearizable_read(
         &self,
         barrier: &ReadBarrier,
@@ -125,7 +125,7 @@ impl DeferredCalls {
             .then(|| read_rejection(conn, stream, barrier.count_rejection(ReadError::QueueFull)))
     }
 
-    /// Defers a call while its password is verified. Returns false if the limit is reached.
+    /// Defers a call while its password is verified. Returns false if too many calls are waiting.
     pub fn verify_password(
         &self,
         authenticator: &Authenticator,
@@ -142,7 +142,7 @@ impl DeferredCalls {
         })
     }
 
-    /// Defers a call while the policy service is queried. Returns false if the limit is reached.
+    /// Defers a call while the policy service is queried. Returns false if too many calls wait.
     pub fn check_policy(
         &self,
         authenticator: &Authenticator,

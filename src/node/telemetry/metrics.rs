@@ -1,8 +1,6 @@
-//! The metrics of all cores: each core writes its own block, and a scrape on any core adds them up.
-//!
-//! Sharing the blocks is cheap: each has one writer, so adding is a plain load and store, and a
-//! cache line leaves the writer's core only during a scrape. A reader may see two counters from
-//! slightly different moments, but never a torn value.
+//! The metrics of all cores: each core writes its own block, and a scrape on any core sums them.
+//! With one writer per block, an update is a plain load and store, and cache lines move only in a
+//! scrape. A reader may see counters from slightly different moments, but never a torn value.
 
 use crate::telemetry::counter::{CONNECTION_GAUGES, Counter, Gauge};
 use crate::telemetry::health::Readiness;
@@ -18,7 +16,7 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-/// The window of the maximum latencies. A reported maximum covers one to two windows.
+/// The time window for maximum latencies. A reported maximum covers one to two windows.
 const MAX_WINDOW_MS: u64 = 60_000;
 
 /// The CPU time that a turn (event loop iteration) should not exceed.
@@ -75,7 +73,7 @@ pub struct CoreMetrics {
     histograms: [OnceLock<Box<[CounterCell]>>; Series::COUNT],
     /// HTTP metrics, indexed like [`MetricsConfig::paths`]. The last entry is for unknown paths.
     paths: Box<[OnceLock<Box<HttpPathMetrics>>]>,
-    /// Connections closed, by HTTP/2 reason; the reasons are given to [`Metrics::new`].
+    /// The number of closed connections for each HTTP/2 close reason given to [`Metrics::new`].
     http2_closed: Box<[CounterCell]>,
     busy_us: CounterCell,
     /// The longest event loop iteration in the current time window and in the previous one.
@@ -172,7 +170,7 @@ impl CoreMetrics {
         }
     }
 
-    /// Rotates the window of maximum latencies when it has ended. Must be called regularly.
+    /// Starts a new window for the maximum latencies if the current one has ended. Call regularly.
     pub fn rotate_window(&self, tick_ms: u64) {
         if tick_ms.saturating_sub(self.window_start_ms.get()) < MAX_WINDOW_MS {
             return;
@@ -190,7 +188,7 @@ impl CoreMetrics {
 
 #[derive(Debug, Clone, Default)]
 pub struct MetricsConfig {
-    /// The reasons counted by [`CoreMetrics::set_http2_closed`].
+    /// The HTTP/2 close reasons that [`CoreMetrics::set_http2_closed`] counts.
     pub http2_reasons: Vec<&'static str>,
     /// The paths of the HTTP port. [`CoreMetrics::record_http`] takes an index into this list.
     pub paths: Vec<&'static str>,
@@ -214,9 +212,9 @@ impl MetricsConfig {
 /// Configured limits, to show how much of them is used. 0 means no limit.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ConfiguredLimits {
-    /// gRPC connections of the node.
+    /// The maximum number of gRPC connections of the node.
     pub connections: u64,
-    /// HTTP connections of each core.
+    /// The maximum number of HTTP connections per core.
     pub http_connections: u64,
     /// Free disk space below which writes are rejected, in bytes.
     pub reserve_bytes: u64,
@@ -308,8 +306,8 @@ impl Metrics {
         self.cores.len()
     }
 
-    /// Calls `row` for each path, method and status that has occurred, with the path (`None` if
-    /// unknown), the number of requests, and the sum of their times.
+    /// Calls `row` with the path (`None` if unknown), method, status, request count and total
+    /// latency of each combination that has occurred.
     pub fn for_each_path(&self, mut row: impl FnMut(Option<&'static str>, usize, usize, u64, u64)) {
         let names = self.config.paths.iter().copied().map(Some).chain([None]);
         for (at, name) in names.enumerate() {

@@ -13,7 +13,7 @@ use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-/// Maximum total file size. Files stay in memory, so that exactly what was validated is published.
+/// Maximum total size of the files. They stay in memory, so the validated bytes get published.
 const TOTAL_BYTES_MAX: usize = 1 << 30;
 
 /// The temporary file for atomic writes. Scans ignore it.
@@ -128,7 +128,7 @@ impl ConfigDirectory {
         names::decode(name).ok_or_else(|| self.error(name, reason))
     }
 
-    /// Reads the config files of `only_group`, or of all groups.
+    /// Reads the config files of `only_group`, or of all groups if it is `None`.
     pub fn scan(&self, only_group: Option<&str>) -> Result<BTreeMap<Key, String>, Error> {
         let (mut files, mut problems, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
         let filter = only_group.map(names::encode);

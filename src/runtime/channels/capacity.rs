@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The sender's count of a channel's messages. The receiver's count is an atomic; both wrap.
+/// A sender's count of sent messages. It wraps around, like the receiver's atomic count.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct SendWindow {
     sent: u32,

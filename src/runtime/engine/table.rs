@@ -3,12 +3,11 @@
 use super::limits::RING_SLOTS_MAX;
 use std::mem::size_of;
 
-/// Identifies a connection of this core by its slot and the generation of that slot.
-///
-/// A `Socket` may outlive its connection: calls with an old generation have no effect.
+/// Identifies a connection of this core by its slot and the slot's generation. A `Socket` may
+/// outlive its connection: calls with an old generation have no effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Socket {
-    /// `ring * slots per ring + index in the ring`. Dense enough to index a table.
+    /// The index `ring * slots per ring + index in the ring`, which is dense enough for an array.
     pub slot: u32,
     /// Distinguishes the connections that reuse a slot. Never 0.
     pub generation: u32,
@@ -37,19 +36,18 @@ pub enum CloseCause {
 pub(super) enum State {
     #[default]
     Free,
-    /// The connection is open, and in use by the handler.
     Open,
-    /// Released by the handler. The queued bytes and FIN are sent, then the peer's FIN is awaited.
+    /// The handler is done. The queued bytes and FIN are sent, then the peer's FIN is awaited.
     Draining,
-    /// Like `Draining`, after the peer's FIN: closed as soon as the queued bytes are sent.
+    /// Like `Draining`, but the peer's FIN has arrived, so the socket closes once all is sent.
     DrainingLast,
     /// A temporary file descriptor is being created, to send FIN through it.
     Finishing,
     /// FIN has been sent; the peer's FIN is awaited.
     Finished,
-    /// Pending io_uring requests are being cancelled. The socket closes when the last completes.
+    /// Pending io_uring requests are being cancelled. The socket closes when all have completed.
     Cancelling,
-    /// The close request itself is pending.
+    /// The io_uring request that closes the socket is pending.
     Closing,
 }
 
@@ -59,18 +57,18 @@ pub(super) const NO_OUTBOX: u32 = u32::MAX;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SlotEntry {
     pub generation: u32,
-    /// Index of the send buffers, or [`NO_OUTBOX`]: an idle connection has none.
+    /// The index of the connection's send buffers, or [`NO_OUTBOX`] while it is idle.
     pub outbox: u32,
     pub state: State,
     pub receiving: bool,
-    /// The receive failed because no buffer was free, and will be resubmitted.
+    /// True if the receive request failed because no buffer was free. It will be resubmitted.
     pub unbuffered: bool,
     pub sending: bool,
     /// True while the socket is in the `dirty` list, because it has new bytes to send.
     pub is_dirty: bool,
     /// Sending has failed; the active receive will report the reason.
     pub write_failed: bool,
-    /// Close with a reset, so that the kernel frees what the peer has not read.
+    /// Whether to close with a TCP reset, so that the kernel frees the data the peer has not read.
     pub reset: bool,
 }
 
@@ -105,7 +103,6 @@ impl SlotTable {
         Self { chunks: Vec::new(), generation: 0 }
     }
 
-    /// Assigns the slot to a new connection.
     pub fn open(&mut self, slot: u32) -> Socket {
         let chunk = (slot / CHUNK_ENTRIES) as usize;
         if self.chunks.len() <= chunk {
@@ -121,7 +118,7 @@ impl SlotTable {
         Socket { slot, generation }
     }
 
-    /// The entry of this connection in any state; `None` if the slot belongs to another one.
+    /// Returns the connection's entry, even while closing; `None` if the slot was freed or reused.
     pub fn get(&mut self, socket: Socket) -> Option<&mut SlotEntry> {
         let chunk = self.chunks.get_mut((socket.slot / CHUNK_ENTRIES) as usize)?.as_mut()?;
         let entry = &mut chunk[(socket.slot % CHUNK_ENTRIES) as usize];

@@ -9,10 +9,9 @@ use std::sync::mpsc::{Receiver, SyncSender, TrySendError, sync_channel};
 use std::thread::Builder;
 use std::time::Duration;
 
-/// Queue capacity. Further callers wait until a slot is free.
+/// The capacity of the job queue. When it is full, callers wait.
 const JOBS_MAX: usize = 64;
 
-/// Pause before the next attempt to queue a job.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A helper thread of one core. It starts on first use and ends with the core.
@@ -31,7 +30,7 @@ impl BlockingWorker {
             let (jobs, receiver) = sync_channel(JOBS_MAX);
             let body = move || run_jobs(cpus, &receiver);
             let thread = Builder::new().name(self.name.to_owned()).spawn(body);
-            // If no thread could be started the receiver is gone, and jobs run on the core.
+            // If the thread failed to start, the receiver is dropped, and jobs run on the core.
             drop(thread);
             jobs
         };
@@ -54,7 +53,7 @@ pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + '
     run_on_worker(|local| &local.blocking, Box::new(work)).await
 }
 
-/// Runs work on the thread for tenants' jobs. Only the scheduler of those jobs calls this.
+/// Runs work on the helper thread for tenants' jobs. Only those jobs' scheduler calls this.
 pub async fn run_tenant_job<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     run_on_worker(|local| &local.tenant_jobs, Box::new(work)).await
 }

@@ -1,6 +1,5 @@
-//! The encoding of everything stored on disk. It is independent of openraft's own encoding, so an
-//! upgrade of openraft does not change the files. All numbers are little-endian. Everything read is
-//! validated; invalid input never panics.
+//! The little-endian encoding of everything on disk. It is independent of openraft's, so upgrading
+//! openraft does not change the files. Decoding validates all input and never panics.
 
 use super::DecodeError;
 use super::limits::{ADDRESS_BYTES_MAX, BATCH_COMMANDS_MAX};
@@ -15,14 +14,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Version of the batch encoding. Other versions are rejected.
 const BATCH_VERSION: u8 = 1;
 
-/// Version of a batch that raises the cluster version; the layout is unchanged. Releases of cluster
-/// version 1 skip unknown commands, but halt at an unknown batch version.
+/// The version of a batch that raises the cluster version. The layout is the same, but releases of
+/// cluster version 1 halt at an unknown batch version, while they skip unknown commands.
 const BARRIER_VERSION: u8 = 2;
 
-/// Bytes before the first command of a packed batch: version and count.
+/// The size of a packed batch's header, which has the version and the command count.
 const BATCH_HEAD_BYTES: usize = 5;
 
-/// Bytes before each command: its length.
+/// The size of the length prefix before each command.
 const COMMAND_HEAD_BYTES: usize = 4;
 
 /// Packs at most [`BATCH_COMMANDS_MAX`] commands into the batch of one log entry.
@@ -77,15 +76,14 @@ fn expect_end(rest: &Bytes) -> Result<(), DecodeError> {
     if rest.is_empty() { Ok(()) } else { Err(DecodeError::TrailingBytes(rest.len())) }
 }
 
-/// The type of an entry, as stored and as sent to other members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 enum Kind {
     Blank = 0,
     Batch = 1,
     Membership = 2,
-    /// A batch of [`BARRIER_VERSION`]. Releases of cluster version 1 reject it from a leader, and
-    /// do not start with it in their log.
+    /// A batch of [`BARRIER_VERSION`], which locks out releases of cluster version 1: they reject
+    /// it from a leader, and refuse to start if it is in their log.
     Barrier = 3,
 }
 
@@ -97,15 +95,14 @@ pub struct StoredEntry {
     body: Bytes,
 }
 
-/// Bytes before the body of a stored entry: checksum, term, kind, length of the body.
+/// The header size of a stored log entry: checksum, term, kind and body length.
 const ENTRY_HEAD_BYTES: usize = 17;
 
-/// An entry is stored in parts, one per row. These low bits of a row's key number the part.
+/// A log entry is stored as one row per part. This many low bits of the key number the parts.
 const PART_BITS: u32 = 10;
 
-/// The size of each part of an entry except the last, chosen to fill a 32 KiB page. An entry stored
-/// as one value would take a page of the next power of two, which is half empty on average but
-/// still zeroed, hashed and written.
+/// The size of each part of a log entry but the last, chosen to fill a 32 KiB page. An unsplit
+/// entry would take a power-of-two page, whose unused space is still zeroed, hashed and written.
 const PART_BYTES: usize = 32_000;
 
 const _: () = assert!(
@@ -113,7 +110,7 @@ const _: () = assert!(
     "the largest entry has parts enough"
 );
 
-/// Key of an entry's first row. All of its rows sort before those of the next entry.
+/// The key of a log entry's first row. All of its rows sort before those of the next entry.
 pub fn first_row_key(index: u64) -> u64 {
     index << PART_BITS
 }
@@ -159,8 +156,8 @@ impl StoredEntry {
         head
     }
 
-    /// Writes the entry as rows. For each row, calls `row` with its key, its length, and a function
-    /// that fills the buffer `row` provides.
+    /// Writes the entry as table rows. `row` is called with each row's key, its length, and a
+    /// function that writes the row's bytes into a buffer.
     pub fn write_rows<E>(
         &self,
         mut row: impl FnMut(u64, usize, &mut dyn FnMut(&mut [u8])) -> Result<(), E>,
@@ -220,7 +217,7 @@ impl StoredEntry {
         }
     }
 
-    /// The checksum over index, term, kind and body. The index detects a misplaced entry.
+    /// The checksum over index, term, kind and body. Including the index detects a misplaced entry.
     fn checksum(&self) -> u32 {
         let mut head = [0; 17];
         head[..8].copy_from_slice(&self.index.to_le_bytes());
@@ -233,7 +230,7 @@ impl StoredEntry {
         log_id(self.term, self.index)
     }
 
-    /// Decodes the entry's payload for openraft. Fails if a newer version wrote it.
+    /// Decodes the entry's payload for openraft. Fails if a newer nacre release wrote it.
     pub fn payload(&self) -> Result<Payload, DecodeError> {
         match self.kind {
             kind if kind == Kind::Blank as u8 => Ok(Payload::Blank),
@@ -256,8 +253,8 @@ pub struct EntryAssembler {
 }
 
 impl EntryAssembler {
-    /// Adds the next row, and returns the entry after its last row. Fails on a missing or surplus
-    /// part or a wrong checksum; later entries can still be read.
+    /// Adds the next stored row of a log entry, and returns the entry once it is complete. Fails on
+    /// a missing or surplus row or a wrong checksum; later entries can still be read.
     pub fn push_row(&mut self, key: u64, part: &[u8]) -> Result<Option<StoredEntry>, DecodeError> {
         let index = entry_index(key);
         let begins = self.bytes.is_empty();
@@ -291,7 +288,6 @@ impl EntryAssembler {
         (!self.bytes.is_empty()).then(|| entry_index(self.next_key))
     }
 
-    /// Checks that no entry is incomplete.
     pub fn finish(&self) -> Result<(), DecodeError> {
         match self.incomplete_index() {
             None => Ok(()),
@@ -406,7 +402,6 @@ pub fn decode_membership(bytes: &mut Bytes) -> Result<Membership, DecodeError> {
     Membership::new(configs, nodes).map_err(|error| DecodeError::Membership(error.to_string()))
 }
 
-/// Encodes the members and the log entry that set them.
 pub fn encode_stored_membership(membership: &StoredMembership) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_log_id(&mut bytes, membership.log_id().as_ref());
@@ -428,13 +423,12 @@ pub fn record_checksum(table: Table, key: &[u8], value: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, value)
 }
 
-/// The [`Table`] of a record, from the first byte of its key.
 pub fn table(byte: u8) -> Option<Table> {
     Table::ALL.into_iter().find(|table| *table as u8 == byte)
 }
 
-/// The number of records in each table, and an order-independent checksum over them. The totals
-/// stored with a checkpoint are compared with those of the records that are read.
+/// The number of records in each table, and an order-independent checksum over them. When a
+/// checkpoint is read, its stored totals are compared with the totals of its records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Totals(pub BTreeMap<u8, TableTotal>);
 

@@ -17,10 +17,10 @@ pub const REQUEST_MS: u32 = 60_000;
 pub const STATUS_TEXT_BYTES_MAX: usize = 1_024;
 /// The longest `grpc-timeout` that is enforced: one day. A longer timeout means no deadline.
 pub const TIMEOUT_MS_MAX: u64 = 86_400_000;
-/// Message buffers that a core keeps for reuse.
+/// Maximum number of message buffers that a core keeps for reuse.
 pub const SPARE_BUFFERS_MAX: usize = 64;
 pub const SPARE_BUFFER_BYTES_MAX: usize = 4_096;
-/// Capacity of the inflation buffer that is kept between messages.
+/// The capacity of the decompression buffer that is kept between messages.
 pub const INFLATED_BYTES_KEPT: usize = 65_536;
 
 const _: () = assert!(CONNECTION_BODY_BYTES_MAX > MESSAGE_BYTES_MAX);
@@ -33,7 +33,7 @@ pub struct PlainPath {
     pub body: bytes::Bytes,
 }
 
-/// The configurable limits. The constants of the same names are their defaults and describe them.
+/// The configurable limits. Each field's default and description is the constant of the same name.
 #[derive(Debug, Clone)]
 pub struct Limits {
     pub http2: http2::Limits,
@@ -41,7 +41,6 @@ pub struct Limits {
     pub connection_body_bytes_max: usize,
     pub core_body_bytes_max: usize,
     pub request_ms: u32,
-    /// Paths that are served as plain HTTP.
     pub plain_paths: Vec<PlainPath>,
 }
 

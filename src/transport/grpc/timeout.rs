@@ -7,8 +7,7 @@ const DIGITS_MAX: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ParseTimeoutError;
 
-/// Parses a timeout into milliseconds, rounded up. `Ok(None)` if it is longer than
-/// `TIMEOUT_MS_MAX`, which means no deadline.
+/// Parses a timeout into ms, rounded up. Above `TIMEOUT_MS_MAX`, returns `None` (no deadline).
 pub fn parse(value: &[u8]) -> Result<Option<u32>, ParseTimeoutError> {
     let Some((unit, digits)) = value.split_last() else { return Err(ParseTimeoutError) };
     if digits.is_empty() || digits.len() > DIGITS_MAX || !digits.iter().all(u8::is_ascii_digit) {

@@ -23,7 +23,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// `io_timeout` limits connecting and each read and write; `total_timeout` the whole exchange.
+    /// `io_timeout` limits connecting and each read or write; `total_timeout` the whole request.
     pub fn new(error: Error, io_timeout: Duration, total_timeout: Duration) -> Self {
         let timeout = |operation, limit| Self::Timeout { operation, limit };
         match error {
@@ -53,7 +53,7 @@ mod tests {
 
     const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
-    /// The error of a GET to a server that sends `response` and closes, or stalls if it is `None`.
+    /// Returns the error text if the server sends `response` and closes, or stalls for `None`.
     fn error_message(
         response: Option<&str>,
         io_timeout: Duration,

@@ -71,7 +71,7 @@ fn check_wrapped_mcp_server(cluster: &Cluster, client: &mut SdkDriver) {
     let query = json!(["calculator", null]);
     let found = client.call_ai_until("getMcpServer", query.clone(), |it| !endpoints(it).is_empty());
     assert_eq!(endpoints(&found), [format!("127.0.0.1:{port}/mcp")]);
-    // The wrapper registers before it listens.
+    // The wrapper registers the MCP server before its port is open.
     until("the MCP server listens", || TcpStream::connect(("127.0.0.1", port)).is_ok());
     let call = json!({
         "url": format!("http://{}", endpoints(&found)[0]),

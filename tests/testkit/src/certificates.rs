@@ -3,7 +3,6 @@
 use crate::server::{Directory, binary};
 use std::process::Command;
 
-/// The prefix of the gRPC port's TLS settings.
 const GRPC: &str = "nacos.remote.server.rpc.tls";
 
 pub struct Certificates(Directory);
@@ -52,7 +51,6 @@ fn as_arguments(settings: &[(String, String)]) -> Vec<String> {
     arguments.flatten().collect()
 }
 
-/// Borrows arguments in the form that [`crate::server::Server::start_with`] takes.
 pub fn as_strs(arguments: &[String]) -> Vec<&str> {
     arguments.iter().map(String::as_str).collect()
 }

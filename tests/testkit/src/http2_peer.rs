@@ -20,7 +20,7 @@ fn limits() -> Limits {
     Limits { plain_paths: vec![page("/"), page("/health")], ..Limits::default() }
 }
 
-/// Serves until the process ends.
+/// Serves connections until the process ends.
 #[allow(
     clippy::disallowed_methods,
     reason = "a thread a connection is all the engine this server has"
@@ -73,7 +73,7 @@ impl ServerConnection {
         self.connection.release(&mut self.codec);
         // Ignore the error, which means that the peer has already disconnected.
         let _ = self.socket.shutdown(Shutdown::Write);
-        // Drains the input: otherwise the kernel responds with a reset that overtakes our GOAWAY.
+        // Drain the input, or the kernel sends a TCP reset that overtakes our GOAWAY frame.
         while matches!(self.socket.read(&mut input), Ok(bytes) if bytes > 0) {}
         Ok(())
     }

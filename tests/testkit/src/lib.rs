@@ -1,5 +1,4 @@
-//! Processes, clients and mock servers for tests of the server binary.
-//! See `tests/testkit/README.md`.
+//! Processes, clients and mock servers for testing the binary; see `tests/testkit/README.md`.
 
 // These lints apply to code on the server's cores; tests may use clocks, threads and locks.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]

@@ -39,7 +39,7 @@ pub(super) struct EventHandler<R> {
     pub(super) receiver: R,
     checker: ResponseChecker,
     keepalive_checker: ResponseChecker,
-    /// Per client: true while its request is in flight.
+    /// For each client, whether its request is in flight.
     calling: Vec<bool>,
     in_flight: usize,
     failed: u64,
@@ -47,7 +47,7 @@ pub(super) struct EventHandler<R> {
 }
 
 impl<R: ListReceiver> RollingGroup<R> {
-    /// Creates a group whose clients each make one request, expecting the type `response`.
+    /// Creates a group whose clients each make one request. `response` is the expected type name.
     pub(super) fn new(
         plan: &Plan,
         clients: usize,
@@ -95,8 +95,8 @@ impl<R: ListReceiver> RollingGroup<R> {
         Ok(())
     }
 
-    /// Runs the event loop until `step` returns zero (no work remains), or until its result has not
-    /// decreased for the plan's timeout. Returns the last result.
+    /// Runs the event loop until `step`, which returns the remaining work, reaches zero or has not
+    /// decreased for the plan's timeout. Returns the work that remains.
     pub(super) fn run_until_converged(
         &mut self,
         mut step: impl FnMut(&mut Self) -> usize,
@@ -115,7 +115,6 @@ impl<R: ListReceiver> RollingGroup<R> {
         }
     }
 
-    /// Connects the clients with an index below `end` that have not been connected before.
     pub(super) fn connect_up_to(&mut self, end: usize) -> io::Result<()> {
         let left = self.run_until_converged(|group| {
             group.drive.connect_more(end);

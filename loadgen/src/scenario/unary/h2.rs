@@ -1,4 +1,4 @@
-//! `unary` on the h2 driver: one task per in-flight call.
+//! The `unary` scenario on the h2 driver, with one task per in-flight call.
 
 use super::load::DRAIN_TIMEOUT;
 use super::{Plan, Request, end_warmup, etcd, measured_requests, setup_requests};
@@ -32,7 +32,7 @@ struct H2Workload {
     team: ThreadGroup,
     connections: Rc<[Connection]>,
     closed_loop: bool,
-    /// Latencies in this time span are recorded.
+    /// The measurement period. Only latencies within it are recorded.
     window: Range<u64>,
     state: RefCell<CallState>,
 }

@@ -47,7 +47,7 @@ fn access_depends_on_user_resource_and_action() {
     let ops = Resource::Named("/v1/cs/ops");
     let console = Resource::Named("console/users");
     let cases = [dev, public, ops, console];
-    // Each row has a (read, write) pair for each resource of `cases`.
+    // Each row says whether the user may read, and may write, each resource of `cases`.
     for (name, expected) in [
         ("reader", [true, false, false, false, false, false, false, false]),
         ("writer", [false, true, false, false, false, false, false, false]),

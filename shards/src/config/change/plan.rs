@@ -5,7 +5,7 @@ use crate::codec::fields::encoded;
 use crate::config::md5::Md5Hasher;
 use crate::key::DEFAULT_GROUP;
 
-/// The threshold that selects every address.
+/// The rollout threshold that selects every client address.
 pub const ALL_ADDRESSES: u64 = 1 << 48;
 
 encoded! {
@@ -34,13 +34,13 @@ encoded! {
 encoded! {
     pub struct Plan {
         pub stages: Vec<Stage>,
-        /// The services whose instances the gate watches; if empty, all of the namespace.
+        /// The services that the rollout's health gate watches. Empty means all in the namespace.
         pub services: Vec<ServiceName>,
     }
 }
 
 encoded! {
-    /// A listening address and its number of healthy instances.
+    /// The IP address of a config listener, and the number of healthy instances at that address.
     pub struct AddressSample {
         pub ip: String,
         pub healthy: u32,
@@ -88,7 +88,7 @@ impl StageSize {
         }
     }
 
-    /// The lowest threshold that selects this many addresses, given their sorted `positions`.
+    /// The lowest threshold that selects enough of the sorted `positions` for this stage size.
     pub fn threshold(self, positions: &[u64]) -> u64 {
         let count = match self {
             Self::Percent { percent } if percent >= 100 || positions.is_empty() => {
@@ -102,7 +102,7 @@ impl StageSize {
 }
 
 impl Plan {
-    /// Checks the numbers of stages and services, before a plan is parsed.
+    /// Checks the counts early, so that an oversized plan is rejected before it is parsed.
     pub fn check_size(stages: usize, services: usize) -> Result<(), String> {
         if (1..=STAGES_MAX).contains(&stages) && services <= LIST_ENTRIES_MAX {
             return Ok(());

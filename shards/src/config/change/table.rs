@@ -1,4 +1,4 @@
-//! All changes and policies, as an immutable table that every core reads.
+//! All config changes and their policies, as an immutable table that every core reads.
 
 use super::policy::{Policy, Review};
 use super::{Change, ChangeEvent, ChangeState};
@@ -12,7 +12,7 @@ pub struct StoredChange {
     pub change: Change,
     /// The encoded batch command that performs the change's writes.
     pub batch: Bytes,
-    /// The batch that restores the old contents, so that diffs and reverts need no history.
+    /// The batch command that restores the old contents, so that diffs and reverts need no history.
     pub undo: Bytes,
 }
 
@@ -26,7 +26,7 @@ pub(crate) struct NamespaceChanges {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChangeTable {
     pub(crate) namespaces: BTreeMap<Arc<str>, Arc<NamespaceChanges>>,
-    /// The revision of the latest transition that this process has applied.
+    /// The revision of the latest state transition of a config change that this process applied.
     pub(crate) revision: u64,
 }
 
@@ -50,7 +50,7 @@ impl ChangeTable {
         self.namespaces.get(namespace)?.changes.get(&id)
     }
 
-    /// The changes of a namespace, oldest first.
+    /// The config changes of a namespace, oldest first.
     pub fn in_namespace(
         &self,
         namespace: &str,
@@ -58,13 +58,12 @@ impl ChangeTable {
         self.namespaces.get(namespace).into_iter().flat_map(|all| all.changes.values())
     }
 
-    /// The id of the change whose rollout includes this config.
     pub fn rollout_id(&self, name: ConfigName<'_>) -> Option<u64> {
         let mut all = self.in_namespace(name.namespace).map(|stored| &stored.change);
         all.find(|it| it.state.has_rollout() && it.names().any(|it| it == name)).map(|it| it.id)
     }
 
-    /// The id of the completed or drafted change that reverts this one.
+    /// The ID of the change that reverts `change`, unless it was withdrawn.
     pub fn revert_id(&self, change: &Change) -> Option<u64> {
         let mut all = self.in_namespace(&change.namespace).map(|stored| &stored.change);
         all.find(|it| it.reverts == Some(change.id) && it.state != ChangeState::Withdrawn)
@@ -75,7 +74,7 @@ impl ChangeTable {
         self.namespaces.values().flat_map(|all| all.changes.values())
     }
 
-    /// Whether the command that returned `revision` may have caused a state transition of a change.
+    /// Whether the command at `revision` may have moved any config change to another state.
     pub fn may_have_events_at(&self, revision: u64) -> bool {
         revision <= self.revision
     }

@@ -1,4 +1,4 @@
-//! Tests when a member's publications expire, depending on why it is absent.
+//! Tests when an absent member's instances expire, depending on why the member is absent.
 
 use super::*;
 use crate::distro::Digests;
@@ -18,12 +18,12 @@ struct Node {
     /// The peers that respond and send digests.
     live: Vec<RunId>,
     assessment: Assessment,
-    /// When the publications of each node were first dropped.
+    /// For each node, the time at which its instances were first dropped.
     dropped_ms: BTreeMap<u64, u64>,
-    /// The number of slots, from the first one, whose digests arrive.
+    /// Digests arrive only for this many slots, counted from slot 0.
     compared_slots: usize,
     purged_slots: Vec<SlotRange>,
-    /// The first slot of each poll that this node has sent.
+    /// The first slot requested by each poll that this node has sent to its peer.
     polls: Vec<u16>,
 }
 
@@ -50,7 +50,7 @@ impl Node {
         }
     }
 
-    /// A serving node whose last message from both peers arrived at `TICK_MS`.
+    /// A node that has finished startup, and last received a message from both peers at `TICK_MS`.
     fn serving() -> Self {
         let mut node = Self::starting(&[2, 3]);
         node.run_for(TICK_MS);
@@ -137,7 +137,7 @@ impl Node {
         }
     }
 
-    /// Responds to a poll with an empty page of half the slots.
+    /// Responds to a peer poll with a page that covers half of the slots and has no items.
     fn respond_to_poll(&mut self, message: Bytes) -> Bytes {
         let (items, _) = message::decode(message).expect("a message");
         let Some(Control::Poll { first }) = Control::decode(&items[0].1) else {
@@ -153,7 +153,7 @@ impl Node {
         self.peers.on_sent(self.now_ms, feed, None);
     }
 
-    /// Runs for an hour. Returns how long after the last message of node 3 it was dropped.
+    /// Runs for an hour. Returns the time from node 3's last message until its instances expired.
     fn measure_expiry_ms(mut self) -> Option<u64> {
         self.run_for(3_600_000);
         self.dropped_ms.get(&3).map(|at_ms| at_ms - TICK_MS)
@@ -219,7 +219,7 @@ fn startup_waits_for_relayed_instances_unless_peer_is_an_old_release() {
 }
 
 impl Node {
-    /// Node 2 announces core links, and opens those for these halves of the slots.
+    /// Node 2 announces core-to-core links, and opens one for each given half of the slots.
     fn open_links(&mut self, halves: &[u16]) {
         self.deliver_message(first_run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
         for half in halves {
@@ -276,7 +276,7 @@ fn flapping_core_link_is_reported_until_it_stays_open() {
     let mut node = Node::serving();
     node.open_links(&[0, 1]);
     for round in 1..=10 {
-        // The link is admitted, but no comparison succeeds on it.
+        // The core link is accepted, but no digest comparison succeeds on it.
         node.open_links(&[1]);
         for _ in 0..20 {
             node.now_ms += TICK_MS;

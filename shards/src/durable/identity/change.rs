@@ -13,10 +13,10 @@ pub const RESOURCE_UNITS_MAX: usize = 512;
 /// Maximum password length. Longer ones are rejected, because bcrypt would ignore the rest.
 pub const PASSWORD_BYTES_MAX: usize = 72;
 
-/// A change of users, roles or permissions. Call [`Self::check_field`] before proposing it.
+/// A change of users, roles or permissions. Call [`Self::validate`] before proposing it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum IdentityChange<'a> {
-    /// Creates the first administrator, unless there is one.
+    /// Creates the first administrator, unless one already exists.
     CreateFirstAdmin {
         hash: Secret<'a>,
     },
@@ -35,7 +35,7 @@ pub enum IdentityChange<'a> {
         role: &'a str,
         user: &'a str,
     },
-    /// An empty `user` stands for all users.
+    /// Removes a role from `user`, or from all users if `user` is empty.
     RemoveRole {
         role: &'a str,
         user: &'a str,

@@ -1,4 +1,4 @@
-//! Lock commands for the tests that cover all resource kinds.
+//! Example lock commands, for the tests that cover all replicated resource kinds.
 
 use super::change::{Acquire, LockChange, LockOperation, LockTarget};
 use super::claim::{LockApi, LockType, Session};
@@ -13,7 +13,7 @@ pub const fn session(id: u64) -> Session {
     Session { process: 7, id }
 }
 
-/// Builds an acquisition that queues for the lock of [`target`].
+/// Builds an acquire operation that waits in the queue of the lock named by [`target`].
 pub const fn acquire(owner: &str, api: LockApi, id: u64) -> Acquire<'_> {
     Acquire {
         target: target(owner),
@@ -33,7 +33,7 @@ pub fn encode(operation: LockOperation<'_>) -> Bytes {
     Command::Lock(LockChange { at_ms: 0, operation }).encode()
 }
 
-/// Uses every operation, and leaves a holder and a waiter.
+/// Returns commands that use every lock operation, and leave one holder and one waiter.
 pub fn commands() -> Vec<Bytes> {
     let operations = [
         LockOperation::Acquire(acquire("a", LockApi::Nacos, 1)),

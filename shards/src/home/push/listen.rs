@@ -1,8 +1,7 @@
-//! Registers and removes the listeners of connections, within the limits.
-//!
-//! A listen request reads the tables, compares and registers the listener in one turn, and cores
-//! are notified of changes after the tables were swapped. So a client whose response reflects the
-//! old content is registered before the notification arrives. No other core is involved.
+//! Registers and removes the config listeners of connections, within the limits. A listen request
+//! compares MD5s and registers the listener in one event loop iteration, and cores are notified of
+//! a change only after the tables were swapped. So a client that saw the old content is already
+//! registered when the notification arrives. No other core is involved.
 
 use crate::config::md5::Md5;
 use crate::containers::slab::END;
@@ -17,8 +16,8 @@ use crate::limits::{LISTENERS_PER_CONNECTION_MAX, LISTENERS_PER_CORE_MAX};
 use crate::response::naming::{GrpcRejection, over_limit_rejection};
 
 impl Subscriptions<Configs> {
-    /// Checks the limits before listeners are added. Configs that the connection already listens to
-    /// count again towards the listener limits, so the check errs on the side of rejecting.
+    /// Checks the listener limits before listeners are added. Errs on the side of rejecting: a
+    /// config that the connection already listens to is counted again.
     pub(crate) fn check_limits(
         &mut self,
         cx: &mut Context,
@@ -48,7 +47,7 @@ impl Subscriptions<Configs> {
         Ok(())
     }
 
-    /// Resumes the notifications of an unverified listener. The caller reports the current state.
+    /// Marks a listener as verified, so notifications resume. The caller reports the current state.
     pub(crate) fn mark_verified(&mut self, index: u32) {
         if self.records[index].flags & UNVERIFIED != 0 {
             let latest = self.topic_of(index).revision;
@@ -59,7 +58,7 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// Ends a listener's verification, and sends its withheld notification if still needed.
+    /// Stops verifying a listener's MD5, and sends its withheld notification if it is still needed.
     pub(crate) fn finish_verification(&mut self, cx: &mut Context, index: u32) {
         if self.records.get(index).is_none_or(|it| it.flags & UNVERIFIED == 0) {
             return;
@@ -67,7 +66,7 @@ impl Subscriptions<Configs> {
         let config = cx.env.tables.resolve(self.topic_of(index).key.name(), |_| true);
         let entry = config.as_ref().map(|config| config.entry());
         let listener = &mut self.records[index];
-        // As for any change, the client's own request decides which gray variant it gets.
+        // Gray variants are not compared here: the client's own query selects its variant.
         let formal = entry.filter(|entry| entry.grays.is_empty());
         let md5 = formal.and_then(|entry| entry.formal.as_ref().map(|formal| formal.md5));
         listener.must_push |= md5 != listener.client.md5;
@@ -90,8 +89,8 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// Releases the push window charge of a listener whose copy is already current, for example
-    /// after a gray release for other clients. Such a client will not query.
+    /// Frees the push window capacity reserved for a listener that will not query the config
+    /// because its content is current, for example after a gray release for other clients.
     pub(crate) fn cancel_charge(&mut self, cx: &mut Context, conn: ConnKey, key: &ConfigKey) {
         if self.window.has_charges()
             && let Some(index) = self.find(conn.slot, key)
@@ -116,7 +115,7 @@ impl Subscriptions<Configs> {
         }
     }
 
-    /// Adds or updates the record of a listener. Returns its index, and whether it is verified.
+    /// Adds or updates a listener. Returns its index, and whether its MD5 has been verified.
     pub(crate) fn register(
         &mut self,
         conn: ConnKey,
@@ -127,12 +126,12 @@ impl Subscriptions<Configs> {
     ) -> (u32, bool) {
         let index = if let Some(index) = self.find(conn.slot, key) {
             let listener = &mut self.records[index];
-            // After a notification, SDKs listen again with the MD5 that this node already verified.
+            // After a notification, an SDK listens again with the same MD5, which stays verified.
             is_verified |= listener.flags & UNVERIFIED == 0 && listener.client.md5 == client.md5;
             listener.client.blank_tenant = client.blank_tenant;
             listener.mark_up_to_date(client.md5);
             if listener.stage == Stage::Withheld {
-                // The request was authorized, so the user has the permission again.
+                // This listen request was authorized, so the user's permission has been restored.
                 listener.stage = Stage::Idle;
                 self.schedule(index);
             }

@@ -1,4 +1,4 @@
-//! Table tests of the validation of naming requests.
+//! Table-driven tests of the validation of naming requests.
 
 use super::instance::{InstanceOp, check_batch as batch, check_ephemeral as instance};
 use super::naming_fuzzy_watch::{FuzzyOp, check_request as fuzzy};

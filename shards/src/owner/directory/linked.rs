@@ -15,7 +15,7 @@ impl Directory {
         names.filter(|key| pattern.matches(key)).take(self.matches_max).collect()
     }
 
-    /// Installs a new sharing table, and notifies watchers of linked names that it adds or removes.
+    /// Applies new sharing rules, and notifies watchers of linked services that appear or vanish.
     pub fn set_sharing(&mut self, new: &Arc<Sharing>) {
         if Arc::ptr_eq(&self.sharing, new) {
             return;

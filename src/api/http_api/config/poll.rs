@@ -1,8 +1,6 @@
-//! Long polls: `POST /v1/cs/configs/listener` (`http-api.md` 2.3).
-//!
-//! A poll is held for as long as the client requests, ten minutes at most, and the connection's
-//! deadline is extended accordingly. Read permission is checked for each config. A denied poll gets
-//! its response after a second.
+//! Long polls: `POST /v1/cs/configs/listener` (`http-api.md` 2.3). A poll is held as long as the
+//! client requests, up to ten minutes, and the connection's deadline is extended to match. Read
+//! permission is checked for each config. A denied poll gets its response after a second.
 
 use super::{HandlerError, HandlerResult, add_v1_error_prefix, with_no_cache};
 use crate::http_api::input::Input;
@@ -28,7 +26,7 @@ use nacre_shards::validate::poll::{hold_ms, parse_items};
 use nacre_transport::http1::header::{self, HeaderName, HeaderValue};
 use nacre_transport::http1::{StatusCode, form, pause, reply};
 
-/// The first `Client-Version` (as digits) whose short polls get an empty response.
+/// From this `Client-Version` on (2.0.4 without dots), short polls get an empty response.
 const EMPTY_RESPONSE_VERSION: u32 = 204;
 const DEFAULT_CLIENT_VERSION: u32 = 200;
 
@@ -114,8 +112,7 @@ async fn wait_for_changes(
         other => return Err(super::super::unexpected_result(&other)),
     };
     if needs_quorum && changed.is_empty() {
-        // The quorum may have changes that this node lacks. An error makes the SDK poll another
-        // server.
+        // Without a quorum, this node may lack changes. An error makes the SDK poll another server.
         require_quorum(api)?;
     }
     if let Some(user) = user {
@@ -125,7 +122,7 @@ async fn wait_for_changes(
     Ok(changed)
 }
 
-/// Makes the client of a stopping node send its next poll to another server.
+/// If the node is stopping, closes the connection so that the next poll goes to another server.
 fn close_if_stopping(api: &Api, reply: Reply) -> Reply {
     match api.info.readiness.state() {
         ReadinessState::Stopping => reply::with_header(reply, header::CONNECTION, "close"),
@@ -133,7 +130,7 @@ fn close_if_stopping(api: &Api, reply: Reply) -> Reply {
     }
 }
 
-/// Replaces the MD5s that a client reports for encrypted configs with those of the stored contents.
+/// For each encrypted config, replaces the client's MD5 with the MD5 of the stored content.
 fn use_stored_md5s(api: &Api, watched: &mut [PollItem]) -> Result<(), HandlerError> {
     for item in watched {
         let name = item.key.name();

@@ -10,13 +10,13 @@ use nacre_transport::http1::pause;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// How long a poll is held. Stays below the one-minute timeout that is common in proxies.
+/// How long a long poll waits for changes. Many proxies time out after one minute.
 const HOLD_SECONDS: u16 = 25;
 
-/// Additional seconds for sending the response.
+/// The seconds added to [`HOLD_SECONDS`] in the connection's deadline, to send the response.
 const GRACE_SECONDS: u16 = 5;
 
-/// Waits until a service's revision exceeds `since`, and returns it. Returns `since` on timeout.
+/// Waits for a service's revision to exceed `since` and returns it, or `since` on timeout.
 pub async fn wait_for_change(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let invalid = |_| {
         CallError::invalid("invalid cursor 'since': expected the value from a previous response")

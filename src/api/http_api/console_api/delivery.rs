@@ -7,7 +7,7 @@ use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Maximum number of clients listed; all are counted.
+/// Maximum number of clients that are listed individually. All clients are counted.
 const ROWS_MAX: usize = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -16,8 +16,8 @@ pub enum WatchKind {
     Service,
 }
 
-/// Collects the delivery status from all nodes. `name` is namespace, group and name. `with_polls`
-/// adds the outdated long-polling clients of a config.
+/// Collects the delivery status from all nodes. `name` is `[namespace, group, name]`. If
+/// `with_polls` is true, includes long-polling clients that have an outdated config.
 pub async fn query_delivery(
     api: &Api,
     kind: WatchKind,
@@ -32,7 +32,6 @@ pub async fn query_delivery(
     let sum = |key| numbers(key).iter().sum::<u64>();
     let mut clients: Vec<&Value> =
         replies.replies.iter().flat_map(|(_, all)| reply_rows(all)).collect();
-    // Outdated clients come first.
     clients.sort_by_key(|client| client["hasNewest"] == true);
     clients.truncate(ROWS_MAX);
     let mut all = json!({

@@ -1,8 +1,7 @@
 //! The `aes` algorithm, byte-compatible with Nacos' official plugin (`wire/plugins.md` 3): AES-CBC
-//! with PKCS #7 padding, with keys and ciphertext encoded as text.
-//!
-//! As in that plugin, the key is stored unwrapped next to the ciphertext. This prevents casual
-//! disclosure, but does not protect against anyone who can read the store.
+//! with PKCS #7 padding, and keys and ciphertext encoded as text. As in that plugin, the key is
+//! stored unwrapped next to the ciphertext. This prevents casual disclosure, but does not protect
+//! against anyone who can read the store.
 
 use aes::{Aes128, Aes192, Aes256};
 use base64::Engine;
@@ -63,7 +62,7 @@ pub fn decrypt(key: &str, content: &str) -> Option<String> {
     String::from_utf8(plain.ok()?).ok()
 }
 
-/// Decodes a key (16 or 32 bytes, depending on the Java version) and its IV.
+/// Decodes a stored key into the AES key (16, 24 or 32 bytes, by Java version) and the IV.
 fn decode_key(key: &str) -> Option<(Vec<u8>, [u8; IV_BYTES])> {
     let text = STANDARD.decode(key.trim()).ok()?;
     if text.len() > KEY_TEXT_BYTES_MAX {
@@ -79,7 +78,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// `00112233445566778899aabbccddeeff` in Base64. `LONG_KEY` encodes that text twice.
+    /// The Base64 of the text `00112233445566778899aabbccddeeff`. `LONG_KEY` has the text twice.
     const SHORT_KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
     const LONG_KEY: &str =
         "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmYwMDExMjIzMzQ0NTU2Njc3ODg5OWFhYmJjY2RkZWVmZg==";

@@ -12,7 +12,7 @@ use std::hash::{BuildHasher, RandomState};
 pub struct LockSessions {
     process: u64,
     calls_started: u64,
-    /// The reply address to which each connection's lock notifications are sent.
+    /// For each connection's session, where to send its lock notifications.
     connections: AHashMap<Session, Waiter>,
     calls: AHashMap<Waiter, Session>,
     grants: AHashMap<Session, LocalOneshotSender<LockOutcome>>,
@@ -42,13 +42,13 @@ impl LockSessions {
         self.connections.remove(&session).map(|_| session)
     }
 
-    /// The session's waiter, if the session is an open connection of this node.
+    /// Returns where to send the session's responses, if it is an open connection of this node.
     pub fn connection_waiter(&self, session: Session) -> Option<Waiter> {
         self.connections.get(&session).copied()
     }
 
-    /// Registers a call, and returns its session and a receiver for the grant. The receiver fails
-    /// when the call is removed.
+    /// Registers a call. Returns its session and a receiver for the lock grant. The receiver fails
+    /// if the call is removed.
     pub fn add_call(&mut self, waiter: Waiter) -> (Session, LocalOneshotReceiver<LockOutcome>) {
         self.calls_started += 1;
         let session = Session { process: self.process, id: self.calls_started << 1 | 1 };
@@ -64,8 +64,8 @@ impl LockSessions {
         Some(session)
     }
 
-    /// Removes a completed call. Returns false if the call was already cancelled, in which case its
-    /// ticket may belong to another call.
+    /// Removes a completed call. Returns false if the call was already cancelled: its ticket (call
+    /// ID) may then have been reused by another call.
     pub fn finish_call(&mut self, waiter: Waiter, session: Session) -> bool {
         self.calls.get(&waiter) == Some(&session) && self.remove_call(waiter).is_some()
     }

@@ -21,22 +21,20 @@ pub const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 
 const FORMAT_KEY: &str = "format";
 
-/// The newest format version that this program reads and writes.
-///
-/// Version 3 adds tables above 10, which version 2 releases would silently skip. A file is upgraded
-/// to 3 when the cluster version record is written; until then those releases can still open it.
+/// The newest file format that this program reads and writes. Version 3 adds the tables numbered
+/// above 10, which releases for version 2 would silently skip. Those releases can open a file until
+/// the cluster version record is written, which upgrades it to version 3.
 pub const FORMAT_VERSION: u32 = 3;
 
-/// The format version of a new file. An older file is upgraded by its first write transaction.
-///
-/// Version 2 stores history contents separately from the history rows, and stores none for inserts.
+/// The format version of new files; the first write upgrades an older file to it. Version 2 stores
+/// history contents separately from the history rows, and stores none for inserts.
 pub const NEW_FILE_FORMAT: u32 = 2;
 
 const FORMAT_OLDEST: u32 = 1;
 
 const IDENTITY_KEY: &str = "identity";
 
-/// An empty file is corrupt, because a new file is renamed into place only when complete.
+/// The error for an empty file. It is corrupt, as a new file gets its name only when complete.
 pub const EMPTY_FILE_ERROR: &str = "the file is empty";
 
 /// Identifies the node and cluster of a data directory. Created at the first start, never changed.
@@ -44,7 +42,7 @@ pub const EMPTY_FILE_ERROR: &str = "the file is empty";
 pub struct Identity {
     /// The id of this node in its group; never 0.
     pub node: u64,
-    /// The id of the group. Members of another group are rejected.
+    /// The ID of the Raft group. Nodes with another group ID are rejected.
     pub cluster: u128,
 }
 
@@ -84,7 +82,6 @@ macro_rules! from_redb {
 
 from_redb!(DatabaseError, TransactionError, TableError, StorageError, CommitError);
 
-/// A redb file and the first error that occurred on it.
 #[derive(Debug)]
 pub struct RedbFile {
     shared: StoreContext,
@@ -96,7 +93,7 @@ pub struct RedbFile {
 }
 
 impl RedbFile {
-    /// Creates the handle without opening the file. `length` selects the gauge for its size.
+    /// Creates the handle without opening the file. `length` selects the gauge for the file size.
     pub fn new(shared: &StoreContext, name: &'static str, length: fn(&Counters) -> &Count) -> Self {
         Self {
             shared: shared.clone(),
@@ -161,7 +158,7 @@ impl RedbFile {
             .open(self.name)
             .map_err(|error| self.first_error.classify_io("open", &error))?;
         if file.len().map_err(|error| self.first_error.classify_io("open", &error))? == 0 {
-            // redb would create a new database in an empty file.
+            // Fail here, because redb would create a new database in an empty file.
             return Err(self.record_error("open", FileError::Invalid(EMPTY_FILE_ERROR.to_owned())));
         }
         self.open_with(file, Some(verified))?;
@@ -203,8 +200,8 @@ impl RedbFile {
         Ok(identity)
     }
 
-    /// Runs one transaction, which is durable when this returns. `quick_repair` makes it slower,
-    /// but speeds up the next start after a crash. If the disk or `work` fails, nothing is written.
+    /// Runs one transaction, which is durable on return. If the disk or `work` fails, nothing is
+    /// written. `quick_repair` slows the commit, but speeds up the next start after a crash.
     pub fn write<T>(
         &mut self,
         operation: &str,
@@ -229,7 +226,6 @@ impl RedbFile {
         self.first_error.record(operation, error)
     }
 
-    /// Begins a write transaction, which the caller must commit.
     pub fn begin_write(&mut self, operation: &str) -> Result<WriteTransaction, StoreError> {
         let result = self.database().and_then(|open| {
             let txn = open.begin_write()?;
@@ -268,7 +264,7 @@ impl RedbFile {
     }
 }
 
-/// The format version of the file, if this program supports it.
+/// Reads the file's format version. Fails if this program does not support it.
 fn read_format_version(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<u32, FileError> {
@@ -290,7 +286,7 @@ pub fn write_format_version(
     write_meta(meta, FORMAT_KEY, &version.to_le_bytes())
 }
 
-/// Reads the identity and checks the format version.
+/// Reads the stored node and cluster identity, and checks the file's format version.
 pub fn read_identity(
     meta: &impl ReadableTable<&'static str, &'static [u8]>,
 ) -> Result<Identity, FileError> {

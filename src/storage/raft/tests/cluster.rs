@@ -1,9 +1,9 @@
-//! Simulation of whole Raft groups: real openraft, log and checkpoints on simulated disks, over a
+//! Simulates whole Raft groups: real openraft, log and checkpoints on simulated disks, over a
 //! network with loss, delay and partitions. Members stall, lose power, or lose their disks and are
 //! replaced. Clients write continuously, and [`history`] validates the responses.
 //!
-//! `NACRE_RAFT_SEEDS=1000 cargo test -p nacre-storage --lib raft::tests::cluster` runs more seeds,
-//! `NACRE_RAFT_SEED=7 …` one of them.
+//! `NACRE_RAFT_SEEDS=1000 cargo test -p nacre-storage --lib raft::tests::cluster` runs more seeds;
+//! `NACRE_RAFT_SEED=7` runs only seed 7.
 
 mod clients;
 mod history;
@@ -24,7 +24,7 @@ use std::time::Duration;
 /// Number of seeds per test run. `NACRE_RAFT_SEEDS` overrides it.
 const SEEDS: u64 = 2;
 
-/// A run of this many seeds must contain every kind of fault and outcome.
+/// A test run with at least this many seeds must cover every kind of fault and outcome.
 const FULL_COVERAGE_SEEDS: u64 = 10;
 
 /// A disk that skips fsyncs must be detected within this many seeds.
@@ -36,7 +36,7 @@ const CLIENTS: usize = 5;
 const FAULT_PERIOD: Duration = Duration::from_secs(30);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Event counts, so that a test can check the coverage of its runs.
+/// Counts of the simulated events, so that a test can check that its runs covered them.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 struct RunSummary {
     kills: u64,

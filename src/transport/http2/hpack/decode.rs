@@ -8,22 +8,22 @@ use super::table::{Entry, InsertResult, Table};
 use super::{huffman, integer};
 use crate::http2::limits::HEADER_BOMB_BYTES;
 
-/// Why a block cannot be decoded. Closes the connection, by default with COMPRESSION_ERROR.
+/// Why a header block is invalid. The connection closes, by default with COMPRESSION_ERROR.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HpackError {
     Truncated,
     BadIndex,
-    /// Bad padding, or EOS inside a string.
+    /// A Huffman-coded string has invalid padding or contains the EOS symbol.
     BadHuffman,
-    /// A size update above the initial size, or after a field.
+    /// A dynamic table size update exceeds the initial size, or comes after a header field.
     BadSizeUpdate,
-    /// The core's limit of interned fields is reached: ENHANCE_YOUR_CALM.
+    /// The core's limit of interned header fields is reached. Reported as ENHANCE_YOUR_CALM.
     AtomsFull,
-    /// The decoded list exceeds [`HEADER_BOMB_BYTES`]: ENHANCE_YOUR_CALM.
+    /// The decoded header list exceeds [`HEADER_BOMB_BYTES`]. Reported as ENHANCE_YOUR_CALM.
     Bomb,
 }
 
-/// Buffers for names and values, one pair per core.
+/// Buffers for decoded header names and values. Each core has one pair.
 #[derive(Default)]
 pub struct DecodeBuffers {
     name: Vec<u8>,
@@ -33,11 +33,9 @@ pub struct DecodeBuffers {
 /// Size updates allowed at the start of a block: the lowest and the final size (RFC 7541, 4.2).
 const SIZE_UPDATES_MAX: usize = 2;
 
-/// Decodes a whole block into `head`, which the caller has cleared.
-///
-/// The dynamic table is updated even if `head` drops the fields, so that it stays in sync with the
-/// peer. Time is bounded by the size of the block and of the decoded list, memory by the table and
-/// the limit of `head`.
+/// Decodes a whole header block into the empty `head`. Updates the dynamic table even if `head`
+/// drops fields, to stay in sync with the peer. Time is bounded by the sizes of the block and the
+/// decoded list; memory by the table and the limit of `head`.
 pub fn decode(
     block: &[u8],
     table: &mut Table,
@@ -56,7 +54,7 @@ pub fn decode(
             decode_literal(&mut rest, 6, table, atoms, strings)?;
             let (name, value) = (&strings.name, &strings.value);
             match table.insert(name, value, atoms).ok_or(HpackError::AtomsFull)? {
-                // Use the interned atom, which avoids copying and classifying the field again.
+                // Push the interned field, which avoids copying and classifying it again.
                 InsertResult::Entry(Entry::Atom(id)) => head.push_atom(id, atoms),
                 InsertResult::Entry(Entry::Packed(_)) | InsertResult::TooLarge => {
                     head.push_literal(name, value);
@@ -106,7 +104,6 @@ fn decode_indexed(
     }
 }
 
-/// Reads a literal's name and value into `strings`.
 fn decode_literal(
     rest: &mut &[u8],
     prefix_bits: u8,

@@ -1,9 +1,7 @@
-//! Huffman coding of header text (RFC 7541, 5.2 and appendix B).
-//!
-//! The code of the RFC is canonical: code words of one length are consecutive and ordered by
-//! symbol, so the lengths alone define it. Words up to eight bits, which is nearly all that headers
-//! use, are found with one table lookup; longer ones by comparing with the first word of each
-//! length.
+//! Huffman coding of header text (RFC 7541, 5.2 and appendix B). The code is canonical: code words
+//! of one length are consecutive and ordered by symbol, so the lengths alone define it. Words of up
+//! to eight bits, by far the most common, are decoded with one table lookup; longer ones by
+//! comparing with the first word of each length.
 
 /// Length in bits of each byte value's code word, followed by that of EOS.
 const LENGTHS: [u8; 257] = [
@@ -28,21 +26,19 @@ const LENGTHS: [u8; 257] = [
 
 /// Length in bits of the longest code word, which is EOS.
 const LENGTH_MAX: usize = 30;
-/// Bits used as index into [`HuffmanTables::short`].
+/// The number of leading input bits that index the lookup table [`HuffmanTables::short`].
 const SHORT_BITS: u32 = 8;
 const EOS: u16 = 256;
 
 struct HuffmanTables {
-    /// Symbol and length of the code word that starts each byte; length 0 if over eight bits.
+    /// By the next input byte: the symbol and length of the code word, or length 0 if over 8 bits.
     short: [(u8, u8); 256],
-    /// For each code length: the first code word, the number of words, and their offset in
-    /// `symbols`.
+    /// By code length: the first code word, the word count, and the words' offset in `symbols`.
     first: [u32; LENGTH_MAX + 1],
     count: [u32; LENGTH_MAX + 1],
     offset: [u16; LENGTH_MAX + 1],
-    /// Symbols ordered by code word.
+    /// The symbols, ordered by their code words.
     symbols: [u16; 257],
-    /// The code word of each symbol.
     words: [u32; 257],
 }
 
@@ -91,11 +87,8 @@ const fn fill_short_codes(short: &mut [(u8, u8); 256], symbol: u8, length: usize
     }
 }
 
-/// Appends the decoded text of `input` to `out`.
-///
-/// `None` when the padding is longer than seven bits, is not all ones, or when EOS occurs (RFC
-/// 7541, 5.2). A code word has at least five bits, so the text is at most 1.6 times as long as the
-/// input.
+/// Appends the decoded text of `input`, which is at most 1.6 times as long, to `out`. Returns
+/// `None` if the padding exceeds seven bits or is not all ones, or if EOS occurs (RFC 7541, 5.2).
 pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
     let mut bits: u64 = 0;
     let mut bit_count: u32 = 0;
@@ -178,7 +171,7 @@ mod tests {
 
     #[test]
     fn decodes_rfc_examples() {
-        // RFC 7541, C.4.1, C.4.3 and C.6.1.
+        // The examples are from RFC 7541, C.4.1, C.4.3 and C.6.1.
         let host = [0xf1, 0xe3, 0xc2, 0xe5, 0xf2, 0x3a, 0x6b, 0xa0, 0xab, 0x90, 0xf4, 0xff];
         assert_eq!(decode_to_vec(&host).as_deref(), Some(&b"www.example.com"[..]));
         let value = [0x25, 0xa8, 0x49, 0xe9, 0x5b, 0xb8, 0xe8, 0xb4, 0xbf];

@@ -1,4 +1,4 @@
-//! The simulated state: per key, the ordered list of applied writes. Its length is the version.
+//! The simulated state machine: each key's list of applied writes, whose length is its version.
 
 use crate::raft::Machine;
 use crate::raft::MachineError;
@@ -26,7 +26,7 @@ impl RegisterWrite {
     }
 }
 
-/// The key's version after a write, and whether the write was executed.
+/// The key's version after a write request, and whether the write was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WriteOutcome {
     pub version: u64,
