@@ -1,4 +1,4 @@
-//! The AI registry on real servers.
+//! Tests of the AI registry against running servers.
 
 mod a2a;
 mod access;

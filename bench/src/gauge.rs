@@ -11,8 +11,8 @@ const REPEATS: usize = 9;
 /// Minimum CPU time per repetition, because the kernel may count CPU time in ticks of 4 ms.
 const REPEAT_NS: u64 = 200_000_000;
 
-/// Environment variable that fixes the number of calls, which then run once, untimed. Subtracting
-/// two such runs under `valgrind --tool=callgrind` gives the instruction count of the extra calls.
+/// Environment variable that sets a fixed number of calls, run once and untimed. The difference
+/// between two such runs under `valgrind --tool=callgrind` is the cost of the extra calls.
 const TIMES_ENV_VAR: &str = "NACRE_BENCH_TIMES";
 
 pub fn cpu_ns() -> u64 {
@@ -21,7 +21,6 @@ pub fn cpu_ns() -> u64 {
     ran.parse().expect("a number")
 }
 
-/// Runs the benchmarks that are named on the command line, or all if none is named.
 pub struct BenchRunner {
     filters: Vec<String>,
     over_budget: usize,
@@ -37,8 +36,8 @@ impl BenchRunner {
         gauge
     }
 
-    /// Calls `run` with an increasing index, in batches of `times`, for the duration of each
-    /// repeat. Prints nanoseconds and allocations per call, and whether the budget was met.
+    /// Benchmarks `run`, calling it with an increasing index in batches of `times` calls. Prints
+    /// nanoseconds and allocations per call, and whether the budget was met.
     pub fn measure(
         &mut self,
         name: &str,

@@ -1,7 +1,6 @@
 //! A load generator for Nacos-compatible servers.
 //!
-//! Uses none of the server's crates, so that a bug of the server cannot hide in the code that
-//! checks it.
+//! It uses none of the server's crates, so that a server bug cannot also hide in the checker.
 
 pub mod auth;
 pub mod check;

@@ -13,7 +13,7 @@ pub struct HeartbeatParam<'a> {
     pub ip: Option<Text<'a>>,
     /// Not range-checked here; validation later requires 0..=65535.
     pub port: i64,
-    /// When `None` or blank, the `clusterName` parameter applies.
+    /// The cluster name. If it is `None` or blank, the `clusterName` HTTP parameter is used.
     pub cluster: Option<Text<'a>>,
     pub weight: f64,
     pub metadata: Pairs<'a>,
@@ -34,16 +34,15 @@ impl Default for HeartbeatParam<'_> {
 }
 
 impl<'a> HeartbeatParam<'a> {
-    /// Reads the parameter; `None` for JSON's null.
+    /// Parses the parameter's JSON. Returns `None` if it is `null`.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
 }
 
-/// The `selector` parameter of a service.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Selector<'a> {
-    /// `none` or `label`.
+    /// The selector type: `none` or `label`.
     pub kind: Option<Text<'a>>,
     pub expression: Option<Text<'a>>,
 }
@@ -54,16 +53,16 @@ form!(Selector {
 });
 
 impl<'a> Selector<'a> {
-    /// Reads the parameter; `None` for JSON's null.
+    /// Parses the parameter's JSON. Returns `None` if it is `null`.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
 }
 
-/// The fields that the server uses from the `healthChecker` parameter of a cluster.
+/// The `healthChecker` parameter of a service's cluster; only the fields that nacre uses.
 #[derive(Debug, Clone, PartialEq)]
 pub struct HealthChecker<'a> {
-    /// `TCP`, `HTTP`, `MYSQL`, `NONE`.
+    /// The checker type: `TCP`, `HTTP`, `MYSQL` or `NONE`.
     pub kind: Option<Text<'a>>,
     pub path: Option<Text<'a>>,
     /// HTTP request headers in the format `k:v|k:v`.
@@ -100,7 +99,7 @@ impl Default for HealthChecker<'_> {
 }
 
 impl<'a> HealthChecker<'a> {
-    /// Reads the parameter; `None` for JSON's null.
+    /// Parses the parameter's JSON. Returns `None` if it is `null`.
     pub fn parse(text: &'a str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }
@@ -144,7 +143,7 @@ pub fn parse_json_object(text: &str) -> Option<Pairs<'_>> {
 /// The acknowledgement of a UDP push by a 1.x client.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct DatagramAck<'a> {
-    /// `push-ack`.
+    /// The message type, which is `push-ack` for an acknowledgement.
     pub kind: Option<Text<'a>>,
     /// The number of the acknowledged push; clients send it as a number or as text.
     pub last_ref_time: Option<Text<'a>>,
@@ -162,7 +161,7 @@ impl<'a> DatagramAck<'a> {
         self.last_ref_time.as_ref().filter(|_| is_ack)?.parse().ok()
     }
 
-    /// Parses a datagram; `None` for JSON null.
+    /// Parses a datagram. Returns `None` if it is the JSON value `null`.
     pub fn parse(body: &'a [u8]) -> Result<Option<Self>, ParseError> {
         form::parse(body)
     }

@@ -1,54 +1,54 @@
 //! A hashed timer wheel, one on each core, for all deadlines.
 //!
-//! Each record stores its own deadline; the wheel only stores when to check the record. Activity
-//! just moves the record's deadline, and an expired entry is then reinserted. An entry whose tick
-//! differs from the record's is stale and ignored, even if the record's index was reused.
+//! Each record (connection, subscription, etc.) stores its own deadline; the wheel only schedules
+//! checks of it. If the deadline has moved when an entry fires, the entry is reinserted. An entry
+//! whose tick differs from the record's is stale and ignored, even if the index was reused.
 
 use std::{mem, vec};
 
 /// Identifies the record to check when a timer entry expires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Timer {
-    /// The connection in this slot: setup, idleness, detection, congestion, stop.
+    /// The timer for setup, idleness, probing, congestion and stop of the connection in this slot.
     Connection(u32),
-    /// The forced reconnect of the connection in this slot, whose token was rejected.
+    /// The timer that forces the connection in this slot to reconnect after a token rejection.
     Rejected(u32),
-    /// The subscription with this index: ack, coalescing, retry.
+    /// The timer for push acks, coalescing and retries of the subscription with this index.
     Subscription(u32),
-    /// The service with this index: end of its push delay.
+    /// The timer that ends the push delay of the service with this index.
     Service(u32),
-    /// Fuzzy watch messages of the connection in this slot.
+    /// The timer for fuzzy watch messages to the connection in this slot.
     Fuzzy(u32),
-    /// The instance with this index in the heartbeat table of an owner core.
+    /// The heartbeat timer of the instance with this index in an owner core's heartbeat table.
     Heartbeat(u32),
-    /// The probed instance with this index, on its owner core.
+    /// The health check timer of the instance with this index, on its owner core.
     Check(u32),
-    /// The polling client's subscription with this index, on the owner core of its service.
+    /// The timer of the polling subscription with this index, on the owner core of its service.
     Poller(u32),
-    /// The config listener with this index: ack, coalescing, retry.
+    /// The timer for push acks, coalescing and retries of the config listener with this index.
     Listener(u32),
     Watched(u32),
-    /// The held long poll with this index.
+    /// The timer of the pending long-poll request with this index.
     Poll(u32),
-    /// Config fuzzy watch messages of the connection in this slot.
+    /// The timer for config fuzzy watch messages to the connection in this slot.
     ConfigFuzzy(u32),
     /// The next timeout of an operator's client metrics query.
     ClientQueries,
-    /// The timeout after which responses stop waiting for the verification round with this number.
+    /// The deadline for responses that wait for the verification round with this number.
     Verification(u32),
 }
 
 /// The low 32 bits of a wheel tick (a bucket number). Compared only for equality.
 pub type Tick = u32;
 
-/// Marks a record without a timer entry. The wheel skips this tick when it occurs, after 2 years.
+/// Marks a record without a timer entry. The wheel skips this tick value, reached after 2 years.
 pub const NO_TICK: Tick = u32::MAX;
 
 /// Bucket width, and so the maximum lateness of a timer. The shortest timeout is 500 ms.
 pub const BUCKET_MS: u64 = 16;
 
-/// Number of buckets: they span 32.8 s, more than the usual idle timeout of 20 s. Entries for later
-/// deadlines expire earlier and are inserted again.
+/// The number of buckets. They span 32.8 s, more than the usual idle timeout of 20 s. A timer with
+/// a later deadline fires early and is reinserted.
 const BUCKETS: usize = 2_048;
 
 const _: () = assert!(BUCKETS.is_multiple_of(64), "the bitmap has whole words");
@@ -79,8 +79,8 @@ impl Default for Wheel {
 }
 
 impl Wheel {
-    /// Inserts an entry that expires at `deadline_ms`, or earlier if that is beyond the span of the
-    /// wheel. Returns the tick to store in the record.
+    /// Inserts a timer that fires at `deadline_ms`, or earlier if the deadline is beyond the
+    /// wheel's span. Returns its tick, which the caller stores to detect stale timers.
     pub fn insert(&mut self, deadline_ms: u64, timer: Timer) -> Tick {
         let deadline_tick = deadline_ms.div_ceil(BUCKET_MS);
         let mut tick = deadline_tick.clamp(self.position, self.position + BUCKETS as u64 - 2);
@@ -93,7 +93,7 @@ impl Wheel {
         tick as Tick
     }
 
-    /// Returns true if the entry at `tick` expires early enough for `deadline_ms`.
+    /// Returns true if the timer entry at `tick` is pending and fires by `deadline_ms`.
     pub fn expires_by(&self, tick: Tick, deadline_ms: u64) -> bool {
         let ahead = tick.wrapping_sub(self.position as Tick);
         tick != NO_TICK
@@ -101,14 +101,14 @@ impl Wheel {
             && self.position + u64::from(ahead) <= deadline_ms.div_ceil(BUCKET_MS)
     }
 
-    /// Removes the next expired entry and its tick, oldest tick first. Entries inserted meanwhile
-    /// come after the rest of the current tick, even if they are overdue.
+    /// Removes and returns the next expired timer and its tick, oldest tick first. A timer inserted
+    /// between calls is returned after the rest of the current tick, even if it is overdue.
     pub fn pop_due(&mut self, now_ms: u64) -> Option<(Timer, Tick)> {
         loop {
             if let Some(timer) = self.current.next() {
                 return Some((timer, self.current_tick as Tick));
             }
-            // Free the bucket: if buckets kept their capacity, all would grow over hours.
+            // Free the bucket's buffer; otherwise every bucket would reach its peak capacity.
             self.current = Vec::new().into_iter();
             let last = now_ms / BUCKET_MS;
             let Some(tick) = self.next_occupied().filter(|tick| *tick <= last) else {
@@ -132,7 +132,6 @@ impl Wheel {
         self.next_ms().is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    /// The first tick with entries, from `position` on.
     fn next_occupied(&self) -> Option<u64> {
         let start = self.position as usize % BUCKETS;
         let words = self.occupied.len();
@@ -237,7 +236,7 @@ mod tests {
         let (first, _) = wheel.pop_due(1_024).unwrap();
         assert_eq!((first, wheel.next_ms()), (Timer::Connection(0), Some(1_008)));
         for round in 1..5 {
-            // Each processed entry inserts an overdue one, which must not starve the next tick.
+            // Each fired timer inserts an overdue timer; those must not starve the next tick.
             wheel.insert(500, Timer::Connection(100));
             let (timer, tick) = wheel.pop_due(1_024).unwrap();
             assert_eq!((timer, tick), (Timer::Connection(round), 63));

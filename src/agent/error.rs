@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// An invalid setting; the text says where it is and how to fix it.
+    /// An invalid setting. The message gives its location and how to fix it.
     #[error("{0}")]
     Settings(String),
     #[error("failed to listen on {0}: {1}")]
@@ -28,8 +28,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns the process exit code: the server's code for the same cause, the shell's if a
-    /// command cannot be run, and a `sysexits.h` code (rarely used by commands) for lock errors.
+    /// Returns the process exit code. Errors that the server also has use its codes, spawn failures
+    /// use the shell's, and lock errors use `sysexits.h` codes, which commands rarely return.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Incomplete(_) | Self::Runtime(_) => 1,

@@ -32,7 +32,7 @@ pub struct Settings {
     pub once: Option<Duration>,
     pub is_dry_run: bool,
     pub cache: Option<PathBuf>,
-    /// How long the last instance list of a service is kept after a server loses the service.
+    /// How long the last instance list is kept after the service disappears from the server.
     pub retain_instances: Duration,
     pub services: Vec<Service>,
     pub drain: Duration,
@@ -45,7 +45,7 @@ pub struct Settings {
     pub child: Option<ChildSettings>,
 }
 
-/// The local ports, and the configs and services that they may serve.
+/// The agent's local listening ports, and the configs and services served on them.
 pub struct LocalSettings {
     pub configs: BTreeSet<Key>,
     pub services: BTreeSet<Key>,
@@ -67,7 +67,6 @@ pub struct ChildSettings {
 }
 
 impl Settings {
-    /// Loads and validates the settings. An error names the invalid setting and how to fix it.
     pub fn load(mut options: Options) -> Result<Self, String> {
         connection::apply_environment(&mut options.connection);
         options.namespace = options.namespace.or_else(|| connection::env_var("NACRE_NAMESPACE"));
@@ -127,7 +126,7 @@ impl Settings {
         Ok(())
     }
 
-    /// The configs that files and the child's environment depend on.
+    /// The configs that the rendered files and the child's environment depend on.
     pub fn config_inputs(&self) -> BTreeSet<&Key> {
         let files = self.files.iter().flat_map(|file| &file.configs).map(|(_, key)| key);
         files.chain(self.child.iter().flat_map(|child| &child.env)).collect()

@@ -18,8 +18,8 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::rc::Rc;
 
-/// A parsed parameter may use at most 1/N of the buffer memory. The margin ensures that stored data
-/// can be read back when less memory is free.
+/// A parsed parameter may use at most the buffer memory divided by this. The margin lets stored
+/// data be read back even when less memory is free.
 const MEMORY_DIVISOR: u64 = 8;
 
 const PAGE_SIZE_MAX: usize = 500;
@@ -66,7 +66,7 @@ pub fn namespace_or_default(id: &str) -> &str {
     Some(id.trim()).filter(|id| !id.is_empty()).unwrap_or(PUBLIC)
 }
 
-/// An authorized request that has not yet moved from its core to the AI registry's thread.
+/// An authorized request, before it is handed from its core to the AI registry's thread.
 pub struct AuthorizedRequest {
     pub session: Session,
     pub caller: Caller,
@@ -89,7 +89,7 @@ impl AuthorizedRequest {
         let has_policy_service = session.backend.authenticator.ext_authz().is_some();
         let start = move |core: CoreHandle| -> LocalBoxFuture<'static, Result<T>> {
             Box::pin(async move {
-                // A write keeps copies of its parameters while it waits for the log.
+                // A write request holds copies of its parameters while it waits for the Raft log.
                 let _reservation = work::reserve(parameters.total_bytes() * work::TREE_COPIES_MAX)?;
                 let store = store(core);
                 let shared = RequestState { caller, has_policy_service, action, parameters, store };
@@ -219,7 +219,7 @@ impl Context {
         value.to_str().ok().filter(|value| !value.trim().is_empty())
     }
 
-    /// Checks the caller's permissions, without the policy service.
+    /// Checks the caller's permissions locally, without consulting the external policy service.
     fn check_permissions(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
         match &self.shared.caller {
             Caller::User(user) => self.store().identities().authorize(user, action, resource),
@@ -248,8 +248,8 @@ impl Context {
         self.authorize_resource(action, &for_ai(&self.namespace, name)).await
     }
 
-    /// Rejects a caller with no write permission in the namespace. Call it before parsing a
-    /// document that is the only source of the resource name.
+    /// Rejects a caller with no write permission at all in the namespace. Call it before parsing a
+    /// document, when the resource name to authorize is only known after parsing.
     pub fn authorize_any_write(&self) -> Result<()> {
         let may_write = |user| {
             self.store()
@@ -260,7 +260,7 @@ impl Context {
         if self.subject().is_none_or(may_write) { Ok(()) } else { Err(Denial::Forbidden.into()) }
     }
 
-    /// Writes the audit record of a denial that does not fail the request.
+    /// Writes an audit record for an access denial that does not fail the whole request.
     pub async fn audit_denial(&self, name: &str) -> Result<()> {
         let (namespace, name) = (self.namespace.clone(), name.to_owned());
         let record =
@@ -285,7 +285,7 @@ impl Context {
             }
     }
 
-    /// Whether the caller may write the resource. A console hint only: ignores the policy service.
+    /// Whether the caller may write the resource, ignoring the policy service. Only a console hint.
     pub fn is_writable(&self, record: &Record) -> bool {
         let resource = for_ai(&record.namespace, &record.name);
         self.is_visible(record) && self.check_permissions(Action::Write, &resource).is_ok()

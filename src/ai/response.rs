@@ -106,7 +106,7 @@ impl Response {
         Self { status: status_code(error), ..Self::bytes(JSON, body) }
     }
 
-    /// Gzips the body if the `Accept-Encoding` value allows it, so that the core need not.
+    /// Gzips the body if `Accept-Encoding` allows it, to keep that work off the request's core.
     pub async fn compressed(mut self, accepted: Option<String>) -> Result<Self> {
         if self.body.len() < GZIP_BYTES_MIN || !accepted.is_some_and(|it| gzip::allows_gzip(&it)) {
             return Ok(self);

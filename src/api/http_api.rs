@@ -102,8 +102,8 @@ use std::time::Duration;
 /// Size limit of a request body. It is Nacos' own limit, and ample for names and metadata.
 const FORM_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Size limit of a body that contains a config. Fits the longest ASCII content with every byte
-/// form-encoded, plus the other parameters.
+/// Size limit of a request body that contains a config. It fits the longest ASCII content with
+/// every byte percent-encoded, plus the other parameters.
 const CONTENT_BYTES_MAX: usize = 33 * 1024 * 1024;
 
 /// Seconds that the response to a long poll may take beyond the poll's timeout.
@@ -272,7 +272,6 @@ impl Api {
         self.tables.modules().local()
     }
 
-    /// The console's page at this path, if there is one and the console is enabled.
     fn console_page(&self, head: &Parts) -> Option<Reply> {
         let has_pages = self.info.console_enabled && !self.is_registry;
         if !has_pages || ![Method::GET, Method::HEAD].contains(&head.method) {
@@ -286,13 +285,12 @@ impl Api {
         console::serve_page(head.uri.path(), &self.context_path, browser)
     }
 
-    /// Clones the API for the console port, with only the console's routes under `context_path`.
     pub fn for_console(&self, context_path: &str) -> Self {
         let routes = Rc::new(Router::for_console(all_routes(), context_path));
         Self { routes, is_console: true, context_path: context_path.into(), ..self.clone() }
     }
 
-    /// The fixed response that the operator's switches set for a v1 naming path, if any.
+    /// Returns the fixed response that an operator switch forces for this v1 naming request.
     fn forced_response(&self, head: &Parts) -> Option<Reply> {
         if !self.is_naming_v1(head.uri.path()) {
             return None;
@@ -360,7 +358,7 @@ impl Api {
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
             if route.operation.is_poll() || denial.status() == 503 {
-                // Some clients poll again immediately (`http-api.md` 15.2).
+                // Delay the denial, because some clients retry at once (`http-api.md` 15.2).
                 pause(REJECT_DELAY).await;
             }
             let denied = identity::denial_reply(denial, head.uri.path());
@@ -477,7 +475,7 @@ impl Api {
         Ok(write(&view, &filter))
     }
 
-    /// The view of a service, and the filter that selects the instances visible to the caller.
+    /// Fetches a service's instances, and the filter that selects those visible to the caller.
     async fn fetch_view(&self, call: Call) -> Result<(Arc<View>, Box<Filter>), CallError> {
         match self.call_shard(call).await? {
             CallResult::Instances { view, filter } => Ok((view, filter)),
@@ -485,7 +483,7 @@ impl Api {
         }
     }
 
-    /// Checks a permission on an additional resource, such as an item of a list.
+    /// Checks a permission on a resource other than the route's own, such as a list item.
     fn is_allowed(&self, input: &Input<'_>, action: Action, resource: &Resource<'_>) -> bool {
         let is_granted = |claims: &Rc<Claims>| {
             self.authenticator.check_permission(&claims.user, action, resource).is_ok()
@@ -494,7 +492,7 @@ impl Api {
             && input.claims.as_ref().is_none_or(is_granted)
     }
 
-    /// Runs Nacos' parameter check on names that the shard does not validate.
+    /// Runs Nacos' parameter check on the name parameters that the shard does not validate.
     fn check_names(&self, params: &Params<'_>) -> Result<(), CallError> {
         match self.info.config.param_check {
             true => check::validate_params(params, 0)
@@ -503,7 +501,6 @@ impl Api {
         }
     }
 
-    /// Counts a request that was rejected because its result list is too long.
     fn count_list_limit(&self) {
         self.metrics.0.inc(Counter::LimitListed);
     }
@@ -517,7 +514,7 @@ impl Api {
         reply.ok_or_else(|| CallError::busy("A core of this node is not responding."))
     }
 
-    /// Sends a write that may have to be committed to the replicated log.
+    /// Sends a write to the shard and waits for it, including any commit to the replicated log.
     async fn call_write(&self, call: Call) -> Result<(), CallError> {
         match self.call_shard(call).await? {
             CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
@@ -539,7 +536,6 @@ impl Api {
         self.gone_response(route.label, path)
     }
 
-    /// Returns a 410 response if the compatibility switch for this label is off.
     fn gone_response(&self, label: CompatibilityLabel, path: &str) -> Option<Reply> {
         let is_enabled = match label {
             CompatibilityLabel::None => true,
@@ -608,7 +604,7 @@ fn no_such_api_reply(method: &Method, path: &str) -> Reply {
 
 type Outcome = Result<Reply, CallError>;
 
-/// The error for a shard reply whose type does not match the call.
+/// The error for a shard reply whose type does not match the call (a bug).
 fn unexpected_result(reply: &CallResult) -> CallError {
     debug_assert!(false, "unexpected reply: {reply:?}");
     CallError::new(ErrorKind::Failed, Code::ServerError, "internal error: unexpected response type")

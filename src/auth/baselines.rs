@@ -23,7 +23,7 @@ use std::fmt::Display;
 const FORMAT: &str = "baselines-1:";
 const ENTRY_BYTES: usize = 8;
 
-/// The baseline of a name that has had more than one credential.
+/// Marks a user name whose credential has changed, which revokes its unbound tokens.
 const REVOKED: u32 = 0;
 
 const _: () =
@@ -32,16 +32,16 @@ const _: () =
 /// How tokens without a credential claim are treated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum UnboundTokens {
-    /// Accepted until their user's first password reset or deletion.
+    /// Such tokens are accepted until their user is deleted or its password is first reset.
     #[default]
     UntilReset,
-    /// Accepted whenever a user of that name exists.
+    /// Such tokens are accepted whenever a user with the token's user name exists.
     Accept,
     Reject,
 }
 
-/// Maps each user name to its baseline credential, both as truncated fingerprints. A collision of
-/// two names revokes the unbound tokens of both.
+/// Maps each user name to the first credential seen for it, both as truncated fingerprints. If two
+/// names collide, the tokens without a credential claim are revoked for both users.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Baselines(BTreeMap<u32, u32>);
 
@@ -50,7 +50,7 @@ fn short_fingerprint(fingerprint: Fingerprint) -> u32 {
 }
 
 impl Baselines {
-    /// Loads the replicated record from its switch entry. An unknown format counts as empty.
+    /// Loads the replicated baselines from their switch entry. An unknown format counts as empty.
     pub fn load(tables: &Tables) -> Self {
         Self::decode(tables.switches().load().baselines())
     }
@@ -68,7 +68,7 @@ impl Baselines {
         format!("{FORMAT}{}", STANDARD_NO_PAD.encode(bytes))
     }
 
-    /// Whether `credential` is the name's baseline. True for a new name, unless the record is full.
+    /// Whether `credential` is the first seen for `name`. New names pass unless the map is full.
     pub fn is_baseline(&self, name: &str, credential: Fingerprint) -> bool {
         match self.0.get(&short_fingerprint(Fingerprint::new(name))) {
             Some(baseline) => *baseline == short_fingerprint(credential),
@@ -76,7 +76,7 @@ impl Baselines {
         }
     }
 
-    /// Whether the record is full and has no entry for this name.
+    /// Whether `name` has no baseline and cannot get one, because the size limit is reached.
     pub fn is_over_limit(&self, name: &str) -> bool {
         self.is_full() && !self.0.contains_key(&short_fingerprint(Fingerprint::new(name)))
     }
@@ -106,7 +106,7 @@ impl Baselines {
     }
 }
 
-/// Keeps the replicated record up to date while the node runs. `propose` commits a command.
+/// Keeps the replicated baselines up to date while the node runs. `propose` commits a command.
 pub async fn maintain_baselines<E: Display>(
     authenticator: &Authenticator,
     tables: &Tables,
@@ -117,8 +117,7 @@ pub async fn maintain_baselines<E: Display>(
     loop {
         let (all, replicated) = (tables.identities().load_full(), Baselines::load(tables));
         let (epoch, was_full) = (all.epoch(), seen.is_full());
-        // Merge the replicated entries first, so that all nodes keep the same ones at the size
-        // limit.
+        // Replicated entries go first, so that all nodes keep the same set at the size limit.
         let earlier = std::mem::replace(&mut seen, replicated.clone());
         seen.merge(earlier.0);
         if observed_epoch.replace(epoch) != Some(epoch) {

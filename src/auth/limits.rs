@@ -1,4 +1,4 @@
-//! Limits of authentication, with their units and reasons.
+//! Size, time and count limits for authentication.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use std::time::Duration;
 /// identity provider; other issuers' tokens, signed with the same key, may be longer.
 pub const TOKEN_BYTES_MAX: usize = 16_384;
 
-/// Maximum verified tokens in one generation of a core's cache, at about 300 bytes each. If a core
-/// sees more distinct tokens, it verifies some again, at 1 µs each.
+/// Maximum number of verified tokens (about 300 bytes each) per generation of a core's token cache.
+/// Evicted tokens are verified again, at 1 µs each.
 pub const TOKENS_PER_GENERATION_MAX: usize = 4_096;
 
 /// Minimum key lengths in bytes for HS256, HS384 and HS512. As in Nacos, the key length selects the
@@ -18,7 +18,7 @@ pub const KEY_BYTES_HS512: usize = 64;
 
 pub const GENERATED_KEY_BYTES: usize = KEY_BYTES_HS512;
 
-/// Maximum jobs queued for the password thread: three seconds of work. Further ones get 503.
+/// Maximum jobs queued for the password thread (3 s of work). Further requests get 503.
 pub const PASSWORD_JOBS_MAX: usize = 64;
 
 /// The bcrypt cost of Nacos' hashes, and the highest cost accepted in a stored hash. Each increment
@@ -29,43 +29,43 @@ pub const BCRYPT_COST_MAX: u32 = 12;
 pub const PASSWORD_CACHE_MS: u64 = 10_000;
 
 /// Identical password checks from different cores share one bcrypt comparison if they start within
-/// this window: about the longest wait for the password thread.
+/// this window, which is about the longest wait for the password thread.
 pub const PASSWORD_DEDUP_MS: u64 = 3_000;
 
 /// Maximum cached passwords per core. A full cache drops expired entries, or else all entries.
 pub const PASSWORDS_CACHED_MAX: usize = 1_024;
 
-/// Failed logins of one user, and from one address, before further attempts are delayed.
+/// Failed logins allowed per user, and per address, before further attempts are delayed.
 pub const USER_FAILURES: u64 = 10;
 pub const ADDRESS_FAILURES: u64 = 30;
 
-/// How long one failed login counts against a user and an address.
+/// How long a failed login counts toward the failure limit of its user and of its address.
 pub const USER_FAILURE_MS: u64 = 3_000;
 pub const ADDRESS_FAILURE_MS: u64 = 1_000;
 
 /// Size of each login failure table (users, addresses). Colliding keys share a slot.
 pub const FAILURE_SLOTS: usize = 16_384;
 
-/// Maximum user names with a credential baseline: as many as fit one switch entry. Tokens without a
-/// credential claim are rejected for further names.
+/// Maximum user names with a baseline (first known credential): as many as fit one switch entry.
+/// For further names, tokens without a credential claim are rejected.
 pub const BASELINES_MAX: usize = 1_500;
 
-/// Interval after which baselines that could not be stored are proposed again.
+/// Delay before retrying a failed write of the credential baselines (see `baselines`).
 pub const BASELINES_RETRY: Duration = Duration::from_secs(5);
 
-/// Maximum administrators checked for well-known passwords, at 50 ms per guess.
+/// Maximum number of administrators checked for well-known passwords; each guess takes 50 ms.
 pub const KNOWN_PASSWORD_USERS_MAX: usize = 64;
 
 /// Concurrent LDAP logins of a node, each on its own thread. Further ones get 503.
 pub const DIRECTORY_LOGINS_MAX: usize = 32;
 
-/// Maximum messages in the response to one search: two entries, plus references to other servers.
+/// Maximum messages in the response to an LDAP search: two entries, plus referrals.
 pub const DIRECTORY_MESSAGES_MAX: usize = 16;
 
-/// Maximum referrals that one login follows. This also ends referral loops.
+/// Maximum LDAP referrals that one login follows. This also ends referral loops.
 pub const DIRECTORY_REFERRALS_MAX: usize = 4;
 
-/// A login's deadline is this many LDAP timeouts, plus one per configured server.
+/// An LDAP login may last the LDAP timeout multiplied by (this value + the number of servers).
 pub const DIRECTORY_DEADLINE_TIMEOUTS: u32 = 2;
 
 /// Maximum size of a name or password sent to LDAP. An e-mail address has at most 254 bytes.
@@ -80,37 +80,36 @@ pub const PROVIDER_JOBS_MAX: usize = 32;
 /// Maximum size of an identity provider's token. Tokens with many groups have about 8,000 bytes.
 pub const PROVIDER_TOKEN_BYTES_MAX: usize = 16_384;
 
-/// Maximum size of a provider response. A few keys with their certificates have about 10,000 bytes.
+/// Maximum size of an identity provider's response. A key set with certificates is about 10 kB.
 pub const PROVIDER_BODY_BYTES_MAX: u64 = 262_144;
 
-/// Maximum keys read from a provider's key set; the rest are ignored. Providers have two or three.
+/// Maximum keys read from an identity provider's key set (usually 2 or 3); the rest are ignored.
 pub const PROVIDER_KEYS_MAX: usize = 32;
 
-/// Timeout of one request to the provider, and of a job's wait in its queue.
+/// Timeout for a request to the identity provider, and for a job waiting in its queue.
 pub const PROVIDER_TIMEOUT_MS: u64 = 3_000;
 
-/// Minimum interval after a failed provider request, and between fetches for unknown keys. Bounds
-/// the delay until a new key is accepted.
+/// Minimum delay after a failed identity provider request, and between key set fetches caused by
+/// unknown key IDs. It bounds how long a new key takes to be accepted.
 pub const PROVIDER_BACKOFF_MS: u64 = 5_000;
 
-/// Maximum logged length of a provider's error code.
+/// Maximum logged length of an identity provider's error code.
 pub const PROVIDER_ERROR_BYTES_MAX: usize = 64;
 
 pub const PROVIDER_NAME_BYTES_MAX: usize = 128;
 
-/// Maximum total bytes of the role names of a provider's user. They are part of the login token,
-/// which each request carries.
+/// Maximum total size of the role names that an identity provider gives a user. They become part of
+/// the login token, which every request carries.
 pub const PROVIDER_ROLES_BYTES_MAX: usize = 8_192;
 
-/// Maximum policy checks in flight per core: a fifth of a second of work at 5,000 checks a second.
-/// Further requests get 503.
+/// Maximum policy checks in flight per core (0.2 s at 5,000/s). Further requests get 503.
 pub const POLICY_CHECKS_MAX: usize = 1_024;
 
-/// Maximum concurrent policy checks of one request. A slow service must complete them within a
-/// single check's timeout. A client that listens to more configs waits a little longer.
+/// Maximum concurrent policy checks per request. Even a slow policy service must finish them all
+/// within one check's timeout. Further checks of the request wait for their turn.
 pub const POLICY_BATCH_MAX: usize = 32;
 
-/// Maximum namespaces under the policy service's control. Cross-namespace lists check each one.
+/// Maximum namespaces that the policy service governs. A cross-namespace list checks them all.
 pub const POLICY_NAMESPACES_MAX: usize = 64;
 
 /// Maximum size of a policy service response. Only its status is used.

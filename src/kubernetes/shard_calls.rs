@@ -1,5 +1,4 @@
-//! Shard calls from a reconciler thread. They go through a bounded queue to a core, which replies
-//! to all calls of a job together.
+//! Shard calls from a reconciler thread. A bounded queue carries them to a core in batches.
 
 use super::limits::CALLS_MAX;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -56,7 +55,7 @@ impl ShardCaller {
         self.run_job(vec![call])?.pop().ok_or(Stopped)
     }
 
-    /// Waits until the Raft core has refreshed the `LeaderTerm`, by sending it an empty job.
+    /// Sends an empty batch to the Raft core, and waits until it has refreshed the `LeaderTerm`.
     pub fn refresh_term(&self) -> Result<(), Stopped> {
         self.run_job(Vec::new()).map(drop)
     }
@@ -70,7 +69,7 @@ impl ShardCaller {
 }
 
 impl CallReceiver {
-    /// Executes jobs as long as the core runs. Fails if the open-files limit is reached.
+    /// Executes shard calls for the core's lifetime. Fails if the open-files limit is reached.
     pub fn serve(self, shard_client: ShardClient, refresh_term: Rc<dyn Fn()>) -> io::Result<()> {
         let woken = Pollable::new(self.core_waker.duplicate_fd()?)?;
         executor::spawn(async move {

@@ -18,7 +18,7 @@ pub fn from_items(resource: &DynamicConfig, items: &[PlannedKey]) -> Configurati
     let (mut not_ready, mut entries) = (Vec::new(), Vec::new());
     for item in items {
         let (key_status, (group, key)) = (key_status(item), &item.id);
-        // Skip keys that are deleted on both sides.
+        // Skip keys that are deleted both in Kubernetes and in nacre.
         if key_status.md5.is_empty() && key_status.message.is_empty() {
             continue;
         }
@@ -27,7 +27,7 @@ pub fn from_items(resource: &DynamicConfig, items: &[PlannedKey]) -> Configurati
         }
         entries.push((group, key_status));
     }
-    // The sort is stable, so that the same keys are omitted in each pass.
+    // A stable sort ensures that each reconciliation omits the same keys.
     entries.sort_by_key(|(_, entry)| entry.ready);
     let omitted = truncate(&mut entries, |(group, entry)| {
         3 * group.len() + 2 * entry.data_id.len() + entry.message.len()

@@ -104,7 +104,7 @@ impl ConfigSyncer {
             match result.unwrap_or_else(|panicked| Err(ApiError::from(panicked).into())) {
                 Ok(()) => _ = self.cache.failures.remove(&key),
                 Err(PassError::Stopped) => return Err(Stopped),
-                // Do not write the status: the other cluster owns it.
+                // Do not write the status: another nacre cluster owns this resource.
                 Err(PassError::OtherCluster(cluster)) => {
                     let (failures, is_new) = self.cache.record_failure(&key, OTHER_CLUSTER);
                     if is_new {
@@ -117,7 +117,7 @@ impl ConfigSyncer {
                 }
                 Err(PassError::Request(error)) => {
                     let (failures, is_new) = self.cache.record_failure(&key, &error.to_string());
-                    // A version conflict is resolved by the retry.
+                    // Do not warn about a version conflict (409), because the retry resolves it.
                     if is_new && error.status != 409 {
                         tracing::warn!(target: "nacre::kubernetes::syncer", resource = %key, error = %error, "DynamicConfiguration is not in sync");
                     }

@@ -20,20 +20,19 @@ const BETA: Paths<'_> = Paths { v1: "/v1/cs/configs", v3: "/v3/admin/cs/config/b
 const HISTORY: Paths<'_> = Paths { v1: "/v1/cs/history", v3: "/v3/admin/cs/history/list" };
 const HISTORY_DETAIL: Paths<'_> = Paths { v1: "/v1/cs/history", v3: "/v3/admin/cs/history" };
 
-/// The publisher of the previous versions that an import replays. A config whose current version
-/// has this publisher is incomplete: the next import resumes it, and the bridge never copies it.
+/// The user name under which an import replays a config's history. If the current version has this
+/// user, the replay is unfinished: the next import resumes it, and the bridge skips it.
 pub const REPLAY_USER: &str = "nacre-import-history";
 
-/// The namespace pattern that lists the configs of all namespaces.
 const ALL_NAMESPACES: &str = "*";
 
-/// The number of history rows searched for a config's latest revision, skipping gray releases.
+/// How many history rows are searched for a config's latest revision (gray rows are skipped).
 const REVISION_ROWS: usize = 50;
 
-/// The number of history rows listed to find the changes after a revision. Nacos allows no more.
+/// History rows requested when looking for changes after a revision; the maximum in Nacos.
 const LINEAGE_ROWS: usize = 500;
 
-/// Maximum changes after a revision whose content is read, with one request each.
+/// Maximum history rows after a revision whose content is fetched; each takes one request.
 const LINEAGE_READS_MAX: usize = 20;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -52,16 +51,16 @@ impl fmt::Display for Name {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListScope {
     Visible,
-    /// Also lists the records, contents and encoded groups of the AI registry.
+    /// Also lists the configs in which the AI registry stores its internal data.
     WithInternal,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigRow {
     pub name: Name,
-    /// The row's id in the server's store; empty for a file.
+    /// The row's ID in the server's store; empty if the config comes from a file.
     pub id: String,
-    /// MD5 of the stored form.
+    /// MD5 of the content as the server stores it, which may be encrypted.
     pub md5: Md5,
     /// `None` if the listing omits the type, as in 1.x.
     pub kind: Option<String>,
@@ -80,7 +79,7 @@ pub struct Config {
     pub effect: String,
     pub schema: String,
     pub encrypted_data_key: String,
-    /// The publishing user.
+    /// The name of the user who published the config.
     pub user: String,
     /// The server's `md5` column, which a conditional write must match. Stale after an SQL edit;
     /// `None` for a config from a file.
@@ -89,7 +88,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// Fails if the server has decrypted the content and its stored form cannot be restored.
+    /// Parses a config. Fails if the server decrypted it and the ciphertext cannot be restored.
     fn from_response(name: &Name, value: &Value) -> Result<Self, HttpError> {
         let (mut content, key) = (text(value, &["content"]), text(value, &["encryptedDataKey"]));
         let returned = Md5::digest(&content);
@@ -121,8 +120,8 @@ impl Config {
         Md5::digest(&self.content)
     }
 
-    /// Returns the attributes that are set, normalized so that they compare equal across servers.
-    /// For `with_usage`, see [`Server::reports_usage`].
+    /// Returns the non-default config attributes, normalized so that they compare equal across
+    /// servers. For `with_usage`, see [`Server::reports_usage`].
     pub fn attributes(&self, with_usage: bool) -> BTreeMap<&'static str, String> {
         let tags: BTreeSet<_> = self.tags.split(',').map(str::trim).collect();
         let tags: Vec<_> = tags.into_iter().filter(|tag| !tag.is_empty()).collect();
@@ -155,7 +154,7 @@ impl Config {
         }
     }
 
-    /// The content as an HTTP client reads it.
+    /// Returns the plain (decrypted) content, as an HTTP client receives it.
     pub fn plain_text(&self, name: &Name) -> String {
         let content = self.content.as_str().into();
         encryption::decrypt(&name.data_id, &self.encrypted_data_key, content).into_owned()
@@ -180,7 +179,7 @@ fn normalize_type(raw: &str) -> &'static str {
     CONFIG_TYPES.into_iter().find(|kind| kind.eq_ignore_ascii_case(raw.trim())).unwrap_or(TEXT)
 }
 
-/// The newest history row of a formal config.
+/// The newest history row of a config, ignoring gray releases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Revision {
     /// The row's id, which increases with every change on the server; 0 if there is no row.
@@ -194,7 +193,6 @@ impl Server {
         self.is_nacre() || self.generation == ApiVersion::V1
     }
 
-    /// Calls `page` with each page of a namespace's configs and the total count.
     pub fn for_each_config_page<E: From<HttpError>>(
         &self,
         namespace: &str,
@@ -206,14 +204,14 @@ impl Server {
             let (mut rows, total) =
                 match self.list_config_page(namespace, listing, from / size + 1, size) {
                     Err(error) if error.is_too_large() && size > 1 => {
-                        // The new size must divide the old one, so that the page offset is kept.
+                        // The new size must divide the old one, to keep the offset page-aligned.
                         size = if size % 2 == 0 { size / 2 } else { 1 };
                         continue;
                     }
                     page => page?,
                 };
             let found = rows.len();
-            // An older nacre also returns the internal AI groups in this list.
+            // Older nacre releases also list the AI registry's internal groups, so drop those rows.
             rows.retain(|row| !self.is_nacre() || !is_internal_group(&row.name.group));
             if found > 0 {
                 page(rows, total)?;
@@ -226,7 +224,7 @@ impl Server {
                 break;
             }
         }
-        // List records before contents, so that all contents that they refer to are included.
+        // List AI records before their contents, so that no referenced content is missed.
         for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == ListScope::WithInternal) {
             let rows = match self.list_internal_configs(namespace, group) {
                 // Callers that copy AI resources report this error themselves.
@@ -238,7 +236,7 @@ impl Server {
         Ok(())
     }
 
-    /// One page of configs, and the namespace's total count.
+    /// Fetches one page of a namespace's configs, and the total number of configs in it.
     pub fn config_page(
         &self,
         namespace: &str,
@@ -279,8 +277,8 @@ impl Server {
                 group: text(value, &["groupName", "group"]),
                 data_id: text(value, &["dataId"]),
             };
-            // Nacos 1.x and 2.x list decrypted content and no MD5, so an encrypted config needs an
-            // extra request.
+            // Nacos 1.x and 2.x list decrypted content and no MD5, so the MD5 of an encrypted
+            // config takes an extra request.
             let content = value["content"].as_str().filter(|_| !may_be_encrypted(&name));
             let md5 = match content.map(Md5::digest).or(value["md5"].as_str().and_then(Md5::parse))
             {
@@ -302,8 +300,8 @@ impl Server {
         }
     }
 
-    /// The namespaces that have configs, including those that were never created. Empty if the
-    /// server does not search across namespaces; only the blur search of 1.x and 2.x does.
+    /// The namespaces that have configs, even if the namespace itself was never created. Empty for
+    /// 3.x, because only the fuzzy search of Nacos 1.x and 2.x can span namespaces.
     pub fn config_namespaces(&self) -> Result<BTreeSet<String>, HttpError> {
         let mut found = BTreeSet::new();
         if self.generation == ApiVersion::V3 {
@@ -342,7 +340,6 @@ impl Server {
         self.get_config_json(name)?.map(|value| Config::from_response(name, &value)).transpose()
     }
 
-    /// The id of a config's row in the server's store.
     pub fn get_config_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
         Ok(self.get_config_json(name)?.as_ref().map(row_id))
     }
@@ -386,9 +383,9 @@ impl Server {
         self.http.json(Method::Delete, BETA.select(self.generation), &pairs, &[]).map(drop)
     }
 
-    /// Publishes a config, or a beta release for the addresses in `beta`. The write requires that
-    /// the server's MD5 equals `replaces`, or that the config does not exist; Nacos before 2.3
-    /// ignores this condition. If `config.user` is empty, the server records the logged-in user.
+    /// Publishes a config, or a beta release for the addresses in `beta`. Succeeds only if the
+    /// stored MD5 equals `replaces` or the config does not exist (Nacos before 2.3 skips this
+    /// check). If `config.user` is empty, the server records the logged-in user.
     pub fn publish(
         &self,
         name: &Name,
@@ -452,7 +449,6 @@ impl Server {
         self.get(HISTORY, &pairs)
     }
 
-    /// The newest history row of a formal config.
     pub fn latest_revision(&self, name: &Name) -> Result<Revision, HttpError> {
         let page = self.history(name, REVISION_ROWS)?;
         let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
@@ -462,7 +458,7 @@ impl Server {
         }))
     }
 
-    /// Whether one of the first history rows after the revision `since` has this content.
+    /// Whether the config had this MD5 in one of the first history rows after revision `since`.
     pub fn had_content(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, HttpError> {
         let page = self.history(name, LINEAGE_ROWS)?;
         let formal = rows(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
@@ -470,7 +466,7 @@ impl Server {
             formal.rev().map(row_id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
         for id in later.take(LINEAGE_READS_MAX) {
             let Some(row) = self.get_history_row(name, &id)? else { continue };
-            // The content may be decrypted, and the md5 column is outdated after an SQL edit.
+            // Accept either MD5: the content may be decrypted, and an SQL edit leaves `md5` stale.
             let stored = row["md5"].as_str().and_then(Md5::parse);
             if stored == Some(md5) || Md5::digest(&text(&row, &["content"])) == md5 {
                 return Ok(true);
@@ -490,7 +486,7 @@ impl Server {
         let page = self.history(name, limit)?;
         let mut versions = Vec::new();
         for row in rows(&page, &["pageItems"]).iter().rev() {
-            // An insert row has the new content; an update row has the replaced content.
+            // A history row for an insert holds the new content; one for an update holds the old.
             let operation = text(row, &["opType"]);
             if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
                 continue;

@@ -20,7 +20,6 @@ const WRITE_LOG: &str = "writes.jsonl";
 /// Size at which the write log is rotated. One previous file is kept.
 const WRITE_LOG_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
-/// A state file cannot be read or written.
 #[derive(Debug)]
 pub struct StateError {
     pub path: PathBuf,
@@ -44,10 +43,10 @@ impl error::Error for StateError {}
 /// The items that imports have seen on the source.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct ImportedItems {
-    /// The cluster ids of the source and the target at the last import; Nacos has none.
+    /// The cluster IDs of the source and the target at the last import; `None` for a Nacos server.
     pub clusters: [Option<ClusterId>; 2],
     pub items: BTreeSet<Item>,
-    /// The `items` that the target has had. If one is missing on the target, it was deleted.
+    /// Those `items` known to have reached the target. If one is missing there, it was deleted.
     #[serde(default)]
     pub copied: BTreeSet<Item>,
 }
@@ -57,7 +56,6 @@ pub struct ImportedItems {
 pub struct StateDirectory(pub PathBuf);
 
 impl StateDirectory {
-    /// The directory below `root` for the servers with these base URLs.
     pub fn new(root: &Path, old: &str, new: &str) -> Self {
         let name = |base: &str| {
             let address = base.split_once("://").map_or(base, |(_, rest)| rest);
@@ -93,7 +91,6 @@ impl StateDirectory {
         File::open(self.0.join(LOCK_FILE)).is_ok_and(|file| file.try_lock_shared().is_err())
     }
 
-    /// Reads a JSON file; `None` if it does not exist.
     pub fn load<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, StateError> {
         let path = self.0.join(name);
         match fs::read(&path) {
@@ -103,7 +100,6 @@ impl StateDirectory {
         }
     }
 
-    /// Replaces a JSON file atomically.
     pub fn save(&self, name: &str, value: &impl Serialize) -> Result<(), StateError> {
         let bytes = serde_json::to_vec(value).map_err(|error| StateError::new(&self.0, error))?;
         self.replace(name, &bytes)
@@ -140,7 +136,6 @@ impl StateDirectory {
         self.append(WRITE_LOG, records.as_bytes())
     }
 
-    /// Loads the items that earlier imports have seen on the source.
     pub fn load_imported(&self) -> Result<ImportedItems, StateError> {
         let with_remedy = |StateError { path, cause }| {
             let text = format!(
@@ -163,8 +158,8 @@ pub fn format_record(action: &str, server: &str, item: &Item, replaced: &Value) 
     format!("{record}\n")
 }
 
-/// Returns a directory name suffix with the network namespace if both addresses are loopback,
-/// because they denote different servers in each namespace.
+/// Returns a directory name suffix that identifies the network namespace, if both servers have
+/// loopback addresses: the same loopback address is a different server in each namespace.
 fn network_suffix(bases: [&str; 2]) -> String {
     let hosts = ["://127.", "://localhost:", "://[::1]"];
     let is_loopback = bases.iter().all(|base| hosts.iter().any(|host| base.contains(host)));

@@ -1,10 +1,10 @@
-//! Lists the records of a nacre source that an import does not copy.
+//! Lists the records on a nacre source server that `nacre import` does not copy.
 
 use super::http::{HttpError, Method, Pair};
 use super::side::{Namespace, Server, rows, text};
 use serde_json::Value;
 
-/// Returns one plan line for each kind of record that the source has, with all names.
+/// Returns the import plan's lines on uncopied records: one per kind, listing all their names.
 pub fn plan_lines(source: &Server, namespaces: &[Namespace]) -> Result<Vec<String>, HttpError> {
     let get = |path, pairs: &[Pair<'_>]| match source.http.json(Method::Get, path, pairs, &[]) {
         // Release 0.1 has none of these routes.

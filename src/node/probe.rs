@@ -20,8 +20,8 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// The header with which an HTTP check requests an empty response (RFC 7240). Such a check also
-/// passes with 204; as in Nacos, others pass only with 200.
+/// The header with which an HTTP health check requests an empty response (RFC 7240). A check that
+/// sends it passes with 200 or 204; other checks pass only with 200, as in Nacos.
 pub const PREFER_MINIMAL: &str = "Prefer: return=minimal";
 
 /// Runs the health checks of one core; cheap to clone.

@@ -5,12 +5,12 @@ use crate::settings::keys;
 use nacre_shards::durable::version;
 use std::time::Duration;
 
-/// The shortest interval of state checks: each one writes a checkpoint on every member.
+/// The minimum interval between state checks, because each writes a checkpoint on every member.
 const CHECK_INTERVAL_MS_MIN: u64 = 100;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsistencySettings {
-    /// The highest cluster version that this node agrees to.
+    /// The highest cluster version that this node allows the cluster to upgrade to.
     pub max_version: u16,
     /// How often this node proposes a comparison of the members' states; `None` disables it.
     pub check_interval: Option<Duration>,

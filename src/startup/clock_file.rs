@@ -1,10 +1,8 @@
 //! Tracks the system clock, and uses a file to keep revisions from decreasing across restarts.
 //!
-//! The file records the highest revision. Revisions are assumed to grow by one per millisecond from
-//! there, like the clock, and the file is rewritten when they grow faster. The next run adds the
-//! time that has passed, so a restart does not move revisions ahead of the clock.
-//!
-//! A separate thread checks the clock and writes the file, so that no core waits for the disk.
+//! The file records the highest revision, which is assumed to grow by one per millisecond; the file
+//! is rewritten when it grows faster. The next run adds the elapsed time, so a restart does not
+//! move revisions ahead of the clock. A separate thread does the work, so no core waits for disk.
 
 use nacre_api::local_admin::restore::CLOCK_FILE as FILE;
 use nacre_runtime::clock::unix_time::{CLOCK_JUMP_MS, ClockStep};
@@ -23,16 +21,16 @@ use std::time::Duration;
 /// place, so it needs no new space on a full disk.
 const FILE_BYTES: usize = 255;
 
-/// How often the system clock is checked, and so how long a correction may take to apply.
+/// How often the system clock is checked; also the maximum delay before a clock change applies.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Added to the stored revision, because older releases use that value as their revision floor.
+/// Added to the revision in the clock file, because older releases resume from the stored value.
 const REVISION_MARGIN: u64 = 240_000;
 
 /// How often the file is written. This bounds how far revisions can jump ahead after a reboot.
 const WRITE_EVERY_MS: u64 = 10_000;
 
-/// The file is rewritten if time or revisions have moved ahead of it by more than this.
+/// The clock file is rewritten if the time or revision is more than this ahead of its record.
 const DRIFT_MS_MAX: u64 = 10;
 
 /// The error margin of the uptime: its resolution plus [`DRIFT_MS_MAX`].
@@ -44,10 +42,10 @@ struct ClockRecord {
     unix_ms: u64,
     /// The highest revision when the file was written, plus [`REVISION_MARGIN`].
     revisions_to: u64,
-    /// The boot id of the machine when the file was written, and its uptime.
+    /// The machine's boot ID and uptime at the time when the file was written.
     machine_start: String,
     uptime_ms: u64,
-    /// The maximum time until the next write. Older releases omit this field.
+    /// The maximum time until the clock file is rewritten. Older releases omit this field.
     valid_ms: Option<u64>,
 }
 
@@ -198,7 +196,7 @@ impl ClockFile {
         Self { path, epoch, record: ClockRecord::default(), written_ms: 0, has_failed: false }
     }
 
-    /// Writes the file if it is old, or if `unix_ms` or the revision has jumped ahead of it.
+    /// Rewrites the clock file if it is old, or if `unix_ms` or the revision has jumped past it.
     fn write_if_due(&mut self, unix_ms: u64) {
         let age_ms = self.elapsed_ms() - self.written_ms;
         let has_jumped = |value: u64, written: u64| value > written + age_ms + DRIFT_MS_MAX;
@@ -321,7 +319,7 @@ mod tests {
             drop(start(scratch.path()));
             assert!(saved_record(&scratch).unix_ms > 1_600_000_000_000, "{text}");
         }
-        // A file that cannot be written does not stop the start either.
+        // An unwritable clock file does not prevent startup either.
         fs::remove_file(scratch.path().join(FILE)).unwrap();
         fs::create_dir(scratch.path().join(FILE)).unwrap();
         let running = start(scratch.path());

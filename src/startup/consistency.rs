@@ -1,4 +1,4 @@
-//! Starts the tasks of [`nacre_node::consistency`] on the Raft core, and stops a halted node.
+//! Starts the tasks of [`nacre_node::consistency`] on the Raft core; exits if the node has halted.
 
 use crate::settings::Settings;
 use nacre_node::consistency::{state_check, upgrade};
@@ -52,7 +52,7 @@ pub fn start(
 ) -> Result<(), FatalError> {
     let Some(group) = replica.group() else { return Ok(()) };
     group.set_max_version(settings.consistency.max_version);
-    // A standalone node raises its version only on demand, which keeps rollback possible.
+    // A standalone node raises its cluster version only on demand, to keep downgrades possible.
     if settings.cluster.is_none() {
         return Ok(());
     }

@@ -119,7 +119,6 @@ pub struct XdsParams<'a> {
     pub shard_client: ShardClient,
     pub authenticator: Authenticator,
     pub anonymous: AnonymousAccess,
-    /// The config tables, shared by all cores.
     pub tables: Arc<Tables>,
     pub cores: u16,
     /// The domain suffix of all host names.
@@ -130,7 +129,7 @@ pub struct XdsParams<'a> {
     pub epoch: Epoch,
 }
 
-/// The xDS server of one core: the state that its streams share.
+/// The state shared by the xDS streams of one core.
 pub struct Xds {
     services: Rc<ServiceCache>,
     catalog: Rc<ServiceCatalog>,
@@ -188,7 +187,6 @@ impl TaskCallHandler for Xds {
     }
 }
 
-/// Counts a stream while it is open.
 struct StreamGuard<'a>(&'a Xds);
 
 impl<'a> StreamGuard<'a> {
@@ -231,7 +229,7 @@ impl Xds {
         })
     }
 
-    /// Makes the streams check whether this node may still serve instances.
+    /// Wakes the xDS streams, so that they recheck whether this node may still serve instances.
     pub fn wake_streams(&self) {
         self.services.wake_streams();
     }
@@ -250,7 +248,7 @@ impl Xds {
 enum StreamEvent {
     Request(Option<Vec<u8>>),
     Changed(Changes),
-    /// A timer or an identity change: re-evaluate all resources or the user's permissions.
+    /// A timer fired or identities changed, so resources or permissions must be checked again.
     Recheck,
 }
 
@@ -304,7 +302,7 @@ impl Session {
             }
             StreamEvent::Recheck
         };
-        // Polled first, so that a busy stream cannot postpone its revocation.
+        // Poll this first, so that a busy stream cannot delay the revocation of its access.
         let revocation = async {
             self.access.identities_changed().await;
             StreamEvent::Recheck

@@ -54,7 +54,7 @@ pub fn validate(pattern: &str) -> Result<(), RegexError> {
     ast::visit(&parsed, Re2Validator::default())
 }
 
-/// Escapes `\Q...\E`, and the `{` that RE2 reads as a literal.
+/// Rewrites RE2's `\Q...\E` quotes and literal `{` characters as ordinary escapes.
 fn normalize(pattern: &str) -> String {
     let (mut out, mut rest) = (String::new(), pattern);
     while !rest.is_empty() {
@@ -105,7 +105,6 @@ fn normalize_class(rest: &mut &str, out: &mut String) {
     }
 }
 
-/// Takes one character or escape sequence.
 fn take_token<'a>(rest: &mut &'a str) -> &'a str {
     let chars = |count| rest.chars().take(count).map(char::len_utf8).sum();
     let length = match rest.as_bytes() {
@@ -130,7 +129,7 @@ fn starts_repetition(text: &str) -> bool {
 
 #[derive(Default)]
 struct Re2Validator {
-    /// One entry per enclosing repetition: its count multiplied by the counts of all outer ones.
+    /// For each enclosing repetition, the product of its count and all outer repetition counts.
     products: Vec<u32>,
 }
 

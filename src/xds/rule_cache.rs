@@ -20,12 +20,11 @@ use std::sync::{Arc, LazyLock};
 /// The tag of configs with route rules; case and hyphens are ignored.
 const TAG: &str = "virtualservice";
 
-/// The last valid rules of each config. Shared by all cores, because a core reads configs only
-/// while it serves routes and may have missed the valid version that preceded an invalid one.
+/// The last valid rules of each config. All cores share them: a core reads configs only while it
+/// serves routes, so it may first see a config when it is already invalid.
 static LAST_VALID: LazyLock<ArcSwap<HashMap<ConfigKey, Arc<RouteRules>>>> =
     LazyLock::new(ArcSwap::default);
 
-/// One core's cache of route rules.
 pub struct RuleCache {
     tables: Arc<Tables>,
     names: ResourceNames,
@@ -47,7 +46,7 @@ type Configs = HashMap<ConfigKey, CachedConfig, ahash::RandomState>;
 struct CachedConfig {
     slot: u32,
     md5: Md5,
-    /// The last valid rules.
+    /// The most recent valid rules; an invalid edit does not replace them.
     rules: Option<Arc<RouteRules>>,
 }
 
@@ -57,7 +56,7 @@ impl RuleCache {
         Rc::new(Self { tables, names, inner, streams, task })
     }
 
-    /// Notifies a stream of changes until its signal is dropped.
+    /// Subscribes an xDS stream to rule changes, until its `signal` is dropped.
     pub fn subscribe(self: &Rc<Self>, signal: &Rc<ChangeSignal>) {
         self.streams.borrow_mut().push(Rc::downgrade(signal));
         let mut task = self.task.borrow_mut();
@@ -67,12 +66,11 @@ impl RuleCache {
         }
     }
 
-    /// The rules for requests to a service.
     pub fn get(&self, key: &ServiceKey) -> Option<Arc<RouteRules>> {
         self.inner.borrow().by_service.get(key).cloned()
     }
 
-    /// Resolves a service name in a rule. A bare name refers to `namespace`.
+    /// Resolves a service name used in a rule. A name without dots is looked up in `namespace`.
     pub fn resolve(&self, name: &str, namespace: &str) -> Option<ServiceKey> {
         let key = self.names.service(name)?;
         if name.contains('.') {
@@ -81,7 +79,7 @@ impl RuleCache {
         ServiceKey::new(namespace, key.group(), key.service()).ok()
     }
 
-    /// Returns whether the rules have changed.
+    /// Rescans the config tables and returns whether any route rules changed.
     fn rescan_configs(&self) -> bool {
         let inner = &mut *self.inner.borrow_mut();
         let mut has_changed = false;
@@ -104,7 +102,7 @@ impl RuleCache {
                     let service = self.resolve(host, namespace);
                     let service = service.filter(|service| service.namespace() == namespace);
                     if let (Some(service), Some(rules)) = (service, &cached.rules) {
-                        // If several configs match, the first by name wins.
+                        // If several configs route one service, the first by name wins.
                         inner.by_service.entry(service).or_insert_with(|| Arc::clone(rules));
                     }
                 }
@@ -121,7 +119,7 @@ fn namespace(key: &ConfigKey) -> &str {
     }
 }
 
-/// Reads the configs of a slot. Returns whether rules have changed.
+/// Updates the cache from one slot of the config table. Returns whether any route rules changed.
 fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
     let is_tag = |tag: &str| tag.replace('-', "").eq_ignore_ascii_case(TAG);
     let tagged = slot.entries().iter().filter_map(|entry| {

@@ -11,7 +11,7 @@ use serde::de::IgnoredAny;
 use serde_saphyr::Options;
 use std::collections::BTreeMap;
 
-/// Maximum size of a config with rules. A longer one is invalid.
+/// Maximum size of a config that contains route rules. A larger config is invalid.
 const RULES_BYTES_MAX: usize = 256 * 1024;
 
 /// Limits on the number of YAML nodes and on their depth.
@@ -193,7 +193,6 @@ fn yaml_options() -> Options {
 }
 
 impl RouteRules {
-    /// The names of the services that the rules apply to.
     pub fn hosts(&self) -> &[String] {
         &self.0.hosts
     }
@@ -275,7 +274,6 @@ impl Condition {
 }
 
 impl StringMatch {
-    /// Returns (exact value, prefix, regular expression), of which exactly one is set.
     fn clone_parts(&self) -> (Option<String>, Option<String>, Option<String>) {
         match self {
             StringMatch::Exact(text) => (Some(text.clone()), None, None),

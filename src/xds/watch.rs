@@ -8,16 +8,16 @@ use std::rc::Rc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Protocol {
-    /// xDS, state of the world: for some types, a response replaces all of the client's resources.
+    /// State-of-the-world xDS: for some types, a response replaces all of the client's resources.
     Sotw,
-    /// xDS, delta.
+    /// The incremental (delta) variant of xDS.
     Delta,
     /// Istio's older Mesh Configuration Protocol.
     Mcp,
 }
 
-/// A resource type. Responses are sent in this order, so that a client has the endpoints of a
-/// cluster before a route refers to it.
+/// An xDS resource type. Responses are sent in the order of these variants, so that a client has
+/// the endpoints of a cluster before a route refers to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Kind {
     Cluster,
@@ -25,7 +25,6 @@ pub enum Kind {
     Listener,
     Routes,
     ServiceEntry,
-    /// A type that nacre does not serve.
     #[default]
     Other,
 }
@@ -65,7 +64,6 @@ impl Kind {
         self.needs_full_state()
     }
 
-    /// The type URL of the resources in a response.
     pub fn type_url(self, url: &str, protocol: Protocol) -> String {
         let name = match (self, protocol) {
             (Self::ServiceEntry, Protocol::Delta) => SERVICE_ENTRY,
@@ -78,15 +76,12 @@ impl Kind {
 
 /// A resource that a client subscribes to. There may be thousands for each client.
 pub struct WatchEntry {
-    /// The service that the resource name refers to, if any.
     pub service: Option<Rc<WatchedService>>,
-    /// The resource that was last sent to the client.
     pub sent: Option<Rc<Resource>>,
-    /// True if a wildcard subscription added this entry.
     pub is_wildcard: bool,
-    /// True if the resource must be sent even if the client has it, or else be reported as missing.
+    /// True if the next response must send the resource (even if unchanged) or report it missing.
     pub must_send: bool,
-    /// True if the client has the resource from an earlier stream.
+    /// True if the client already received the resource on an earlier stream.
     pub is_resumed: bool,
 }
 
@@ -102,24 +97,24 @@ pub struct Watch {
     pub url: String,
     pub kind: Kind,
     pub is_wildcard: bool,
-    /// True once a request has listed names or `*`; an empty list is then no longer a wildcard.
+    /// True once a request has named resources or `*`. After that, an empty list means "none".
     pub has_named: bool,
     /// The subscribed resources, keyed by the requested name, or by the service key for a wildcard.
     /// Sorted, so that streams with the same resources send identical responses.
     pub entries: BTreeMap<Rc<str>, WatchEntry>,
     /// The destination services of each entry's route rules.
     pub destinations: HashMap<Rc<str>, Vec<Rc<WatchedService>>, ahash::RandomState>,
-    /// The digest of the names in the latest request.
+    /// A hash of the resource names in the client's latest request.
     pub names_digest: Option<u64>,
-    /// Entries to re-evaluate.
+    /// The names of the entries that must be checked for changes to send.
     pub dirty: BTreeSet<Rc<str>>,
     /// True if the client expects a response, even an empty one.
     pub must_respond: bool,
-    /// Names of resources that the client has but that are no longer watched.
+    /// Names of resources that the client still has, although they are no longer watched.
     pub removed: Vec<Rc<str>>,
-    /// The versions that the client has from an earlier stream, by name.
+    /// The resource versions that the client received on an earlier stream, by resource name.
     pub initial_versions: HashMap<Rc<str>, Version, ahash::RandomState>,
-    /// The combined version that the client has from an earlier stream.
+    /// The sum of the resource versions that the client received on an earlier stream.
     pub initial_version_sum: Option<Version>,
     /// The nonce of the latest response.
     pub nonce: String,
@@ -137,7 +132,7 @@ impl Watch {
         self.initial_version_sum.is_some() || !self.initial_versions.is_empty()
     }
 
-    /// Marks the entries that the client has from an earlier stream. Call after the first request.
+    /// Marks the entries received on an earlier stream. Call it after the first request.
     pub fn mark_resumed_entries(&mut self) {
         for (name, entry) in &mut self.entries {
             entry.is_resumed =
@@ -145,7 +140,6 @@ impl Watch {
         }
     }
 
-    /// Records the resource that was sent for an entry. Returns the previous one.
     pub fn set_sent(&mut self, key: &str, sent: Option<Rc<Resource>>) -> Option<Rc<Resource>> {
         let entry = self.entries.get_mut(key)?;
         let version = |it: &Option<Rc<Resource>>| it.as_ref().map_or(0, |it| it.version.0);

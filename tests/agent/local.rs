@@ -68,7 +68,7 @@ fn restarted_agent_serves_cache_until_the_server_is_back() {
 fn cache_format_1_is_read_and_unusable_caches_are_ignored() {
     const FIXTURE: &str = include_str!("../../src/agent/cache-1.fixture");
     let (port, http) = (free_port(), free_port());
-    // The cache is valid if it shares at least one server with the agent's server list.
+    // The cache stays valid if any server recorded in it is in the agent's server list.
     let home = AgentEnv::new(&format!("127.0.0.1:{},127.0.0.1:{port}", free_port()));
     let relocate = |fixture: &str| {
         let body = fixture.split_once('\n').unwrap().1.replace(":8848", &format!(":{port}"));
@@ -88,7 +88,7 @@ fn cache_format_1_is_read_and_unusable_caches_are_ignored() {
     home.write("a", "newer than the cache");
     let mut agent = home.start(&format!("{line} --watch orders --http 127.0.0.1:{http}"));
     agent.wait_status("/ready", true);
-    // The fixture's time is in the future, as after a correction of the clock.
+    // The cache's timestamp is in the future, as after a clock correction, so its age is zero.
     assert_eq!(agent.status()["age_seconds"], 0);
     assert_eq!(healthy_hosts(http)[0]["metadata"]["zone"], "a");
     agent.signal(Signal::TERM);

@@ -1,5 +1,5 @@
-//! A live provider stays listed through redirects, shutdowns and partitions. Timings are tested by
-//! the unit tests and the simulation of `nacre-shards`.
+//! Tests that a live provider stays listed through redirects, shutdowns and partitions. Timings are
+//! covered by the unit tests and the simulation of `nacre-shards`.
 
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::testbed::network::Link;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 pub const ALL: [usize; 3] = [0, 1, 2];
 
-/// A grace period that no test outlasts.
+/// A redirect grace period that is longer than any test.
 const LONG_GRACE: &str = "nacre.naming.redirect-grace-ms=3600000";
 
 /// Longer than the interval of digest comparisons, which repair or remove stale copies.
@@ -115,7 +115,7 @@ fn restarted_node_gets_unreachable_members_instances_from_a_peer() {
     wait_listed(&bed, &[leader], "orders", 1);
     bed.network.set_links(&[restarted], &[unreachable], Link::CUT);
     bed[restarted].start();
-    // The node is not ready while its link is cut, and then lists instances only for operators.
+    // Use the admin API: while its link is cut, the node is not ready and rejects client queries.
     let path = "/nacos/v3/admin/ns/instance/list?serviceName=orders";
     let first = wait_for("the node to serve", || match bed[restarted].endpoint().get(path)? {
         (503, body) => Err(body),
@@ -137,7 +137,7 @@ fn node_restarted_in_a_partition_serves_no_incomplete_list() {
     bed.network.set_links(&[2], &[0, 1], Link::CUT);
     bed[2].start();
     let list = || bed[2].endpoint().instance_count("orders");
-    // Outlast the timeouts for Raft catch-up and for the initial instance sync.
+    // Keep checking for longer than the timeouts of Raft catch-up and the initial instance sync.
     assert_throughout(Duration::from_secs(25), || assert_ne!(list(), Ok(0)));
     bed.network.heal();
     assert_eq!(wait_for("node 2 to serve", list), 1);

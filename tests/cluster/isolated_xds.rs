@@ -1,4 +1,4 @@
-//! xDS clients of a node that is isolated from the quorum.
+//! Tests of xDS clients connected to a node that is isolated from the quorum.
 
 use super::availability::{ALL, connect, register_provider, wait_listed};
 use nacre_client::messages::GrpcStream;
@@ -36,7 +36,6 @@ fn subscribe(
     stream
 }
 
-/// The name and the number of endpoints of each cluster in a response.
 fn endpoint_counts(response: &DiscoveryResponse) -> Vec<(String, usize)> {
     let count = |resource: &nacre_proto::xds::Any| {
         let assignment = ClusterLoadAssignment::decode(&resource.value[..]).expect("endpoints");

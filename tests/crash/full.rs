@@ -10,10 +10,10 @@ use std::fs;
 const DISK_BYTES: u64 = 64 << 20;
 /// The free space that the ballast (filler) file leaves on the disk by default.
 const FREE_BYTES: u64 = 28 << 20;
-/// More publishes than fit into the free space.
+/// A number of publishes that is sure to fill the free disk space.
 const PUBLISHES_MAX: usize = 1_000;
 
-/// Mounts a disk that a ballast file fills except for `free_bytes`.
+/// Mounts a tmpfs and fills it with a ballast file until only `free_bytes` remain.
 fn mount_with_ballast(free_bytes: u64) -> Option<Mount> {
     let mount = Mount::tmpfs(DISK_BYTES)?;
     let ballast = vec![1; (DISK_BYTES - free_bytes) as usize];
@@ -30,8 +30,8 @@ fn start_with_reserve(mount: &Mount, reserve_bytes: u64) -> Server {
     Server::start_in(mount.home(), &["-D", &reserve], &[])
 }
 
-/// The store resumes writes once `resume_bytes` are free. The ballast file leaves less than that,
-/// so the space that a checkpoint frees cannot end the rejections early.
+/// Writes resume once `resume_bytes` are free. The ballast (filler) file leaves less than that, so
+/// that space freed by a checkpoint cannot end the rejections early.
 fn assert_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
     let Some(mount) = mount_with_ballast(resume_bytes - 1) else { return };
     let mut server = start_with_reserve(&mount, reserve_bytes);
@@ -81,7 +81,7 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
     assert_still_serves(&server, &published);
 }
 
-/// The failed append leaves a partial chunk, which would make later chunks unreadable.
+/// An append that fails on a full disk leaves a partial chunk, which must not hide later chunks.
 #[test]
 fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";

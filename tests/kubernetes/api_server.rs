@@ -23,7 +23,7 @@ pub struct ApiServer {
     binaries: PathBuf,
     directory: Directory,
     client: OnceLock<Client>,
-    /// Stops the servers when this process exits and its stdin closes.
+    /// A supervisor that stops the servers when its stdin closes, i.e. when this process exits.
     _supervisor: Child,
 }
 
@@ -182,7 +182,6 @@ impl ApiServer {
     }
 }
 
-/// Returns the directory of the binaries, or the reason why they cannot be installed.
 fn install_binaries() -> Result<PathBuf, String> {
     let output = Command::new(format!("{SCRIPTS}/prepare")).output().expect("run prepare");
     let stdout = String::from_utf8_lossy(&output.stdout);

@@ -1,4 +1,4 @@
-//! A bridge process, and a TCP proxy that provides a switchable address.
+//! Test helpers: a `nacre bridge` process, and a TCP proxy whose target can be switched.
 
 use crate::moving::support::{run_command, until};
 use nacre_testkit::server::{Server, binary};
@@ -31,7 +31,7 @@ impl Bridge {
         Self::start_with(old, new, &[])
     }
 
-    /// Starts the bridge and waits until every item that is equal on both servers has a baseline.
+    /// Starts the bridge and waits until it has recorded all items that match on both servers.
     pub fn start_with(old: &str, new: &Server, more: &[&str]) -> Self {
         let bridge = Self::spawn(old, new, more);
         bridge.wait_for_baseline();
@@ -63,7 +63,6 @@ impl Bridge {
         self.read_file("bridge.log")
     }
 
-    /// The state directory, as the bridge prints it.
     pub fn state_dir(&self) -> PathBuf {
         let log = self.log();
         log.lines().find_map(|line| line.strip_prefix("state directory: ")).expect("a line").into()
@@ -110,24 +109,23 @@ impl Drop for Bridge {
     }
 }
 
-/// A TCP proxy whose target server can be switched, like an address that is taken over.
+/// A TCP proxy with a switchable target, which simulates one server taking over an address.
 pub struct Proxy {
     port: u16,
     pub target_port: Arc<AtomicU16>,
     requests: Arc<ForwardRules>,
 }
 
-/// How the proxy delays and rewrites the traffic in one direction.
 #[derive(Default)]
 struct ForwardRules {
     hold: Mutex<Option<HoldRule>>,
     replacements: Mutex<Replacements>,
 }
 
-/// The start of the next request to hold, and where to send its release handle.
+/// The prefix of the next request to hold back, and a channel for the handle that releases it.
 type HoldRule = (&'static str, SyncSender<SyncSender<()>>);
 
-/// Same-length byte replacements.
+/// Pairs of (pattern, replacement) of equal length, applied to the forwarded bytes.
 type Replacements = &'static [(&'static [u8], &'static [u8])];
 
 impl Proxy {
@@ -135,8 +133,8 @@ impl Proxy {
         Self::replacing(server, &[])
     }
 
-    /// Makes a server look like Nacos 2.x: no 3.x paths, cluster ID or support for mirrors. The
-    /// server stores the mirror marker as `nacos.bridge`.
+    /// Makes a server look like Nacos 2.x: no 3.x paths, cluster ID or support for mirrored
+    /// instances. The mirror marker is stored on the server as `nacos.bridge`.
     pub fn as_2_x(server: &Server) -> Self {
         let proxy = Self::replacing(
             server,

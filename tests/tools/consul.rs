@@ -1,4 +1,4 @@
-//! Traefik and Prometheus discover ordinary instances through Consul's catalog (`consul.md`).
+//! Tests that Traefik and Prometheus discover instances through the Consul catalog (`consul.md`).
 
 use crate::tools::has_tool;
 use crate::tools::prometheus::Prometheus;

@@ -1,4 +1,4 @@
-//! The typed API, called by grpcurl with only reflection for the schema.
+//! Tests of the typed gRPC API, called by grpcurl, which learns the schema through reflection.
 
 use crate::tools::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::http::get_text;
@@ -13,7 +13,6 @@ const NAMING: &str = "nacre.naming.v1.NamingService";
 const CONFIG: &str = "nacre.config.v1.ConfigService";
 const EVENTS: &str = "nacre.events.v1.EventService";
 
-/// Calls a method with grpcurl. Returns the response, or grpcurl's error output.
 fn call(server: &Server, service: &str, method: &str, request: &Value) -> Result<Value, String> {
     call_with_args(server, (service, method), request, &[])
 }
@@ -197,7 +196,7 @@ fn node_example_survives_a_server_restart() {
     }
 }
 
-/// Runs an example that `prepare` has compiled.
+/// Checks restart recovery of the example client that the `prepare` script has compiled.
 fn check_compiled_example(tool: &str) {
     if has_tool(tool) {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));

@@ -13,7 +13,7 @@ use std::io::Write;
 /// One byte over the largest body limit of routes that carry no config content.
 const LARGE_BYTES: usize = 10 * 1024 * 1024 + 1;
 
-/// Valid parameters for every route: without the bad body the request would succeed.
+/// Parameters that are valid for every route, so that only the bad body can cause a failure.
 const VALID_PARAMS: &str = "serviceName=new&groupName=DEFAULT_GROUP&ip=192.0.2.9&port=9&weight=2\
                      &ephemeral=true&metadata=a%3Db&protectThreshold=0.5&clusterName=DEFAULT\
                      &healthy=true&checkPort=80&useInstancePort4Check=true\
@@ -26,7 +26,6 @@ const VALID_PARAMS: &str = "serviceName=new&groupName=DEFAULT_GROUP&ip=192.0.2.9
 pub struct RawRequest;
 
 impl RawRequest {
-    /// Sends the bytes on a new connection and shuts down the sending direction.
     fn connect_and_send(server: &Server, bytes: &[u8]) -> RawConnection {
         let mut http = RawConnection::connect(server);
         http.try_send(bytes);
@@ -66,7 +65,7 @@ fn malformed_bodies() -> Vec<(String, Vec<u8>)> {
     ]
 }
 
-/// Bodies with broken framing: header lines, and the bytes after the head.
+/// Request bodies with invalid framing, each as (header lines, bytes sent after the head).
 fn badly_framed_bodies() -> Vec<(&'static str, Vec<u8>)> {
     const CHUNKED: &str = "transfer-encoding: chunked\r\n";
     vec![
@@ -105,7 +104,7 @@ fn accepts_config_content(row: &Route, method: &str) -> bool {
     method == "POST" && is_config || method != "GET" && row.path.ends_with("/cs/change")
 }
 
-/// Sends each bad body, with a valid query, to each route. Returns the wrongly accepted requests.
+/// Sends each malformed body to each route with a valid query. Returns the accepted requests.
 pub fn send_bad_bodies(server: &Server) -> Vec<String> {
     let mut accepted = Vec::new();
     let mut http = RawConnection::connect(server);
@@ -150,7 +149,7 @@ pub fn send_bad_bodies(server: &Server) -> Vec<String> {
     accepted
 }
 
-/// Covers content over the config size limit, sent in full, and a chunked body that never ends.
+/// Covers a complete body that exceeds the config size limit, and an endless chunked body.
 #[test]
 fn oversized_and_endless_bodies_are_rejected() {
     let server = shared_server();
@@ -161,11 +160,11 @@ fn oversized_and_endless_bodies_are_rejected() {
     let mut content = b"content=".to_vec();
     content.resize(content.len() + LARGE_BYTES, b'x');
     for row in all_routes().iter().filter(|row| accepts_config_content(row, methods(row.verb)[0])) {
-        // These routes have no form field `content`.
+        // Skip the routes that have no `content` form field.
         if ["/import", "/batch", "/change"].iter().any(|end| row.path.ends_with(end)) {
             continue;
         }
-        // The review route diffs texts, so its size limit is lower.
+        // The review route computes a diff, so it has a lower body size limit than other routes.
         let limit = if row.path.ends_with("/review") { "is 1048576" } else { "10485760" };
         let mut http = RawConnection::connect(&server);
         let response = http.request_with("POST", &target(row.path), form, &content);
@@ -177,7 +176,7 @@ fn oversized_and_endless_bodies_are_rejected() {
     let mut http = RawConnection::connect(&server);
     http.send(endless.as_bytes());
     let chunk = [b"10000\r\n".as_slice(), &[b'x'; 0x1_0000], b"\r\n"].concat();
-    // The server may close the connection meanwhile, after it has sent its response.
+    // The server may respond and close the connection while these chunks are being sent.
     (0..64).for_each(|_| http.try_send(&chunk));
     assert!(http.response().is_none_or(|response| response.status == 413));
     let list =
@@ -185,7 +184,7 @@ fn oversized_and_endless_bodies_are_rejected() {
     assert_eq!(list.json()["hosts"], serde_json::json!([]), "nothing was registered");
 }
 
-/// Compressed bodies are not decompressed, as in Nacos: their parameters count as missing.
+/// As in Nacos, a compressed body is not decompressed, so its parameters count as missing.
 #[test]
 fn compressed_body_is_not_parsed_as_a_form() {
     let server = shared_server();
@@ -201,7 +200,7 @@ fn compressed_body_is_not_parsed_as_a_form() {
     }
 }
 
-/// A request with a malformed head gets 400, 414 or 431, is not executed, and is disconnected.
+/// A request with a malformed head is not executed: it gets 400, 414 or 431 and a disconnect.
 #[test]
 fn malformed_heads_are_rejected_with_the_reason() {
     let server = Server::start();

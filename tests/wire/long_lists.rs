@@ -1,4 +1,4 @@
-//! Lists that grow with the data: they are streamed or paged, and truncated only after filtering.
+//! Tests that long lists are streamed or paged, and are truncated only after filtering.
 
 use crate::wire::memory::{TWO_SHARDS, service_in};
 use crate::wire::support::*;

@@ -1,4 +1,4 @@
-//! The memory budget, under a limit that the kernel enforces.
+//! Tests of the memory budget, with the server under a kernel-enforced memory limit.
 
 use crate::wire::support::*;
 use crate::wire::tool::{data_dir, run_tool};
@@ -73,7 +73,7 @@ fn query_body(service: &ServiceName) -> Vec<u8> {
     json!({"namespace": service.namespace, "serviceName": service.name}).to_string().into()
 }
 
-/// Set `NACRE_FLOOD_SECONDS` to flood for longer than the default 2 s.
+/// The flood of requests lasts 2 s; set `NACRE_FLOOD_SECONDS` to make it longer.
 #[test]
 fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
     let seconds = std::env::var("NACRE_FLOOD_SECONDS").map_or(2, |text| text.parse().unwrap());
@@ -180,7 +180,7 @@ fn cloning_many_large_configs_stays_within_the_memory_limit() {
 #[test]
 fn unread_responses_and_partial_uploads_stay_within_the_memory_limit() {
     let server = memory_limited_server();
-    // An encrypted config is decrypted for each response. Other configs are shared.
+    // Each response decrypts its own copy of an encrypted config; plain configs are not copied.
     let path = "/nacos/v2/cs/config?namespaceId=public&group=g&dataId=cipher-aes-d";
     assert_eq!(publish(&server, "public", "cipher-aes-d", &"x".repeat(5 * MB)).status, 200);
     let unread: Vec<_> = (0..60)

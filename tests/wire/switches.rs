@@ -1,4 +1,4 @@
-//! Switches over HTTP: reading, setting, persistence and effects (`ops.md` 8, `naming.md` 13).
+//! Tests of operator switches over HTTP, including persistence (`ops.md` 8, `naming.md` 13).
 
 use crate::wire::support::*;
 use nacre_client::instance;

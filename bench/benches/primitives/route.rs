@@ -4,7 +4,7 @@ use nacre_bench::gauge::BenchRunner;
 use nacre_shards::key::{CoreMap, ServiceKey};
 use std::hint::black_box;
 
-/// Budget for concatenating the key (two allocations) and hashing it byte by byte.
+/// Time budget for routing: building the key (two allocations) and hashing it byte by byte.
 const ROUTE_NS: u64 = 200;
 
 pub fn run_benchmarks(gauge: &mut BenchRunner) {

@@ -29,7 +29,6 @@ struct EchoConfig {
     response: Arc<[u8]>,
 }
 
-/// Connection handler that sends the responses and counts each slot's partial request bytes.
 struct EchoHandler {
     config: EchoConfig,
     partial: Vec<usize>,

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MergeRule {
-    /// For counts and rates, which add up across threads.
+    /// Adds the values; for counts and rates.
     Sum,
-    /// For a process-wide cost that each thread divided by only its own event count. The merged
-    /// value is the cost divided by the total count.
+    /// For a process-wide cost that each thread has divided by its own event count. Merging
+    /// recomputes it as the cost divided by the event count of all threads.
     SharedCost,
-    /// For a cost per event that each thread measures for itself.
+    /// Averages the values; for a per-event cost that each thread measures for itself.
     Mean,
-    /// For durations, the busiest thread's load, and process-wide values.
+    /// Takes the maximum; for durations, the busiest thread's load, and process-wide values.
     Max,
 }
 
@@ -86,7 +86,7 @@ fn merge_rule(parts: &[Report], name: &str) -> MergeRule {
     )
 }
 
-/// Formats a merged figure, reusing the text of a thread that has the same value.
+/// Formats a merged figure. If a thread's report has the same value, reuses that report's text.
 fn format_figure(parts: &[Report], line: &TableRow, name: &str, value: f64) -> String {
     let same = parts.iter().filter(|part| part.get(name) == Some(value));
     match same.flat_map(|part| &part.lines).find(|other| other.source == line.source) {
@@ -97,7 +97,6 @@ fn format_figure(parts: &[Report], line: &TableRow, name: &str, value: f64) -> S
     }
 }
 
-/// Merges the intervals of a series across threads, by start time.
 fn merge_slices(parts: &[Report], name: &str) -> Vec<TimeSlice> {
     let mut by_start = BTreeMap::<_, Vec<TimeSlice>>::new();
     let series = parts.iter().flat_map(|part| &part.histograms).filter(|(it, _)| *it == name);

@@ -1,4 +1,4 @@
-//! CPU time and memory of server and generator, and whether the generator was the bottleneck.
+//! CPU and memory use of server and load generator, and whether the generator was the bottleneck.
 
 use crate::drive::EventLoop;
 use crate::probe::ProcessProbe;
@@ -9,7 +9,7 @@ use std::io;
 /// Above this CPU utilization, including run-queue wait, the generator is the bottleneck.
 const GENERATOR_CPU_MAX: f64 = 0.9;
 
-/// Run-queue wait above this fraction of the time is reported, as a sign of CPU contention.
+/// A run-queue wait above this fraction of elapsed time is reported as CPU contention.
 const RUN_QUEUE_SHARE_MAX: f64 = 0.05;
 
 /// CPU time and memory that the server and one of the generator's threads have used so far.
@@ -31,8 +31,8 @@ impl CostSnapshot {
         Self::take(server, drive.now_ns())
     }
 
-    /// Takes a snapshot with the timestamp `at_ns`. A server that has exited counts as zero usage;
-    /// the run fails through its lost connections instead.
+    /// Takes a snapshot at `at_ns`. A server that has exited counts as zero usage; the run then
+    /// fails because of its lost connections, not here.
     pub(super) fn take(server: Option<&ProcessProbe>, at_ns: u64) -> io::Result<Self> {
         let all = |probe: &ProcessProbe| {
             Ok::<_, io::Error>((
@@ -56,13 +56,12 @@ impl CostSnapshot {
         })
     }
 
-    /// The growth of `metric_ns` as a share of the time since `before`.
+    /// The increase of `metric_ns` since `before`, as a fraction of the elapsed time.
     fn time_share(&self, before: &Self, metric_ns: fn(&Self) -> u64) -> f64 {
         let ns = metric_ns(self).saturating_sub(metric_ns(before)) as f64;
         ns / (self.at_ns - before.at_ns).max(1) as f64
     }
 
-    /// Reports throughput, latency and both sides' CPU time for `done` requests since `before`.
     pub(super) fn report_requests(
         &self,
         before: &Self,
@@ -78,8 +77,8 @@ impl CostSnapshot {
         report.series("latency", "latency", latency);
     }
 
-    /// Reports the server's CPU time since `before`, in total and per event if events are counted.
-    /// Does nothing when it is not measured.
+    /// Reports the server's CPU time since `before`, in total and, if events are counted, per
+    /// event. Does nothing if the server's process is not measured.
     pub(super) fn report_server_usage(
         &self,
         before: &Self,
@@ -114,7 +113,6 @@ impl CostSnapshot {
         report.add_figure("server_resident_bytes", resident, "server resident", text);
     }
 
-    /// Reports the server's resident memory after the clients have closed.
     pub(super) fn report_after_close(&self, report: &mut Report) {
         if self.has_server {
             let resident = self.server_resident as f64;
@@ -127,7 +125,6 @@ impl CostSnapshot {
         }
     }
 
-    /// Reports the memory growth per client of both sides since `before`.
     pub(super) fn report_memory(&self, before: &Self, clients: usize, report: &mut Report) {
         if clients == 0 {
             return;
@@ -147,7 +144,6 @@ impl CostSnapshot {
         );
     }
 
-    /// Reports the CPU time of both sides since `before` per item.
     pub(super) fn report_cpu_per_item(
         &self,
         before: &Self,
@@ -169,7 +165,6 @@ impl CostSnapshot {
         report.add_text_row(&format!("CPU/{item}"), text);
     }
 
-    /// Adds a note if the generator, not the server, limited the rate since `before`.
     pub(super) fn note_bottleneck(&self, before: &Self, what: &str, report: &mut Report) {
         let own = self.time_share(before, |costs| costs.own_cpu_ns);
         let starved = self.time_share(before, |costs| costs.own_starved_ns);
@@ -182,7 +177,6 @@ impl CostSnapshot {
         }
     }
 
-    /// Reports the generator's CPU time since `before`, and warns if it was the bottleneck.
     pub(super) fn report_generator_cpu(&self, before: &Self, report: &mut Report) {
         let own = self.time_share(before, |costs| costs.own_cpu_ns);
         let starved = self.time_share(before, |costs| costs.own_starved_ns);

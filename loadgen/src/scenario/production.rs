@@ -15,7 +15,7 @@ const REGISTRATIONS: usize = 5;
 const SUBSCRIPTIONS: usize = 20;
 const LISTENERS: usize = 10;
 
-/// Number of applications that provide the same services and listen to the same configs.
+/// The replica count: this many applications provide the same services and use the same configs.
 const REPLICAS: usize = 10;
 
 const METADATA_BYTES: usize = 128;
@@ -27,12 +27,10 @@ const APPLICATIONS_PER_THREAD_MIN: usize = REPLICAS * SUBSCRIPTIONS / REGISTRATI
 #[derive(Debug, Clone)]
 pub struct Plan {
     pub applications: usize,
-    /// Applications that restart per second.
+    /// The number of application restarts per second.
     pub deploy_rate: usize,
-    /// Config changes per second.
     pub publish_rate: usize,
     pub keepalive: Duration,
-    /// Time under the full load before the measurement.
     pub warmup: Duration,
     pub hold: Duration,
     /// Maximum time without progress while waiting for clients to complete setup or converge.

@@ -9,14 +9,13 @@ use nacre_proto::client::request::{
 };
 use nacre_proto::client::response::Response;
 
-/// Maximum number of pooled buffers (16 MiB in total). Each event-loop iteration needs one per
-/// connection with output.
+/// Maximum number of pooled buffers (16 MiB in total). In each event-loop iteration, every
+/// connection that has output needs one buffer.
 const POOLED_BUFFERS_MAX: usize = 1_024;
 
 /// Larger buffers are freed instead of pooled.
 const POOLED_BYTES_MAX: usize = 16 << 10;
 
-/// `Metadata.clientIp` of all messages.
 const CLIENT_IP: &str = "127.0.0.1";
 
 const UNARY_PATH: &str = "/Request/request";
@@ -32,13 +31,13 @@ const FIELDS: [(&str, &str); 4] = [
 
 #[derive(Debug)]
 pub struct Shared {
-    /// Header block of the first unary call: literals that enter the dynamic table.
+    /// Header block of the first unary call. Its literal fields fill the HPACK dynamic table.
     first: Vec<u8>,
-    /// Header block of the bidirectional stream, which adds one more literal: its path.
+    /// Header block of the bidirectional stream. It adds the stream's path to the dynamic table.
     stream: Vec<u8>,
     /// Header block of every later call: one byte per field.
     repeated: Vec<u8>,
-    /// The header blocks of unary calls and of the stream when the peer has no dynamic table.
+    /// The header blocks for unary calls and the push stream, for servers without a dynamic table.
     plain_unary: Vec<u8>,
     plain_stream: Vec<u8>,
     table_bytes: usize,
@@ -74,12 +73,11 @@ impl Shared {
         Self { token, ..self }
     }
 
-    /// Builds the ConnectionSetup message that a client with the label `module` sends first.
     pub fn setup_message(module: &str) -> Vec<u8> {
         let labels = [("source", "sdk"), ("module", module), ("AppName", "nacre-loadgen")];
         Self::encode(&ConnectionSetupRequest {
-            // Identify as the Go SDK. For Java clients the server repeats the first push as a
-            // workaround (`docs/clients.md`), which the scenarios would report as a failure.
+            // Identify as the Go SDK: the server repeats the first push for Java clients
+            // (`docs/clients.md`), which the scenarios would report as a failure.
             client_version: "Nacos-Go-Client:v2.2.7".into(),
             labels: labels.into_iter().map(|(k, v)| (k.into(), v.into())).collect(),
             ability_table: Some([("fuzzyWatch".into(), true)].into()),
@@ -107,7 +105,7 @@ impl Shared {
         if plain { &self.plain_stream } else { &self.stream }
     }
 
-    /// The size of our entries in the peer's dynamic table.
+    /// The size of this client's entries in the server's HPACK dynamic table.
     pub(super) fn table_bytes(&self) -> usize {
         self.table_bytes
     }
@@ -162,8 +160,8 @@ fn stream_block() -> Vec<u8> {
     block
 }
 
-/// Builds the header block of later calls. It refers to the HPACK entries of
-/// [`first_header_block`], shifted by the one that [`stream_block`] added.
+/// Builds the header block for every call after the first. It refers to the HPACK entries added by
+/// [`first_header_block`], whose indexes have grown by one because [`stream_block`] added an entry.
 fn repeated_header_block() -> Vec<u8> {
     let mut block = Vec::new();
     hpack::put_dynamic_index(FIELDS.len() + 2, &mut block);

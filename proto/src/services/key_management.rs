@@ -3,7 +3,6 @@
 
 pub use crate::generated::external::key_management::*;
 
-/// The gRPC paths of the service's methods.
 pub const STATUS: &str = "/v2.KeyManagementService/Status";
 pub const ENCRYPT: &str = "/v2.KeyManagementService/Encrypt";
 pub const DECRYPT: &str = "/v2.KeyManagementService/Decrypt";

@@ -1,12 +1,9 @@
 //! A sorted list of strings with prefix compression: each entry stores the length of the prefix it
-//! shares with the previous entry, and the rest of its bytes.
-//!
-//! The list takes a fraction of the size of its strings. Lookups scan it sequentially, at a few
-//! nanoseconds per preceding string.
+//! shares with the previous entry, and the rest of its bytes. The list takes a fraction of the size
+//! of its strings. Lookups scan it sequentially, at a few nanoseconds per preceding string.
 
 use std::sync::Arc;
 
-/// Builds a [`PackedList`]. Strings must be added in sorted order.
 #[derive(Debug, Default)]
 pub struct PackedListBuilder {
     packed: Vec<u8>,
@@ -15,7 +12,6 @@ pub struct PackedListBuilder {
 }
 
 impl PackedListBuilder {
-    /// Number of strings added since the last [`PackedListBuilder::build`].
     pub fn items(&self) -> usize {
         self.items
     }
@@ -53,13 +49,12 @@ impl PackedList {
         &rest[..len]
     }
 
-    /// Returns a cursor that is positioned before the first string.
     pub fn cursor(&self) -> Cursor<'_> {
         Cursor { rest: &self.0, text: Vec::new(), shared: 0 }
     }
 
-    /// The number of strings that sort before `text`. Nothing is decompressed: the length of the
-    /// common prefix with the previous entry is enough to compare.
+    /// Returns the number of strings that sort before `text`. It compares common prefix lengths, so
+    /// no entry has to be decompressed.
     pub fn rank(&self, text: &[u8]) -> usize {
         let (mut rest, mut count, mut matched) = (&self.0[..], 0, 0);
         while !rest.is_empty() {
@@ -68,8 +63,8 @@ impl PackedList {
             let (suffix, after) = rest.split_at(len);
             rest = after;
             if shared < matched {
-                // The previous entry sorts before `text` and shares a longer prefix with it than
-                // with this entry, so this entry sorts after `text`.
+                // `text` shares a longer prefix with the previous (smaller) entry than this entry
+                // does, so this entry sorts after `text`.
                 return count;
             }
             if shared == matched {

@@ -15,13 +15,13 @@ const SHUTDOWN: u8 = 12;
 const CORE_LINKS: u8 = 14;
 const POLL: u8 = 15;
 
-/// The subset of a departed node's publications that is still listed.
+/// Which of a departed node's publications are still listed; the set shrinks with each stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RetentionStage {
     All,
-    /// Publications of services over the sudden-loss limit, and those of [`Self::SlowRedo`].
+    /// Keeps publications of services over the sudden-loss limit, plus those of [`Self::SlowRedo`].
     LossGuarded,
-    /// Publications of clients that are slow to re-register.
+    /// Keeps only the publications of clients that are slow to re-register.
     SlowRedo,
 }
 
@@ -32,14 +32,14 @@ pub struct ExpirySchedule {
     pub left_ms: u32,
     /// Time until [`RetentionStage::SlowRedo`] ends.
     pub slow_left_ms: u32,
-    /// Time since the node's last message.
+    /// Time since the departed node's last message.
     pub elapsed_ms: u32,
 }
 
-/// Marks the end of a transfer of retained items to a starting node.
+/// Marks the end of the transfer of departed nodes' items to a starting node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RetainedEnd {
-    /// The sender received every instance from its peers when it started.
+    /// True if the sender had received all instances from its peers when it started.
     pub is_complete: bool,
     /// The items were the response to a [`Control::RelayRequest`].
     pub is_relay: bool,
@@ -47,24 +47,24 @@ pub struct RetainedEnd {
 
 #[derive(Debug, PartialEq)]
 pub enum Control {
-    /// Tells a starting node when the following items of a departed node expire.
+    /// Tells a starting node when the departed node's items that follow this message expire.
     RetainedExpiry { run: RunId, expiry: ExpirySchedule },
-    /// Gives a starting node one item of a departed node, to be listed for `left_ms`.
+    /// Sends a starting node one item of a departed node. The item stays listed for `left_ms`.
     Retained { run: RunId, left_ms: u32, item: Bytes },
-    /// All retained items were sent. `None` if the sender is an older node, which cannot relay.
+    /// Ends the transfer of a departed node's items. `None` from older nodes, which cannot relay.
     RetainedEnd(Option<RetainedEnd>),
     /// A starting node requests the publications of all nodes except the `synced` ones.
     RelayRequest { synced: Vec<u64> },
     /// The sender is shutting down and redirects its clients.
     Shutdown,
-    /// From now on the sender's changes arrive on core links. Also repeated as its heartbeat.
+    /// Announces that the sender's changes now use core links. It is repeated as a heartbeat.
     CoreLinks,
-    /// Requests the receiver's publications from slot `first` on, as its changes do not arrive.
+    /// Polls the receiver's publications from slot `first` on, because its pushes do not arrive.
     Poll { first: u16 },
 }
 
 impl Control {
-    /// Encodes the message as an item. Only [`Control::Retained`] has a meaningful slot.
+    /// Encodes the message as a replication item. `slot` matters only for [`Control::Retained`].
     pub fn to_item(&self, slot: u16) -> Item {
         let mut bytes = Vec::new();
         match self {
@@ -97,7 +97,6 @@ impl Control {
         (slot, bytes.into())
     }
 
-    /// Decodes a control item; `None` for other or truncated items.
     pub fn decode(item: &Bytes) -> Option<Self> {
         let mut item = item.clone();
         match item.try_get_u8().ok()? {

@@ -9,7 +9,7 @@ use crate::durable::{Record, Table};
 use nacre_proto::code::Code;
 use std::sync::Arc;
 
-/// A kind of replicated resource. The implementing type is its working copy on the Raft core.
+/// A kind of replicated resource. The implementing type holds its mutable state on the Raft core.
 pub(super) trait ResourceKind: Default {
     /// The tables of this kind's records. Each table belongs to one kind.
     const TABLES: &[Table];
@@ -20,19 +20,18 @@ pub(super) trait ResourceKind: Default {
     /// True if an external database, when configured, stores this kind instead of the Raft log.
     const IN_DATABASE: bool;
 
-    /// The cluster version that a command requires. Override for commands newer than the kind.
+    /// The cluster version that a command requires. Override it for commands added later.
     fn required_version(_: &Command<'_>) -> u16 {
         Self::MIN_VERSION
     }
 
-    /// Returns true if the external database stores this command. Override for commands that go to
-    /// the Raft log although the kind is in the database.
+    /// Returns true if this command is stored in the external database. Override it if some
+    /// commands of a database-backed resource kind go to the Raft log instead.
     fn is_in_database(_: &Command<'_>) -> bool {
         Self::IN_DATABASE
     }
 
-    /// Applies a command with one of [`Self::OPCODES`]. Must be deterministic, and must not change
-    /// what readers see.
+    /// Applies a command (see [`Self::OPCODES`]) deterministically, without making it visible yet.
     fn apply(&mut self, command: &Command<'_>, cx: &mut ApplyContext) -> CommandReply;
 
     /// Loads a record of one of [`Self::TABLES`]. Records arrive in any order.
@@ -103,7 +102,7 @@ impl ApplyContext {
     }
 }
 
-/// The reply to a command that its kind does not handle, which is a bug.
+/// The reply to a command that its resource kind does not handle; reaching this is a bug.
 pub(super) fn unhandled_reply() -> CommandReply {
     CommandReply::rejected(Code::ServerError, "no resource kind handles this command")
 }

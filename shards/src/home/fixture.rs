@@ -28,7 +28,6 @@ pub struct Fixture {
 }
 
 impl Fixture {
-    /// Creates a core that has finished starting.
     pub fn new(settings: Settings) -> Self {
         let mut core = Self::starting(settings);
         assert_eq!(core.handle(Message::Started), []);
@@ -62,7 +61,7 @@ impl Fixture {
         self.turn(|home, turn| home.drain(usize::MAX, turn))
     }
 
-    /// Advances the time in steps of one timer wheel bucket, with a tick and a drain each.
+    /// Advances the clock in 16 ms steps; each step runs the timers and sends queued messages.
     pub fn advance(&mut self, ms: u64) -> Vec<Effect> {
         let mut all = Vec::new();
         let end = self.now_ms + ms;

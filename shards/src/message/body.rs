@@ -1,4 +1,4 @@
-//! Messages for clients: a type name and JSON.
+//! Messages for clients, each consisting of a type name and a JSON body.
 
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -21,11 +21,9 @@ impl Body {
 /// JSON in at most three chunks, so that text shared by many clients is not copied per message.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Json {
-    /// Constant JSON, identical for every client.
     Static(&'static str),
-    /// JSON built for a single client.
     Owned(Vec<u8>),
-    /// A shared part (a `ServiceInfo`, a config's content) with a per-message prefix and suffix.
+    /// Shared JSON (a `ServiceInfo` or a config's content) with a per-message prefix and suffix.
     Shared { before: InlineBytes, shared: Bytes, after: Cow<'static, [u8]> },
 }
 
@@ -37,10 +35,10 @@ pub struct InlineBytes {
 }
 
 impl InlineBytes {
-    /// Holds `{"headers":{},"requestId":"<20 digits>","serviceInfo":`, 57 bytes.
+    /// Large enough for the 57 bytes of `{"headers":{},"requestId":"<20 digits>","serviceInfo":`.
     pub const BYTES_MAX: usize = 62;
 
-    /// Joins the parts, [`InlineBytes::BYTES_MAX`] bytes at most.
+    /// Concatenates the parts, which must total at most [`InlineBytes::BYTES_MAX`] bytes.
     pub fn concat(parts: &[&str]) -> Self {
         let mut inline = Self { len: 0, bytes: [0; Self::BYTES_MAX] };
         for part in parts {

@@ -1,9 +1,8 @@
 //! An index of services by their DNS labels.
 //!
-//! DNS is case-insensitive, and host names have letters, digits and hyphens only. So the label of a
-//! name is the name in lower case, with a hyphen for each other byte, truncated to
-//! [`LABEL_BYTES_MAX`]. Several names may have the same label: a lookup returns all of them, up to
-//! [`MATCHES_MAX`].
+//! Host names are case-insensitive and have only letters, digits and hyphens. So a name's label is
+//! the name in lower case, with other bytes replaced by hyphens, truncated to [`LABEL_BYTES_MAX`].
+//! Several names may share a label; a lookup returns up to [`MATCHES_MAX`] of them.
 
 use crate::containers::index::RecordIndex;
 use crate::containers::slab::Slab;
@@ -14,7 +13,7 @@ use std::hash::{Hash, Hasher};
 
 pub const LABEL_BYTES_MAX: usize = 63;
 
-/// Names returned for one label: two are enough to detect that it is ambiguous.
+/// Maximum names returned for one label; two suffice to detect that the label is ambiguous.
 pub const MATCHES_MAX: usize = 2;
 
 pub const fn label_byte(byte: u8) -> u8 {
@@ -51,8 +50,8 @@ fn label_key(key: &ServiceKey) -> LabelKey<'_> {
     LabelKey([key.namespace(), key.group(), key.service()])
 }
 
-/// All names of a directory core, indexed by their labels. A group is stored as a service without a
-/// name, a namespace as a group without one.
+/// All service names on a directory core, indexed by DNS label. A group is stored as a key with an
+/// empty service name; a namespace as a key whose group is empty too.
 #[derive(Debug)]
 pub struct LabelIndex {
     keys: Slab<ServiceKey>,
@@ -64,7 +63,7 @@ impl LabelIndex {
         Self { keys: Slab::default(), by_label: RecordIndex::new(hasher) }
     }
 
-    /// Adds a name, which must be new.
+    /// Adds a service, which must not be in the index yet.
     pub fn insert(&mut self, key: ServiceKey) {
         let at = self.keys.insert(key);
         self.by_label.insert(&label_key(&self.keys[at]), at);
@@ -78,7 +77,7 @@ impl LabelIndex {
         }
     }
 
-    /// The names in this namespace that have these labels; at most [`MATCHES_MAX`].
+    /// Returns up to [`MATCHES_MAX`] services in `namespace` that have these DNS labels.
     pub fn lookup(&self, namespace: &str, group: &str, service: &str) -> Vec<ServiceKey> {
         let found = RefCell::new(Vec::new());
         let visit = |at| {

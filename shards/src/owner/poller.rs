@@ -21,16 +21,15 @@ use ahash::RandomState;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-/// Maximum time that a newer state waits for an acknowledgement; the same as over gRPC.
+/// Maximum time that a push waits for the ack of the previous push; the same as over gRPC.
 const COALESCE_MS: u64 = 500;
 
 /// Delay before an unacknowledged datagram is resent, as in Nacos.
 const RETRANSMIT_MS: u64 = 10_000;
 
-/// A subscription ends this long after its last poll: three missed polls.
+/// A subscription expires this long after its last poll, which equals three missed polls.
 const IDLE_TIMEOUT_MS: u64 = 30_000;
 
-/// One client's subscription to one service.
 #[derive(Debug)]
 struct Subscription {
     service: ServiceId,
@@ -51,7 +50,7 @@ struct Subscription {
     number: u64,
     tick: Tick,
     unacknowledged: u8,
-    /// True if a newer state is deferred until the acknowledgement arrives.
+    /// True if a newer push is waiting for the acknowledgement of the previous one.
     is_deferred: bool,
     /// True while the subscription is queued in [`Pollers::ready`].
     ready: bool,
@@ -60,7 +59,7 @@ struct Subscription {
 #[derive(Debug)]
 struct ClientAddress {
     to: SocketAddr,
-    /// Indexes of this address's subscriptions; never empty.
+    /// Indexes of the subscriptions made from this client address; never empty.
     pollers: Vec<u32>,
 }
 
@@ -70,7 +69,7 @@ pub struct Pollers {
     records: Slab<Subscription>,
     addresses: Slab<ClientAddress>,
     by_address: RecordIndex,
-    /// Subscriptions to notify now. Removed ones are skipped.
+    /// Indexes of the subscriptions to notify now. Indexes of removed subscriptions are skipped.
     ready: VecDeque<u32>,
     last_number: u64,
     pub sent: u64,
@@ -147,8 +146,7 @@ impl Pollers {
     }
 
     /// Adds or refreshes the subscription of a client that polled with a UDP port. As in Nacos, a
-    /// new subscription or a changed filter gets a datagram, which is delayed because it repeats
-    /// the poll's response.
+    /// new subscription or filter triggers a push, delayed because it repeats the poll's response.
     pub fn add(
         &mut self,
         service: ServiceId,
@@ -215,7 +213,7 @@ impl Pollers {
         }
     }
 
-    /// Dequeues the next subscription that is due a datagram.
+    /// Dequeues the next subscription to which a datagram must be sent.
     pub fn next_ready(&mut self) -> Option<ReadyPoller<'_>> {
         loop {
             let at = self.ready.pop_front()?;
@@ -229,7 +227,7 @@ impl Pollers {
         }
     }
 
-    /// Returns the subscription from [`Pollers::next_ready`] to the head of the queue.
+    /// Puts a subscription taken by [`Pollers::next_ready`] back at the front of the queue.
     pub fn requeue_front(&mut self, at: u32) {
         self.records[at].ready = true;
         self.ready.push_front(at);
@@ -267,8 +265,8 @@ impl Pollers {
         }
     }
 
-    /// Handles a subscription's timer. Returns its service if the subscription has ended; the
-    /// caller must then remove it from the service.
+    /// Handles a subscription's timer. If the subscription has expired, returns its service, from
+    /// which the caller must remove it.
     pub fn on_timer(
         &mut self,
         at: u32,

@@ -4,13 +4,13 @@ use crate::env_number;
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::cluster::{Summary, run};
 
-/// Seeds of one test run; `NACRE_CLUSTER_SEEDS` overrides the number.
+/// The number of seeds per test run, unless `NACRE_CLUSTER_SEEDS` overrides it.
 const SEEDS: u64 = 300;
 
 /// An injected bug must be detected within this many seeds.
 const BUG_SEEDS: u64 = 300;
 
-/// Runs every second seed, so that two tests can share the work in parallel.
+/// Runs the even or the odd seeds, so that two tests can share the work in parallel.
 fn run_half_of_seeds(offset: u64) {
     let seeds = env_number("NACRE_CLUSTER_SEEDS").unwrap_or(SEEDS);
     let mut total = Summary::default();
@@ -37,7 +37,7 @@ fn run_half_of_seeds(offset: u64) {
             total.lists < 1_000,
             total.registrations < 500,
             total.heartbeats < 500,
-            // Only about one seed in a hundred reaches this case.
+            // Only about one seed in a hundred defers a service, so short runs are exempt.
             seeds >= 1_000 && total.deferred_services == 0,
         ];
         assert!(!uncovered.contains(&true), "too little coverage: {total:?}");

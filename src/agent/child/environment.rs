@@ -33,7 +33,7 @@ pub enum EnvironmentError {
     Conflict(String),
 }
 
-/// Converts a config to variables. `prefix` keeps its authors from setting `PATH` or `LD_PRELOAD`.
+/// Converts a config to variables. `prefix` stops config authors from setting, say, `LD_PRELOAD`.
 pub fn variables(
     data_id: &str,
     config: &Config,
@@ -99,10 +99,10 @@ impl Builder<'_> {
     fn add_variable(&mut self, key: &str, value: &str) -> Result<(), EnvironmentError> {
         let upper =
             |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_uppercase() } else { '_' };
-        // Spring's `hosts[0]` gets the same name as the first item of a YAML list.
+        // Drop `]`, so that Spring's `hosts[0]` gets the same name as a YAML list's first item.
         let key = key.chars().filter(|it| *it != ']').map(upper);
         let name: String = self.prefix.chars().chain(key).collect();
-        // Check the size now: otherwise a restart would stop the old child and then fail to spawn.
+        // Check the size now, or a restart would stop the old child and fail to spawn a new one.
         self.bytes += name.len() + value.len() + 2;
         if self.bytes > ENVIRONMENT_BYTES_MAX {
             return Err(EnvironmentError::TooLarge);

@@ -1,9 +1,8 @@
 //! Stages a file's new content (the candidate) for its validation command. All functions block.
 //!
-//! The candidate is kept out of the target's directory, because programs such as Traefik load all
-//! files there, including hidden ones and those in subdirectories. It has the target's name and
-//! sits beside symlinks to the target's siblings, so that a validator recognizes its format and
-//! resolves relative includes.
+//! The candidate is kept out of the target's directory, where programs such as Traefik load every
+//! file, even hidden or nested ones. It has the target's name and sits next to symlinks to the
+//! target's siblings, so that a validator recognizes its format and resolves relative includes.
 
 use crate::atomic::{self, FileReplacement};
 use std::fs::{self, DirBuilder, File};
@@ -52,7 +51,7 @@ impl StagingDir {
 
 impl Drop for StagingDir {
     fn drop(&mut self) {
-        // `remove_dir_all` does not follow symlinks, so the target's siblings are safe.
+        // `remove_dir_all` does not follow symlinks, so it cannot delete files outside staging.
         let _ = fs::remove_dir_all(&self.directory);
     }
 }

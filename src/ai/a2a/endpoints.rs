@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 const BATCH_MAX: usize = 1000;
 
-/// Memory reserved for the interfaces of one instance.
+/// Memory reserved per instance for converting it to an agent card's interface.
 const INSTANCE_BYTES: usize = 4_096;
 
 pub const ADDRESS_FIELDS: [&str; 5] =
@@ -36,7 +36,7 @@ fn version_service(cx: &Context, name: &str, version: &str) -> Service {
     Service::new(cx.namespace(), "agent-endpoints", name)
 }
 
-/// The service in which an endpoint is registered. As in Nacos, the card need not exist yet.
+/// Returns the service for registering an agent endpoint. As in Nacos, no agent card is required.
 fn endpoint_service(cx: &Context, endpoint: &Value) -> Result<Service> {
     let name = cx.required("agentName")?;
     let version = text(&endpoint["version"]).ok_or_else(|| Error::missing("endpoint.version"))?;
@@ -58,7 +58,7 @@ fn parse_instance(endpoint: &Value) -> Result<Instance> {
     Ok(instance)
 }
 
-/// Replaces or removes this connection's endpoints of one version.
+/// Replaces or removes the endpoints that this connection has for one version of an agent.
 pub async fn handle_endpoint_request(cx: &Context) -> Result<Value> {
     let endpoint =
         ENDPOINT.parse_param(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
@@ -77,7 +77,7 @@ pub async fn handle_endpoint_request(cx: &Context) -> Result<Value> {
     Ok(json!({"type": kind}))
 }
 
-/// Replaces this connection's endpoints of one version.
+/// Replaces the endpoints that this connection has registered for one version of an agent.
 pub async fn handle_batch(cx: &Context) -> Result<Value> {
     let endpoints = List(&ENDPOINT).parse_param(cx, "endpoints").await?.unwrap_or_default();
     let endpoints = items(&endpoints);
@@ -119,7 +119,7 @@ fn to_interface(instance: &Instance, card: &Value) -> Value {
     }))
 }
 
-/// Replaces the addresses of a card with its live endpoints, if there are any.
+/// Replaces the addresses in an agent card with the agent's live endpoints, if it has any.
 pub async fn inject_endpoints(
     cx: &Context,
     name: &str,
@@ -139,10 +139,10 @@ pub async fn inject_endpoints(
             .as_str()
             .is_some_and(|transport| transport.eq_ignore_ascii_case(preferred))
     };
-    // A2A 1.0 clients use the first interface that they support.
+    // A2A 1.0 clients use the first interface they support, so sort the preferred transport first.
     interfaces.sort_by_cached_key(|interface| (is_other(interface), interface.to_string()));
     interfaces.dedup();
-    // A2A 0.x clients call `url`, so a random choice spreads them over the endpoints.
+    // A2A 0.x clients use only the card's `url`, so pick it at random to spread the load.
     let candidates = interfaces.partition_point(|it| is_other(it) == is_other(&interfaces[0]));
     let chosen = &interfaces[rand::random_range(0..candidates)];
     let members = json!({

@@ -48,7 +48,7 @@ pub async fn search(cx: &Context) -> Result<Response> {
     let entries = items(&page["servers"]);
     let available = entries.iter().filter(|entry| source::entry_status(entry) != DELETED);
     let servers: Vec<_> = available.filter_map(describe).collect();
-    // Nacos' registry also sends a cursor with its last page.
+    // Nacos' registry sends a cursor even with its last page, so treat an empty page as the end.
     let cursor = text(&page["metadata"]["nextCursor"]).filter(|_| !entries.is_empty());
     let data = json!({"items": servers, "nextCursor": cursor, "hasMore": cursor.is_some()});
     Ok(Response::data(without_nulls(data)))

@@ -7,7 +7,7 @@ use nacre_transport::outbound::Endpoint;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
-/// The IDs and display names of the sources. Both speak the community's registry API.
+/// The (ID, display name) of each import source. Both use the MCP community registry API.
 pub const SOURCES: [(&str, &str); 2] =
     [("mcp-official", "Official MCP registry"), ("mcp-registry-protocol", "MCP registry")];
 
@@ -63,12 +63,12 @@ impl ImportSource {
     }
 }
 
-/// The `server.json` of an entry. Early registries do not wrap it.
+/// Returns a registry entry's `server.json`. In early registries, that is the entry itself.
 pub fn entry_server_json(entry: &Value) -> &Value {
     entry.get("server").unwrap_or(entry)
 }
 
-/// The status of an entry. Early registries have it in the `server.json`.
+/// Returns a registry entry's status. Early registries keep it in the `server.json`.
 pub fn entry_status(entry: &Value) -> &Value {
     entry["_meta"][OFFICIAL_META_KEY].get("status").unwrap_or(&entry_server_json(entry)["status"])
 }
@@ -80,8 +80,8 @@ fn into_server(mut entry: Value) -> Value {
     server
 }
 
-/// Sends a GET for a path under `/servers`. The configured URL is either that path or the
-/// registry's root, and its query string is added to every request.
+/// Sends a GET for a path under `/servers`. The configured URL points to `/servers` or to the
+/// registry's root; its query string is added to every request.
 fn get(client: &Client, segments: &[&str], query: &[(&str, String)]) -> Result<Value, FetchError> {
     let target = &client.server.target;
     let (path, fixed) = target.split_once('?').unwrap_or((target, ""));

@@ -8,7 +8,7 @@ use url::Url;
 
 const TOOLS_MAX: usize = 1000;
 
-/// The version that nacre proposes. The server may choose another; `tools/list` is the same in all.
+/// The MCP version that nacre proposes. Any other works too, since `tools/list` never changed.
 const PROTOCOL_VERSION: &str = "2025-06-18";
 
 /// Maximum characters of a server's error message that are passed to the caller.
@@ -57,7 +57,7 @@ impl Session<'_> {
         }
         let mut events = EventStream::new(self.client.body(request.call()?)?);
         let endpoint = events.next_event_data("endpoint")?;
-        // The token must not be sent to another server.
+        // Require the same origin, so that the access token is not sent to another server.
         let base = Url::parse(&self.url).ok();
         let url = base.and_then(|base| {
             base.join(endpoint.trim()).ok().filter(|url| url.origin() == base.origin())
@@ -80,7 +80,7 @@ impl Session<'_> {
         self.client.body(response?).map(drop)
     }
 
-    /// Fetches all pages of the tool list. The import's deadline bounds endless pagination.
+    /// Fetches all pages of the tool list. Endless pagination is cut off by the import's deadline.
     fn list_tools(&mut self) -> Result<Vec<Value>, FetchError> {
         let (mut tools, mut params) = (Vec::new(), json!({}));
         loop {

@@ -1,4 +1,4 @@
-//! Pre-commit checks that reject a change if it could not be written in Nacos' config layout.
+//! Pre-commit checks that reject an AI resource change if Nacos' config layout cannot store it.
 
 use super::projection::is_large;
 use super::{ResourceType, Resources, Snapshot};
@@ -8,7 +8,7 @@ use crate::work::offload;
 use crate::{Error, Result};
 
 impl<T: ResourceType> Resources<'_, T> {
-    /// Checks a version as if it were online and the latest. Returns the keys of its configs.
+    /// Checks that a version could be published as the latest. Returns the keys of its configs.
     pub(super) async fn check_publishable(
         &self,
         record: &Record,
@@ -36,7 +36,7 @@ impl<T: ResourceType> Resources<'_, T> {
         Ok(files.into_iter().map(|file| file.key).collect())
     }
 
-    /// Checks the versions that an update publishes, and the index that it creates.
+    /// Checks that the versions and the index that an update publishes can be stored as configs.
     pub(super) async fn check_update(&self, old: &Snapshot, new: &Record) -> Result<()> {
         for version in new.online_versions().filter(|it| !is_published(&old.record, &it.version)) {
             let content = self.read_content(new, version).await?;
@@ -70,8 +70,8 @@ impl<T: ResourceType> Resources<'_, T> {
             self.cx.store().entry(&record.namespace, key).is_some()
                 && !record.pending.iter().any(|pending| pending.stale.contains(key))
         };
-        // If the record has changed, the config may belong to its new state, so let the commit's
-        // CAS fail instead.
+        // If the resource's record changed concurrently, the config may belong to the new record.
+        // Report no conflict then: the commit's compare-and-swap will fail instead.
         let Some(Key { group, data_id }) =
             keys.iter().find(is_taken).filter(|_| self.is_current(old))
         else {

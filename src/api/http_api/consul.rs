@@ -32,7 +32,7 @@ use std::sync::LazyLock;
 
 #[derive(Debug)]
 pub struct ConsulSettings {
-    /// How long a sidecar must be dead before its instance is removed.
+    /// How long a Dapr sidecar must be dead before its instance is removed.
     pub remove_after_ms: u64,
     pub probes: Policy,
 }
@@ -47,7 +47,7 @@ pub struct ConsulCall<'a> {
     body: Incoming,
 }
 
-/// Defines a naming operation whose handler checks the permission for each service itself.
+/// Defines a Consul operation. Its handler must check the permission for each service.
 macro_rules! consul {
     (|$call:pat_param| $body:expr) => {
         Operation::new(operation::Handler::Consul(|$call| Box::pin(async move { $body })))
@@ -56,7 +56,7 @@ macro_rules! consul {
     };
 }
 
-/// Requests to these paths wait for the node to start, because a sidecar sends them only once.
+/// Requests to these paths wait for the node to start, as a Dapr sidecar never retries them.
 const STARTUP_PATHS: [&str; 2] = ["/v1/agent/self", "/v1/agent/service/register"];
 
 static OPERATIONS: &[Operation] = &[

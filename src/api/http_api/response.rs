@@ -10,11 +10,11 @@ use nacre_transport::http1::{StatusCode, header};
 
 const ECHO_BYTES_MAX: usize = 256;
 
-/// Adds the security headers of every API response. A browser that opens one, such as a config of
-/// type `html`, runs no scripts, loads nothing and gives the document an origin of its own.
+/// Adds the security headers that all API responses carry. If a browser opens a response, such as
+/// an `html` config, it runs no scripts, loads nothing and uses an isolated origin.
 pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     const POLICY: &str = "default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
-    // The console's policy begins like that of Nacos' console. `sandbox` still blocks all scripts.
+    // Starts like the Nacos console's Content-Security-Policy, but `sandbox` blocks all scripts.
     const CONSOLE_POLICY: &str =
         "script-src 'self'; default-src 'none'; frame-ancestors 'none'; sandbox allow-downloads";
     let policy = if is_console { CONSOLE_POLICY } else { POLICY };
@@ -22,7 +22,6 @@ pub fn with_security_headers(reply: Reply, is_console: bool) -> Reply {
     reply::with_header(reply, header::CACHE_CONTROL, "no-cache, no-store")
 }
 
-/// Responds with `ok`: as plain text in v1, and in an envelope in v2 and v3.
 pub fn ok_reply(version: Version) -> Reply {
     match version {
         Version::V1 => reply::with_type(StatusCode::OK, "text/html;charset=UTF-8", "ok"),
@@ -30,7 +29,6 @@ pub fn ok_reply(version: Version) -> Reply {
     }
 }
 
-/// Responds with JSON: bare in v1, and in an envelope in v2 and v3.
 pub fn versioned_json(version: Version, json: bytes::Bytes) -> Reply {
     match version {
         Version::V1 => reply::json(StatusCode::OK, json),
@@ -38,7 +36,6 @@ pub fn versioned_json(version: Version, json: bytes::Bytes) -> Reply {
     }
 }
 
-/// Wraps JSON in the envelope of the API version: `RestResult` for v1, otherwise `Result`.
 pub fn in_envelope(version: Version, data: &serde_json::Value) -> Reply {
     let data = data.to_string();
     match version {
@@ -47,7 +44,6 @@ pub fn in_envelope(version: Version, data: &serde_json::Value) -> Reply {
     }
 }
 
-/// Wraps JSON in Nacos' `Result` envelope, with the success code.
 pub fn ok_envelope(data: &[u8]) -> Reply {
     const ENVELOPE_PREFIX: &[u8] = br#"{"code":0,"message":"success","data":"#;
     let mut out = Vec::with_capacity(ENVELOPE_PREFIX.len() + data.len() + 1);
@@ -57,7 +53,6 @@ pub fn ok_envelope(data: &[u8]) -> Reply {
     reply::json(StatusCode::OK, out)
 }
 
-/// Wraps a JSON list in v3's `Page`.
 pub fn page(count: usize, page_no: i64, page_size: i64, items: &[u8]) -> Reply {
     let pages = (count as i64 + page_size - 1).checked_div(page_size).unwrap_or(0);
     let mut out = Vec::with_capacity(items.len() + 96);
@@ -100,7 +95,6 @@ pub fn error_in_body(version: Version, text: &str) -> Reply {
     }
 }
 
-/// Builds Nacos' `Result` envelope for an error.
 pub fn error_envelope(status: StatusCode, code: Code, text: Option<&str>) -> Reply {
     audit::mark_failed();
     // As in Nacos, the codes of `NacosException` (below 1,000) become the generic server error.
@@ -134,7 +128,7 @@ pub fn rejection_reply(error: &CallError, version: Version) -> Reply {
     }
 }
 
-/// The error format of Nacos' web framework, used where no handler responds.
+/// Formats an error as Nacos' web framework does for requests that reach no handler.
 pub fn framework_error(status: StatusCode, message: &str, path: &str) -> Reply {
     let mut out = b"{\"status\":".to_vec();
     json::write_i64(&mut out, i64::from(status.as_u16()));

@@ -1,8 +1,8 @@
 //! `nacre cluster recover`: makes a stopped member the first member of a new cluster.
 //!
-//! The member's whole log is applied, because an acknowledged write may be in it without being
-//! known as committed. The result is backed up, restored into a new store, and exchanged with the
-//! old store in one step. The old store is kept.
+//! The member's whole log is applied, since it may hold acknowledged writes that it does not know
+//! to be committed. The result is backed up, restored into a new store, and atomically swapped with
+//! the old store, which is kept.
 
 use super::backup::BackupWriter;
 use super::wire::{CommandError, Request};
@@ -31,7 +31,7 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     }
     let envelope = Envelope::read(&dir).map_err(failed)?;
     let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
-    // The backup gets a new data key. The store keeps its key, because other files also use it.
+    // Only the backup gets a new data key. The store keeps its key, which other files share.
     let backup_key_store = kms.as_ref().map(Kms::create_key).transpose().map_err(failed)?;
     let key_store = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.unwrap_key(envelope));
     let key_store = key_store.transpose().map_err(failed)?;
@@ -40,11 +40,11 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let done = offline::handle(data, &Request::Backup, &mut writer)?;
     writer.finish(&done, now_ms, database_marker::read(data))?;
     let (manifest, key) = restore::verify(&backup, kms.as_ref())?;
-    // Leave the address empty: the first member records it at startup.
+    // Leave the member's address empty; the node fills it in when it next starts.
     let address = String::new();
     let staged =
         restore::stage_store(&backup, (&manifest, key), data, (address, key_store.as_ref()))?;
-    // Rename the staged store first, because a later attempt deletes the staging directory.
+    // Move the staged store out first, because a later attempt deletes the staging directory.
     let previous = data.join(format!("recovery-{now_ms}.{DIR}"));
     fs::rename(staged, &previous).map_err(failed)?;
     renameat_with(CWD, &previous, CWD, &dir, RenameFlags::EXCHANGE).map_err(|error| {

@@ -13,7 +13,7 @@ use nacre_shards::message::inspection::{
 use serde_json::{Value, json};
 use std::fmt::Write;
 
-/// Maximum UTF-8 bytes of a name part: the longest that clients can use, at 4 bytes a character.
+/// Maximum size of a namespace, group or name: the clients' limit, at 4 bytes per character.
 const NAME_BYTES_MAX: usize = 4_096;
 
 /// Lists the subscribers of one service, or the listeners of one config.

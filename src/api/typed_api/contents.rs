@@ -1,5 +1,5 @@
-//! The plain text of configs, shared by all readers of a core. The tables hold it escaped for JSON,
-//! and possibly encrypted.
+//! A per-core cache of decoded config contents. The config tables store them escaped for JSON, and
+//! possibly encrypted.
 
 use super::body_cache::BodyCache;
 use bytes::Bytes;
@@ -11,20 +11,20 @@ use nacre_shards::message::result::CallError;
 use nacre_shards::validate::read::ReadResult;
 use std::sync::{Arc, Weak};
 
-/// Smaller contents are decoded for each reader instead of being cached.
+/// Config contents below this size are not cached, but decoded for each reader.
 const SHARED_BYTES_MIN: usize = 4 << 10;
 
-/// Decoded contents by config and gray variant index. The [`Entry`] serves as the version, because
-/// each change creates a new one.
+/// Decoded contents, keyed by config and gray release index. The [`Entry`] identifies the cached
+/// version, because each config change creates a new entry.
 type Contents = BodyCache<(ConfigKey, Option<usize>), Weak<Entry>>;
 
 thread_local! {
-    /// Shared by the typed API and the HTTP API.
+    /// This core's cache of decoded config contents, used by both the typed API and the HTTP API.
     static CONTENTS: Contents = Contents::default();
 }
 
-/// The decrypted content of the variant that was found; empty if there is none. Fails if there is
-/// no memory to decode it.
+/// Returns the decrypted content of the config or gray release that was found, or empty bytes if
+/// none was. Fails if there is not enough memory to decode it.
 pub fn plain_content(lookup: &ReadResult) -> Result<Bytes, CallError> {
     let (entry, gray, variant) = match (lookup, lookup.variant()) {
         (ReadResult::Formal(entry), Some(variant)) => (entry, None, variant),

@@ -13,12 +13,12 @@ const ITEMS_PER_SCAN: usize = 8;
 pub struct Sweep([Vec<Item>; 2]);
 
 impl Sweep {
-    /// Returns the next items to re-read, among those whose baseline is not a deletion.
+    /// Returns the next items to re-read. Skips items whose last synced state is "deleted".
     pub fn next_batch(&mut self, journal: &BaselineJournal<'_>, with_configs: bool) -> Vec<Item> {
         let mut next = Vec::new();
         for (remaining, is_config_list) in self.0.iter_mut().zip([true, false]) {
             let is_swept = |item: &&Item| match item {
-                // A baseline from an older release may name a part of an AI resource.
+                // Skip the configs of AI resources, which older releases put in the journal.
                 Item::Config(name) => {
                     is_config_list && with_configs && !may_belong_to_resource(name)
                 }

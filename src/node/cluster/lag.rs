@@ -6,19 +6,19 @@ use std::time::Instant;
 
 #[derive(Debug, Default)]
 pub struct LagDetector {
-    /// A committed index that is not applied yet, and when it became known.
+    /// A committed log index that is not yet applied, and when this node learned of it.
     target: Option<(u64, Instant)>,
     is_behind: bool,
 }
 
 impl LagDetector {
-    /// Records progress. `committed` is the leader's commit index or, without a leader, the highest
-    /// index that any member reports.
+    /// Updates the lag state. `committed` is the leader's commit index or, without a leader, the
+    /// highest index that any member reports.
     pub fn observe(&mut self, now: Instant, applied: u64, committed: u64, has_leader: bool) {
         if let Some((index, since)) = self.target {
             let is_late = now - since >= LAG_MAX;
-            // If no responding member has the entry either, none could serve clients better. A
-            // lagging node stays lagging until a leader reports otherwise.
+            // If no responding member has the entry either, this node is no worse than the others.
+            // A node that is already behind stays so until a leader reports its commit index.
             if applied < index && (committed >= index || (self.is_behind && !has_leader)) {
                 self.is_behind |= is_late;
                 return;
@@ -29,7 +29,7 @@ impl LagDetector {
         self.is_behind &= self.target.is_some();
     }
 
-    /// True if an entry stayed unapplied for [`LAG_MAX`], and no later one was applied in time.
+    /// True once a committed entry stays unapplied for [`LAG_MAX`], until one is applied in time.
     pub fn is_behind(&self) -> bool {
         self.is_behind
     }
@@ -41,7 +41,7 @@ mod tests {
     use nacre_runtime::executor::now;
     use std::time::Duration;
 
-    /// Whether the node is behind after each observation of (second, applied, committed).
+    /// Returns `is_behind` after each observation of (second, applied index, committed index).
     fn behind_after_each(observations: &[(u64, u64, u64)]) -> Vec<bool> {
         let (start, mut lag) = (now(), LagDetector::default());
         let observe = |&(second, applied, committed)| {

@@ -1,4 +1,4 @@
-//! Health checks of real sockets on loopback, including peers that break the protocol.
+//! Tests of health checks against real loopback sockets, including peers that break the protocol.
 
 use super::*;
 use futures_lite::future;
@@ -9,7 +9,6 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::mpsc::sync_channel;
 
-/// Runs a future on an executor in its own thread.
 fn run_on_executor<F: std::future::Future<Output = T> + 'static, T: Send + 'static>(
     work: impl FnOnce() -> F + Send + 'static,
 ) -> T {

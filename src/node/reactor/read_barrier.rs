@@ -26,7 +26,7 @@ pub enum ReadError {
     /// No quorum confirmed the leader, or this node did not catch up in time.
     Unconfirmed,
     QueueFull,
-    /// This node's state digest differs from that of a quorum.
+    /// This node's state digest differs from the quorum's.
     Diverged,
 }
 
@@ -93,7 +93,7 @@ impl ReadBarrier {
         self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
     }
 
-    /// Fails and redirects the client if this node's instance lists are incomplete.
+    /// If this node's instance lists are incomplete, redirects the client and returns an error.
     pub fn check_lists(&self, conn: ConnKey) -> Result<(), CallError> {
         self.0.readiness.check_lists().inspect_err(|_| {
             let reset = Redirect {
@@ -102,7 +102,7 @@ impl ReadBarrier {
             };
             let call = Call::Reset { core: conn.home.0, reset: Box::new(reset) };
             let shard_client = self.0.shard_client.clone();
-            // If the core is busy, the next periodic redirect moves the client.
+            // Ignore a failure (busy core): the next periodic redirect moves the client.
             executor::spawn(async move { drop(shard_client.call(call).await) }).detach();
         })
     }
@@ -146,7 +146,7 @@ impl BarrierInner {
             let is_confirmed =
                 matches!(result, CallResult::StateReply(reply) if *reply == StateReply::UpToDate);
             if !is_confirmed {
-                // Fail the queued reads too: clients would give up before a second timeout.
+                // Fail the queued reads too: their clients would give up before another round ends.
                 reads.append(&mut self.queue.take());
             }
             for read in reads {

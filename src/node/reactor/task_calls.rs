@@ -29,12 +29,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 
-/// Handles the calls of a set of gRPC methods.
 pub trait TaskCallHandler {
     fn method(&self, path: &[u8]) -> Option<Method>;
 
-    /// Handles a unary call inline, because spawning a task costs as much as a shard call. Returns
-    /// `reply` if the call needs a task.
+    /// Handles a unary call without a task, because spawning one costs as much as a shard call.
+    /// Gives `reply` back if the call does need a task.
     fn handle_inline(
         self: Rc<Self>,
         _: Method,
@@ -54,7 +53,7 @@ pub type CallMetadata = Vec<(String, String)>;
 pub struct TaskCall {
     pub method: Method,
     pub message: Vec<u8>,
-    /// The client's later messages. A task that needs none drops the inbox.
+    /// The messages after the client's first one. A task that needs none drops the inbox.
     pub inbox: Inbox,
     /// The request's header fields that may carry credentials.
     pub metadata: CallMetadata,
@@ -71,7 +70,7 @@ pub struct EncodedMessage {
 }
 
 impl EncodedMessage {
-    /// Whether there is memory to buffer the message for its client. Counts a rejection if not.
+    /// Whether there is enough memory to buffer the message. If not, counts a rejection.
     pub fn fits_in_memory(&self) -> bool {
         // The connection makes a copy of the head.
         heap::reserve(self.head.len()).is_some() && heap::admit_backlog(self.shared.len())
@@ -99,29 +98,29 @@ pub enum CallOutput {
     Reply(EncodedMessage),
     /// A message on a stream that stays open.
     Push(EncodedMessage),
-    /// The end of a stream that succeeded.
+    /// Ends the stream successfully.
     Finish,
-    /// The end of a call that failed, with an encoded `google.rpc.Status` or nothing.
+    /// Ends the call with an error. `details` is an encoded `google.rpc.Status`, or empty.
     Fail {
         status: Status,
         text: String,
         details: Vec<u8>,
     },
-    /// Fails the call with `UNAVAILABLE` and sends GOAWAY. Without the latter, a client behind a
-    /// load balancer would retry on the same connection.
+    /// Fails the call with `UNAVAILABLE` and sends GOAWAY. Without GOAWAY, a client behind a load
+    /// balancer would retry on the same connection.
     Redirect {
         text: String,
     },
 }
 
-/// Above this much pending output, a connection's tasks wait for the client to read. It is below
-/// the limit that closes the connection by one iteration's messages plus the largest config.
+/// Above this much pending output, a connection's tasks wait for the client to read. It leaves room
+/// for one iteration's messages plus the largest config below the disconnect limit.
 const PENDING_BYTES_MAX: usize = 4 << 20;
 
-/// Messages up to this size do not wait for larger ones of other connections.
+/// Messages up to this size are not queued behind larger messages of other connections.
 const SMALL_BYTES_MAX: usize = PUSH_WINDOW.large_bytes;
 
-/// One core's gRPC calls that tasks handle; cheap to clone.
+/// The state of one core's gRPC calls that are handled by async tasks; cheap to clone.
 #[derive(Clone)]
 pub struct TaskCalls(Rc<TaskCallsInner>);
 
@@ -135,11 +134,11 @@ struct TaskCallsInner {
     output: RefCell<VecDeque<(ConnKey, u32, CallOutput)>>,
     /// Limits the bytes of small messages that tasks may build per event-loop iteration.
     small_gate: SendGate,
-    /// Counts the bytes of all messages, and limits large ones and those of unknown size.
+    /// Limits large messages and those of unknown size. Its budget counts small messages too.
     large_gate: SendGate,
     blocked: RefCell<HashSet<ConnKey, ahash::RandomState>>,
-    /// Per connection, the metadata of calls whose first message has not arrived. Separate from
-    /// `running`, because it is almost always empty.
+    /// The metadata of calls whose first message has not arrived, by connection. This map is kept
+    /// apart from `running` because it is almost always empty.
     metadata: RefCell<ConnectionMap<VecDeque<(u32, CallMetadata)>>>,
     running: RefCell<ConnectionMap<Vec<RunningCall>>>,
     payloads: PayloadCalls,
@@ -197,7 +196,6 @@ impl ReplyHandle {
     }
 }
 
-/// A handle through which a handler task communicates with its client.
 pub struct ClientHandle {
     reply: ReplyHandle,
     flow: Rc<StreamBackpressure>,
@@ -208,8 +206,8 @@ impl ClientHandle {
         self.reply.end(output);
     }
 
-    /// Waits until the core and the connection can take a message of any size. Call it directly
-    /// before building a message that may be large.
+    /// Waits until the core and the connection have capacity for a message of any size. Call it
+    /// immediately before building a message that may be large.
     pub async fn wait_for_capacity(&self) {
         self.when_ready(|| (), |()| Some(usize::MAX)).await;
     }
@@ -275,7 +273,7 @@ impl TaskCalls {
         }))
     }
 
-    /// The Nacos gRPC requests that tasks handle.
+    /// Returns the state of the Nacos `Payload` requests that are handled by tasks.
     pub fn payloads(&self) -> &PayloadCalls {
         &self.0.payloads
     }
@@ -302,7 +300,7 @@ impl TaskCalls {
         }
         let mut all = self.0.metadata.borrow_mut();
         let calls = all.entry(conn).or_default();
-        // At the per-connection limit, the oldest call must have ended, so drop its metadata.
+        // A connection cannot have more open calls than this limit, so the oldest call has ended.
         if calls.len() >= TASK_CALLS_PER_CONNECTION_MAX {
             calls.pop_front();
         }
@@ -320,7 +318,7 @@ impl TaskCalls {
         metadata
     }
 
-    /// Passes a message to the task of its call. The first message starts the task.
+    /// Passes a message to the task that handles its call. The first message starts the task.
     pub(super) fn deliver_message(
         &self,
         (conn, stream): (ConnKey, u32),
@@ -373,7 +371,7 @@ impl TaskCalls {
         self.fail_call(conn, stream, Status::InvalidArgument, text);
     }
 
-    /// Fails a call on behalf of its task, which is dropped once the error is sent.
+    /// Fails a call from outside its task. The task is dropped once the error is sent.
     fn fail_call(&self, conn: ConnKey, stream: u32, status: Status, text: String) {
         let output = CallOutput::Fail { status, text, details: Vec::new() };
         self.0.output.borrow_mut().push_back((conn, stream, output));
@@ -442,7 +440,7 @@ impl TaskCalls {
         }
     }
 
-    /// Resumes one stream after its message was written, or all once congestion has ended.
+    /// Resumes `stream` after its message was written, or all streams (`None`) after congestion.
     pub(super) fn resume_streams(&self, conn: ConnKey, stream: Option<u32>) {
         self.unblock(conn);
         let all = self.0.running.borrow();

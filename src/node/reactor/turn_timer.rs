@@ -14,12 +14,12 @@ pub(super) struct TurnTimer {
 }
 
 impl TurnTimer {
-    /// Must be called on the core's thread.
+    /// Creates the timer. Must be called on the thread whose CPU time it measures.
     pub fn new(now_ns: u64) -> Self {
         Self { started_ns: now_ns, sampled_ns: now_ns, cpu_us: thread_cpu_us() }
     }
 
-    /// Starts a turn. Returns the previous turn's CPU time in µs, or `None` if no sample is due.
+    /// Starts an iteration. Returns the previous one's CPU time in µs; `None` if no sample is due.
     #[inline]
     pub fn begin_turn(&mut self, now_ns: u64) -> Option<u64> {
         let wall_ns = now_ns - std::mem::replace(&mut self.started_ns, now_ns);

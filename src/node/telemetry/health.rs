@@ -43,7 +43,7 @@ pub enum ReadinessState {
 pub enum Impairment {
     /// The node has not applied entries that the cluster committed several seconds ago.
     Behind = 1,
-    /// A quorum reports a different state hash.
+    /// This node's state hash differs from the one that a quorum reports.
     Diverged = 2,
     /// This node's peers now belong to another cluster.
     Foreign = 4,
@@ -74,13 +74,13 @@ impl Readiness {
         self.0.impairments.load(Ordering::Acquire) & impairment as u8 != 0
     }
 
-    /// Whether an impairment concerns the replicated state, and not only the instance lists.
+    /// Whether the replicated state may be stale: any impairment other than `IncompleteView`.
     pub fn has_stale_store(&self) -> bool {
         self.0.impairments.load(Ordering::Acquire) & !(Impairment::IncompleteView as u8) != 0
     }
 
-    /// Guards every API through which clients read services or instances. Fails if this node is
-    /// impaired and another can serve them; otherwise possibly stale lists are better than none.
+    /// Fails if this node is impaired and a replacement node exists; without one, stale instance
+    /// lists are better than none. Every client API that reads services or instances calls this.
     pub fn check_lists(&self) -> Result<(), CallError> {
         let is_impaired = self.0.impairments.load(Ordering::Acquire) != 0;
         match is_impaired && self.0.replacement.load().is_some() {
@@ -91,7 +91,6 @@ impl Readiness {
         }
     }
 
-    /// Sets or clears the node that clients are sent to while this one is impaired.
     pub fn set_replacement(&self, to: Option<ServerAddr>) {
         self.0.replacement.store(to.map(Arc::new));
     }
@@ -114,12 +113,12 @@ impl Readiness {
         self.0.is_isolated.store(is_isolated, Ordering::Release);
     }
 
-    /// Whether this node serves without contact with a quorum, so other nodes may have newer lists.
+    /// Whether this node is serving without a quorum, so that its instance lists may be stale.
     pub fn is_isolated(&self) -> bool {
         self.0.is_isolated.load(Ordering::Acquire)
     }
 
-    /// Calls `shed` periodically while [`Self::check_lists_complete`] fails. Never returns.
+    /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.
     pub async fn shed_streams(self, shed: impl Fn(CallError)) {
         loop {
             sleep(SHED_INTERVAL).await;
@@ -146,14 +145,14 @@ pub enum HealthProbe {
     Readiness,
 }
 
-/// A health path's API generation; each reports failure differently (`http-api.md` 4.3, 5, 7.1, 8).
+/// The health response format, which differs by API version (`http-api.md` 4.3, 5, 7.1, 8).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResponseFormat {
-    /// v1 console: plain `OK`, or HTTP 500.
+    /// The v1 console format: the plain text `OK`, or HTTP 500 on failure.
     Text,
-    /// v2 console and v3 admin: an envelope; a failure is HTTP 200 with code 30000.
+    /// The v2 console and v3 admin format: a JSON envelope; failure is HTTP 200 with code 30000.
     Envelope,
-    /// v3 console: an envelope; a failure is HTTP 500.
+    /// The v3 console format: a JSON envelope, with HTTP 500 on failure.
     StrictEnvelope,
     /// Spring Boot Actuator: `UP`, or `DOWN` with HTTP 503.
     Actuator,

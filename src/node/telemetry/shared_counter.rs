@@ -11,7 +11,6 @@ pub struct SharedCounter {
     count: AtomicU64,
 }
 
-/// A gauge whose label values are known only at run time.
 #[derive(Debug)]
 pub struct GaugeFamily {
     pub name: &'static str,
@@ -20,7 +19,7 @@ pub struct GaugeFamily {
     pub series: Vec<(Vec<(&'static str, String)>, u64)>,
 }
 
-/// A component with its own metrics. Counters of one family must be adjacent.
+/// A component with its own metrics. It must list counters of the same family consecutively.
 pub trait MetricSource: std::fmt::Debug + Send + Sync {
     fn counters(&self) -> Vec<&SharedCounter>;
 

@@ -1,4 +1,4 @@
-//! Finds and cancels a source's drafts and rollouts that no longer match its files.
+//! Finds and cancels a sync source's drafts and rollouts that no longer match the source's files.
 
 use super::workspace::Workspace;
 use crate::change::{self, args::ChangeTarget};
@@ -21,11 +21,11 @@ pub struct OpenChange {
 struct OpenItem {
     #[serde(flatten)]
     key: Key,
-    /// Empty for a deletion.
+    /// The MD5 of the proposed content; empty if the change deletes the config.
     md5: String,
 }
 
-/// Fetches the source's open changes that would publish something other than its current files.
+/// Fetches this sync source's open changes whose contents differ from its current files.
 pub fn superseded_changes(
     session: &Session,
     workspace: &Workspace,
@@ -49,7 +49,7 @@ pub fn superseded_changes(
         group.is_none_or(|group| group == open.key.group) && file.unwrap_or_default() != open.md5
     };
     all.retain(|change| change.source == workspace.source && change.items.iter().any(differs));
-    // An older commit must not cancel the change of a newer one.
+    // A sync from an outdated commit must not cancel a change made from a newer commit.
     match workspace.outdated.zip(all.first()) {
         Some((outdated, change)) => Err(Error::Conflict(format!(
             "the files differ from open change {}, and {}",

@@ -29,10 +29,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-/// How long a test waits for a condition before it fails.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The events that the handler has received for one connection.
 #[derive(Debug, Default)]
 pub(super) struct ConnectionLog {
     pub peer: Option<SocketAddr>,
@@ -44,7 +42,7 @@ pub(super) struct ConnectionLog {
 
 type Responder = Box<dyn FnMut(&mut SendQueues, Socket, &[u8])>;
 
-/// Records all events, and replies with `responder`.
+/// An engine handler that records all events and replies by calling `responder`.
 #[derive(Default)]
 pub(super) struct Recorder {
     pub logs: HashMap<Socket, ConnectionLog>,
@@ -85,7 +83,7 @@ impl Handler for Recorder {
     }
 }
 
-/// Runs an engine turn by turn, with a clock that the test can advance.
+/// Runs an engine one event-loop iteration at a time, with a clock that the test can advance.
 pub(super) struct Harness {
     pub engine: Engine,
     pub recorder: Recorder,
@@ -121,7 +119,7 @@ impl Harness {
         now().duration_since(self.start).as_millis() as u64 + self.ahead_ms
     }
 
-    /// Runs turns, sleeping in between like a core, until the condition holds.
+    /// Runs event-loop iterations, sleeping in between as a core does, until the condition holds.
     pub fn run_until(
         &mut self,
         what: &str,
@@ -135,7 +133,7 @@ impl Harness {
             }
             assert!(now() < deadline, "never: {what}; {:?}", self.engine.sends().counters);
             if !turn.has_more {
-                // A lost wake-up makes the test slow and then fail.
+                // If a wake-up is lost, each wait times out, and the test misses its deadline.
                 self.engine.wait(self.now_ms(), Some(Duration::from_millis(50)));
             }
         }
@@ -196,7 +194,6 @@ fn now() -> Instant {
     Instant::now()
 }
 
-/// Runs a blocking peer on another thread.
 #[allow(clippy::disallowed_methods)] // Joined by the test.
 pub(super) fn spawn_peer<T: Send + 'static>(
     run: impl FnOnce() -> T + Send + 'static,

@@ -1,4 +1,4 @@
-//! Keys of Nacos that have no effect here.
+//! Nacos configuration keys that have no effect in nacre.
 
 use super::{DAY_MS, ValueType, count, ms};
 
@@ -19,7 +19,7 @@ pub const TOLERATED: &[(&str, ValueType)] = &[
     ("nacos.core.member.fail-access-cnt", count(1, 1_000)),
     ("nacos.core.remote.connection.generator", ValueType::Text("a name")),
     ("nacos.remote.cluster.server.rpc.protocol.negotiator.type", ValueType::Text("a name")),
-    // Frequent pings are harmless, and `http2::abuse` limits floods.
+    // This key is ignored because frequent pings are harmless and `http2::abuse` limits floods.
     ("nacos.remote.server.grpc.sdk.permit-keep-alive-time", ms(0, DAY_MS)),
     ("notifyConnectTimeout", ms(0, DAY_MS)),
     ("notifySocketTimeout", ms(0, DAY_MS)),
@@ -90,7 +90,7 @@ pub const TOLERATED: &[(&str, ValueType)] = &[
     ("server.ssl.protocol", ValueType::Text("a name")),
 ];
 
-/// Keys of unsupported features. The value `true`, or any text, causes a warning.
+/// Keys of unsupported features. A true flag, or any value of a text key, causes a warning.
 pub const UNSUPPORTED: &[(&str, ValueType)] = &[
     ("management.metrics.export.elastic.enabled", ValueType::Flag),
     ("management.metrics.export.influx.enabled", ValueType::Flag),

@@ -1,4 +1,4 @@
-//! Counters of the group and its disk, for the metrics.
+//! Metrics counters of the Raft group and its storage.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,14 +12,14 @@ macro_rules! counters {
         #[derive(Debug, Default)]
         pub struct Counters {
             $($(#[$doc])* pub $name: Count,)*
-            /// Fsyncs by duration; see `FSYNC_BOUNDS_US`.
+            /// Histogram of fsync durations, with the buckets of `FSYNC_BOUNDS_US`.
             pub fsync: [Count; FSYNC_BOUNDS_US.len() + 1],
         }
 
         #[derive(Debug, Clone, Default, PartialEq, Eq)]
         pub struct CounterSnapshot {
             $($(#[$doc])* pub $name: u64,)*
-            /// Fsyncs by duration; see `FSYNC_BOUNDS_US`.
+            /// Histogram of fsync durations, with the buckets of `FSYNC_BOUNDS_US`.
             pub fsync: [u64; FSYNC_BOUNDS_US.len() + 1],
         }
 
@@ -42,38 +42,34 @@ counters! {
     commands,
     /// Bytes of the commands committed and applied on this node.
     command_bytes,
-    /// Log entries applied. Commands per entry show how well batching works.
+    /// The number of log entries applied. The ratio of commands to entries measures batching.
     entries,
     /// Durable writes to the log: appends, votes, truncations.
     commits,
     /// Bytes written to the log and the checkpoint file, counting whole pages.
     written_bytes,
-    /// Microseconds spent in fsync; the number of fsyncs is the sum of the histogram.
+    /// Total microseconds spent in fsync. The `fsync` histogram has the number of calls.
     fsync_us,
     /// 1 if the checkpoint was loaded while its file was still being opened, else 0.
     loaded_early,
     checkpoints,
-    /// Records written by checkpoints, after coalescing.
+    /// Records written by checkpoints. Several updates of one key count as one record.
     checkpoint_records,
     /// Microseconds the last checkpoint took on its thread.
     checkpoint_last_us,
-    /// Microseconds all checkpoints took.
+    /// Total microseconds spent on checkpoints.
     checkpoint_us,
-    /// Commands currently waiting to be written.
     queue_items,
-    /// Bytes of the commands currently waiting to be written.
     queue_bytes,
-    /// Commands rejected because the queue was full.
     refused_full,
     /// Commands rejected because the disk is full.
     refused_read_only,
-    /// Commands rejected because of a disk error, until a restart.
+    /// Commands rejected because of a disk error, which blocks all writes until a restart.
     refused_latched,
     /// Commands rejected because this node is not the leader or knows no leader.
     refused_no_leader,
     /// Commands rejected because the log is being replayed or the group is stopping.
     refused_starting,
-    /// Commands rejected because they exceed the size limit.
     refused_too_large,
     /// Writes with an unknown outcome: storage or leadership was lost during the write.
     interrupted,
@@ -85,15 +81,13 @@ counters! {
     reopened,
     /// Leadership transfers that this node has completed as the leader.
     leader_transfers,
-    /// Bytes of log.wal.
     log_file_bytes,
-    /// Bytes of state.redb.
     state_file_bytes,
     /// Free bytes of the file system when last checked.
     free_bytes,
 }
 
-/// A counter or gauge that many threads may read. Relaxed ordering: no other memory depends on it.
+/// A counter or gauge shared by threads. Relaxed ordering suffices: it guards no other memory.
 #[derive(Debug, Default)]
 pub struct Count(AtomicU64);
 

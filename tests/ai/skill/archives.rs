@@ -1,4 +1,4 @@
-//! Real-world archives, corrupt archives and upload limits.
+//! Tests of skill uploads: real-world archives, corrupt archives and size limits.
 
 use super::{ADMIN, CLIENT, path, skill_md, unzip, upload, zip_archive};
 use crate::ai::support::*;

@@ -11,10 +11,10 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// User ID for the database server when tests run as root, which database servers refuse.
+/// The user ID that the database runs under when tests run as root, since it refuses root.
 const NOBODY: u32 = 65_534;
 
-/// A second address of each server, which its certificate does not name.
+/// A second address of each database server, which its certificate does not cover.
 pub const OTHER_ADDRESS: &str = "127.0.0.2";
 
 /// Debian's directory for PostgreSQL programs, with one subdirectory per version.
@@ -95,7 +95,7 @@ impl DatabaseServer {
                 &[
                     "--no-defaults",
                     &format!("--datadir={data}"),
-                    // A starting server deletes other servers' files in a shared tmpdir.
+                    // Use a private tmpdir: a starting server deletes other servers' files there.
                     &format!("--tmpdir={}", self.home.display()),
                     "--auth-root-authentication-method=normal",
                     "--skip-test-db",
@@ -241,7 +241,6 @@ impl DatabaseServer {
             .unwrap_or_else(|error| panic!("{statements}: {error}"))
     }
 
-    /// Runs statements as the database's administrator, without selecting the `nacos` database.
     pub fn try_admin_sql(&self, statements: &str) -> Result<Vec<String>, String> {
         self.run_statements("", statements)
     }
@@ -257,7 +256,7 @@ impl DatabaseServer {
         session
     }
 
-    /// Dumps all tables as statements that [`Self::sql`] can restore.
+    /// Dumps all tables as SQL statements that [`Self::sql`] can restore.
     pub fn dump(&self) -> String {
         let (home, port) = (self.home.display().to_string(), self.port.to_string());
         let output = match self.kind {
@@ -376,7 +375,7 @@ impl DatabaseServer {
     }
 }
 
-/// A client's session; its transaction is rolled back when this is dropped.
+/// A database session with an open transaction, which is rolled back on drop.
 pub struct OpenSession(Child);
 
 impl Drop for OpenSession {
@@ -395,7 +394,7 @@ impl Drop for DatabaseServer {
             eprintln!("--- database log ---\n{}", tail.join("\n"));
         }
         if let Some(child) = &mut self.child {
-            // PostgreSQL ends its other processes on SIGQUIT.
+            // SIGQUIT makes PostgreSQL stop its child processes too.
             let pid = child.id().to_string();
             let _ = Command::new("kill").args(["-QUIT", &pid]).status();
             let deadline = std::time::Instant::now() + WAIT;

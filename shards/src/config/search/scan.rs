@@ -1,4 +1,4 @@
-//! Incremental scan of the sorted names, for filters whose matches are not contiguous.
+//! Incremental scan of the sorted config names, for filters that do not match one contiguous range.
 
 use super::Filter;
 use super::pattern::NameRange;
@@ -8,7 +8,7 @@ use crate::key::ConfigKey;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A scan of all names in a namespace, or in a group if the filter names one exactly.
+/// A scan of the config names in a namespace, or in one group if the filter fixes the group.
 #[derive(Debug)]
 pub struct NameScan<'a> {
     names: Arc<NameIndex>,
@@ -32,8 +32,8 @@ pub enum ScanResult {
 }
 
 impl<'a> NameScan<'a> {
-    /// Creates a scan that returns all matches if there are at most `all_max`, else those in
-    /// `page`. Returns `None` if the filter compares more than names.
+    /// Creates a scan that returns all matches if there are at most `all_max`, and otherwise the
+    /// range `page` of them. Returns `None` if the filter also tests fields other than the name.
     pub fn new(
         filter: &'a Filter,
         tables: &Tables,

@@ -8,7 +8,7 @@ const STEP_MS: u64 = 500;
 struct Cluster {
     nodes: Vec<Assessment>,
     now_ms: u64,
-    /// (from, to) pairs whose connections fail.
+    /// The (from, to) node pairs that cannot connect.
     blocked: Vec<(u64, u64)>,
     /// (from, to) pairs whose core links fail while probes still succeed.
     failing_links: Vec<(u64, u64)>,

@@ -16,7 +16,7 @@ use crate::key::SLOTS;
 use crate::limits::DISTRO_COMPARE_MS;
 use bytes::Bytes;
 
-/// The next slot to poll from a member, and when that poll is due.
+/// The next slot to request from a polled cluster member, and when that request is due.
 #[derive(Debug, Default)]
 pub struct PollCursor {
     first: u16,
@@ -40,9 +40,9 @@ impl Peers {
         }
     }
 
-    /// Handles a peer's poll: reads the slots from `first` to the end of their owner core's range.
+    /// Handles a peer's poll by reading slot `first` and the later slots that the same core owns.
     pub(super) fn on_poll_request(&mut self, number: u64, first: u16) {
-        // A stopping node's clients may have moved, and removed their instances since.
+        // A stopping node's data may be stale: its clients may have moved and then deregistered.
         if self.is_starting || self.is_stopping || u32::from(first) >= SLOTS {
             return self.actions.push_back(PeerAction::Respond { number, response: Bytes::new() });
         }
@@ -53,7 +53,7 @@ impl Peers {
         self.start_job(kind, [(core, Request::Slots { slots, after: 0 })]);
     }
 
-    /// Responds to a poll. For a partial page, `next` is the number of slots that `items` covers.
+    /// Responds to a poll. For a partial page, `next` is how many slots `items` covers.
     pub(super) fn respond_to_poll(
         &mut self,
         number: u64,
@@ -65,7 +65,7 @@ impl Peers {
         self.actions.push_back(PeerAction::Respond { number, response });
     }
 
-    /// Applies a polled page, except for the slots that a working core link already delivers.
+    /// Applies a page of polled instances, except slots that a working core link already delivers.
     pub(super) fn on_poll_response(&mut self, now_ms: u64, number: u32, mut page: PolledPage) {
         let Some((address, feed)) = self.feeds.iter_mut().find(|(_, it)| it.number == number)
         else {

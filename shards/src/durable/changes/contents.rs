@@ -1,4 +1,4 @@
-//! The contents of a change, which are stored as batch commands.
+//! The contents of a reviewed config change, which are stored as batch commands.
 
 use super::request::{ChangeCommand, ChangeRequest};
 use crate::codec::Writer;
@@ -47,7 +47,7 @@ pub(super) fn summarize(item: Item<'_>) -> ChangeItem {
     ChangeItem { group, data_id, base: item.base, md5 }
 }
 
-/// Hashes everything that a change writes, except for times, authors and comments.
+/// Hashes everything that a config change writes, except for times, authors and comments.
 pub fn digest(batch: &[u8], plan: &Option<Plan>) -> Digest {
     let mut writer = Writer::default();
     plan.write(&mut writer);
@@ -101,8 +101,8 @@ pub(super) fn undo_batch(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes
     Bytes::copy_from_slice(&builder.finish(batch.namespace, "", None))
 }
 
-/// Merges config attributes that were edited after the draft was saved into the draft, unless the
-/// draft also modifies them. `bases` has the current config for each item.
+/// Copies into a draft the config attributes that others edited after it was saved, except those
+/// that the draft itself changes. `bases` has the current config for each item.
 pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Variant>]) {
     let Some(batch) = decode(&stored.batch) else { return };
     let mut builder = BatchBuilder::default();
@@ -120,7 +120,7 @@ pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Varia
     stored.batch = Bytes::copy_from_slice(&merged);
 }
 
-/// Builds the batch that writes a change's contents at `at_ms`, attributed to the change's author.
+/// Builds the batch that publishes a config change at `at_ms`, in the name of its author.
 pub fn completion_batch(stored: &StoredChange, at_ms: u64) -> Bytes {
     let (change, mut builder) = (&stored.change, BatchBuilder::default());
     let (source_user, source_ip) = (&*change.author, &*change.author_ip);

@@ -1,4 +1,4 @@
-//! Applies change commands. Each command runs all its checks before it modifies the state.
+//! Applies commands on reviewed config changes. All checks run before the state is modified.
 
 use super::contents;
 use super::request::{ChangeCommand, ChangeOperation, ChangeRef, ChangeRequest};
@@ -124,7 +124,7 @@ impl<'a> Transaction<'a> {
         check_limit(policies.len(), POLICIES_MAX, "policies per namespace")?;
         policies.sort_by(|a, b| a.name.cmp(&b.name));
 
-        // Reject the policy if a running rollout lacks the approvals that it requires.
+        // Reject the new policy if a running rollout lacks approvals that the policy requires.
         let new = policy.map(std::slice::from_ref).unwrap_or_default();
         let unapproved = self.changes().find(|change| {
             let draft = || Change { state: ChangeState::Draft, ..(*change).clone() };
@@ -245,7 +245,7 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Records a transition, and updates the variants that clients are served.
+    /// Records a change's state transition, and adds or removes its rollout's gray releases.
     fn record_transition(&mut self, mut stored: StoredChange, kind: EventKind, reason: Reason) {
         stored.change.transition(kind, self.cause(reason));
         match kind {
@@ -292,8 +292,8 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Creates a change that undoes `original`. No approval is needed if `original` is the latest
-    /// change of each of its configs.
+    /// Creates a change that undoes `original`. It needs no approval if no later change has touched
+    /// any config of `original`.
     fn revert(&mut self, original: StoredChange) -> CheckResult {
         let StoredChange { change: original, batch, undo } = original;
 
@@ -314,7 +314,7 @@ impl<'a> Transaction<'a> {
         let is_latest = self.configs.stale_item(&change).is_none()
             && !later().any(|it| it.state == ChangeState::Completed && it.overlaps(&original));
 
-        // Reverting a revert republishes rejected content, so it needs approval again.
+        // Undoing a revert would republish rejected content, so it needs a new approval.
         let needs_review = original.reverts.is_some()
             && self.configs.changes.table.review(&change).approvals_missing() > 0;
         let stored = StoredChange { change, batch: undo, undo: batch };

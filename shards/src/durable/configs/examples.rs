@@ -1,4 +1,4 @@
-//! Example commands for the tests that cover all resource kinds.
+//! Example config commands, for the tests that run on every resource kind.
 
 use crate::config::details::Details;
 use crate::config::gray::{Rule, RuleKind};

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Default)]
 pub struct LockTable {
     locks: BTreeMap<LockKey, Lock>,
-    /// The lock and the timeout of each holder and waiter, by its version.
+    /// Maps the version of each claim (holder or waiter) to its lock key and its timeout.
     by_version: BTreeMap<u64, (LockKey, u32)>,
-    /// The versions of each session's claims.
+    /// Index of claims (lock holders and waiters) by session; the `u64` is the claim's version.
     by_session: BTreeSet<(Session, u64)>,
     holders: usize,
 }
@@ -32,7 +32,6 @@ impl LockTable {
         self.get(key)?.holder.as_ref()
     }
 
-    /// All locks, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&LockKey, &Lock)> {
         self.locks.iter()
     }
@@ -45,12 +44,12 @@ impl LockTable {
         self.holders
     }
 
-    /// The lock of the holder or waiter with this version; `None` if it was removed or renewed.
+    /// The key of the lock with this claim version; `None` if the claim was removed or renewed.
     pub fn key_by_version(&self, version: u64) -> Option<&LockKey> {
         self.by_version.get(&version).map(|(key, _)| key)
     }
 
-    /// Iterates over the (version, timeout) of all claims from `version` on, in ascending order.
+    /// Iterates over (version, timeout) of all holders and waiters from `version` on, ascending.
     pub fn timeouts_from(&self, version: u64) -> impl Iterator<Item = (u64, u32)> {
         self.by_version.range(version..).map(|(version, (_, timeout_ms))| (*version, *timeout_ms))
     }
@@ -60,7 +59,7 @@ impl LockTable {
         claims.map(|(_, version)| *version).collect()
     }
 
-    /// Removes a claim and deletes its record.
+    /// Removes a claim (a lock's holder or waiter) and deletes its stored record.
     pub(super) fn take(
         &mut self,
         key: &LockKey,
@@ -91,13 +90,13 @@ impl LockTable {
         Some(claim)
     }
 
-    /// Adds a claim and writes its record. Returns the number of waiters before it.
+    /// Adds a claim on a lock and writes its record. Returns the number of waiters ahead of it.
     pub(super) fn put(&mut self, key: &LockKey, claim: Claim, records: &mut Vec<Record>) -> usize {
         records.push(put(Table::Lock, claim.record_key(key), claim.record_value()));
         self.insert(key, claim)
     }
 
-    /// Adds a claim without writing its record. Returns the number of waiters before it.
+    /// Adds a claim on a lock, but writes no record. Returns the number of waiters ahead of it.
     pub(super) fn insert(&mut self, key: &LockKey, claim: Claim) -> usize {
         self.by_version.insert(claim.version, (key.clone(), claim.timeout_ms));
         if claim.session != Session::NONE {

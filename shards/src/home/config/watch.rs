@@ -20,7 +20,7 @@ use std::collections::{BTreeSet, VecDeque};
 #[derive(Debug, Default)]
 pub(crate) struct WatchScans {
     queue: VecDeque<WatchScan>,
-    /// The config names that watchers may have received only through a sharing link. They are
+    /// Config names that watchers may see only through a cross-namespace sharing link. They are
     /// rechecked when the sharing rules change.
     pub(super) linked: BTreeSet<ConfigKey>,
 }
@@ -40,15 +40,15 @@ pub struct WatchScan {
     waiter: Waiter,
     watch: Box<Watch>,
     pattern: Pattern,
-    /// True if the response to an earlier watch request restarted the client's synchronization. The
-    /// names that the client reports to have are then ignored.
+    /// True if an earlier watch request restarted the client's synchronization. In that case, the
+    /// config names that the client reports as known are ignored.
     is_resync: bool,
     next_slot: u32,
-    /// The epoch of the sharing rules that the scan has used so far.
+    /// The version (epoch) of the cross-namespace sharing rules that the scan has used so far.
     rules_epoch: u64,
-    /// The matching configs. The scan stops once they exceed the limit.
+    /// The matching configs. The scan stops once their number exceeds the match limit.
     matches: BTreeSet<ConfigKey>,
-    /// The matching configs of other users' private resources. They do not count toward the limit.
+    /// Matching configs that belong to other users' private resources; exempt from the match limit.
     hidden: Vec<ConfigKey>,
 }
 
@@ -90,7 +90,7 @@ fn config_exists(tables: &Tables, key: &ConfigKey) -> bool {
     tables.for_default_client(key.name()).is_some()
 }
 
-/// Parses `dataId+group+tenant`, the format in which clients report the names they have.
+/// Parses `dataId+group+tenant`, the format in which clients report the configs they know.
 pub fn parse_group_key(text: &str) -> Option<ConfigKey> {
     let unescape = |part: &str| part.replace("%2B", "+").replace("%25", "%");
     let mut parts = text.split('+').map(unescape);

@@ -92,8 +92,8 @@ pub fn required_permissions<'r>(
     contexts.iter().map(|context| (Action::Read, context_resource(context))).chain(only)
 }
 
-/// Removes the unauthorized configs from a batch listen; other requests are not changed. Returns
-/// false if that emptied a non-empty batch.
+/// Removes the unauthorized configs from a batch listen request; ignores other request types.
+/// Returns false if the batch had configs and all were removed.
 pub fn retain_allowed(
     request: &mut Request<'_>,
     mut is_allowed: impl FnMut(&Resource<'_>) -> bool,

@@ -42,7 +42,7 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
             return Ok(None);
         }
         // Queue capacity for the query was checked above. If this was the core's last subscriber,
-        // the extra `NoSubscribers` request uses the reserved part of the queue.
+        // unsubscribing also sends `NoSubscribers`, which uses the queue's reserved capacity.
         home.subscriptions.unsubscribe(&mut home.cx, waiter.conn, &service, &home.watchers, turn);
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Unsubscribe);
         home.cx.env.queues.send(
@@ -54,7 +54,7 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
     }
 }
 
-/// Validates the request. Returns the service, the filter, and `false` for an unsubscribe.
+/// Validates the request. Returns the service, the instance filter and the `subscribe` flag.
 pub fn check_request(
     request: &SubscribeServiceRequest<'_>,
     rules: &NamingSettings,

@@ -124,7 +124,6 @@ fn probe_results_take_effect_only_through_raft_log() {
     assert_eq!(check.to, "10.0.0.1:80".parse().unwrap());
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.instance_health(), [true]);
-    // The next event-loop iteration proposes the health change.
     let mut effects = Effects::default();
     assert!(fixture.owner.run_health_checks(fixture.now, &mut effects));
     assert_eq!((fixture.apply_proposals(), fixture.instance_health()), (1, vec![false]));
@@ -170,7 +169,7 @@ fn cluster_settings_select_the_probe() {
     assert!(
         matches!(&check.probe, Probe::Query(query) if (&*query.user, &*query.command) == ("me", "select 1"))
     );
-    // Older versions accepted this checker, which has no command.
+    // Older releases accepted a MySQL checker without a command, so one may still be stored.
     fixture.set_checker(r#"{"type":"MYSQL","user":"me"}"#);
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.wait_for_probes(60_000), []);

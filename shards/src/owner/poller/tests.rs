@@ -23,7 +23,6 @@ impl Fixture {
         self.poll_clusters(to, "")
     }
 
-    /// Adds a subscription whose first datagram is ready to be sent.
     fn add_ready_poller(&mut self) -> u32 {
         let AddOutcome::New(at) = self.poll(CLIENT_A) else { panic!("new") };
         self.pollers.records[at].repeat_ms = 0;
@@ -37,7 +36,7 @@ impl Fixture {
         self.pollers.add(self.service, poller, &filter, 0, self.now_ms, &mut self.wheel)
     }
 
-    /// Sends all datagrams that are ready. Returns their numbers.
+    /// Sends all datagrams that are ready, and returns their push numbers.
     fn send_datagrams(&mut self) -> Vec<u64> {
         let mut numbers = Vec::new();
         while let Some(ReadyPoller { at, .. }) = self.pollers.next_ready() {
@@ -125,7 +124,7 @@ fn newer_state_waits_at_most_500_ms_for_the_ack() {
     assert!(sent.len() == 1 && (500..=520).contains(&sent[0]), "{sent:?}");
 }
 
-/// Without this limit, an attacker could use the server to flood an address.
+/// Without a limit on unacknowledged datagrams, an attacker could flood a spoofed address.
 #[test]
 fn unacked_datagram_limit_holds_at_any_change_rate() {
     for every_ms in [50, 499, 500, 501, 600, 2_000, 9_999] {
@@ -206,7 +205,7 @@ fn idle_poller_is_removed() {
     fixture.poll(CLIENT_B);
     assert_eq!(fixture.advance_clock(15_000), [0; 0]);
     assert_eq!((fixture.ended.len(), fixture.pollers.len()), (1, 1));
-    // The index may be reused while the queue still contains it.
+    // A removed subscription's index may be reused while it is still in the ready queue.
     fixture.now_ms += 1;
     assert_eq!(fixture.add_ready_poller(), at);
     assert_eq!(fixture.send_datagrams().len(), 1);

@@ -24,7 +24,6 @@ pub enum Event {
     Tick {
         at: NodeRun,
     },
-    /// The node saves its instances file.
     Save {
         at: NodeRun,
     },
@@ -33,11 +32,9 @@ pub enum Event {
         at: NodeRun,
         requester: Requester,
     },
-    /// The node has stopped, and its process exits.
     End {
         at: NodeRun,
     },
-    /// A call of an HTTP client arrives.
     Call {
         at: NodeRun,
         client: usize,
@@ -50,7 +47,6 @@ pub enum Event {
         call: u64,
         request: PeerRequest,
     },
-    /// A packet arrives on a core link.
     Packet {
         at: NodeRun,
         connection: Connection,
@@ -61,13 +57,11 @@ pub enum Event {
         run: RunId,
         connection: u64,
     },
-    /// The response to a call to another node arrives.
     Response {
         at: NodeRun,
         call: u64,
         response: Reply,
     },
-    /// A call to another node fails without a response.
     CallFailed {
         at: NodeRun,
         call: u64,
@@ -77,14 +71,14 @@ pub enum Event {
     },
     Fault,
     ClientStep(usize),
-    /// A client without a connection looks for a node.
+    /// A disconnected client tries to connect to a node.
     Connect(usize),
     /// A client replaces its connection.
     Switch(usize),
-    /// A client registers and subscribes again.
+    /// A client repeats its registrations and subscriptions.
     Redo(usize),
     HttpCall(usize),
-    /// A message arrives at a client, if it still has that connection.
+    /// A message reaches a client, unless the client has since replaced that connection.
     Deliver {
         client: usize,
         session: u64,
@@ -109,7 +103,7 @@ pub enum PeerRequest {
 #[derive(Debug)]
 pub enum Reply {
     PeerIdentity(PeerIdentity),
-    /// The response to changes, with the incarnation of the responding node.
+    /// The response to a batch of replicated changes, with the responding node's incarnation.
     Changes(Bytes, u64),
     Call(Bytes),
 }

@@ -9,13 +9,12 @@ pub const PEER_TIMEOUT_MS: u64 = 3_000;
 
 #[derive(Debug, Clone, Default)]
 pub struct ControlLink {
-    /// The connection in use; 0 if there is none.
+    /// The number of the current connection; 0 if there is none.
     pub connection: u64,
     /// The incarnation of the node that accepted the connection.
     incarnation: u64,
-    /// The link drops all messages until this time.
     pub cut_until_ms: u64,
-    /// Like `cut_until_ms`, but only for the core links that carry any of these slots.
+    /// The core links that carry any slot in this range drop all messages until this time.
     pub cut_slots: Option<(SlotRange, u64)>,
     /// Arrival time of the last message in flight.
     last_ms: u64,
@@ -23,7 +22,6 @@ pub struct ControlLink {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendOutcome {
-    /// The message arrives at `at_ms`.
     Arrives { at_ms: u64 },
     /// The sender detects the failure at `detected_ms`; the message arrives late, if at all.
     Lost { detected_ms: u64, late_ms: Option<u64> },
@@ -39,7 +37,7 @@ impl ControlLink {
         self.connection
     }
 
-    /// Breaks the connection. Returns its number, and when the other node detects that.
+    /// Breaks the connection. Returns its number and the time at which the peer notices.
     pub fn disconnect(&mut self, now_ms: u64) -> Option<(u64, u64)> {
         let connection = std::mem::take(&mut self.connection);
         let silence_ms = if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { 0 };
@@ -68,7 +66,7 @@ impl ControlLink {
         self.connection = 0;
         let detected_ms = now_ms + if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { delay_ms };
         let late_ms = self.cut_until_ms.max(now_ms) + random.between(1, 2 * PEER_TIMEOUT_MS);
-        // Later messages are dropped, because the receiver has closed the connection by then.
+        // A message delayed any longer is dropped, as the receiver has closed the connection.
         let is_delivered = random.percent(50) && late_ms <= now_ms + 2 * PEER_TIMEOUT_MS;
         SendOutcome::Lost { detected_ms, late_ms: is_delivered.then_some(late_ms) }
     }

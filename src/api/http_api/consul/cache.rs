@@ -14,8 +14,7 @@ use std::rc::Rc;
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// The cache is cleared once it has grown by this many bytes, or by the heap limit divided by
-/// [`HEAP_DIVISOR`] if that is less.
+/// The cache is cleared once it has grown by min(this, heap limit / [`HEAP_DIVISOR`]) bytes.
 const GROWTH_BYTES_MAX: u64 = 4 << 20;
 const HEAP_DIVISOR: u64 = 256;
 
@@ -24,14 +23,14 @@ const ENTRY_BYTES: usize = 2 << 10;
 
 const EVICTION_INTERVAL: Duration = Duration::from_secs(60);
 
-/// See [`Freshness::Eventual`].
+/// A stale document may be served for this multiple of its build time ([`Freshness::Eventual`]).
 const STALE_FACTOR: u32 = 4;
 const STALE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum CacheKey {
     Service(ServiceKey, Rc<Selection>),
-    /// `reader`: the user and the epoch of its permissions; `None` if it may read everything.
+    /// `reader` is the user and its permissions epoch, or `None` if it may read everything.
     Namespace {
         namespace: Box<str>,
         lists_checks: bool,
@@ -42,8 +41,8 @@ pub enum CacheKey {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Freshness {
     Current,
-    /// A stale document is accepted for [`STALE_FACTOR`] times its build time, so that the watchers
-    /// of a changing namespace do not keep a core busy.
+    /// A stale document may be served for [`STALE_FACTOR`] times the time it took to build, so that
+    /// clients watching a busy namespace do not keep a core occupied with rebuilds.
     Eventual,
 }
 
@@ -58,11 +57,11 @@ pub struct CachedDocument {
 #[derive(Default)]
 struct Entry {
     latest: RefCell<Option<Result<CachedDocument, CallError>>>,
-    /// The highest revision that a request has seen.
+    /// The highest revision that any request has required of this entry.
     needed_revision: Cell<u64>,
     /// The requests that wait for the current build; `None` if no build is running.
     waiters: RefCell<Option<Vec<Waker>>>,
-    /// The size of this entry's largest document, which is already counted in the cache's growth.
+    /// The largest document size seen for this entry; already added to `Cache::growth_bytes`.
     bytes: Cell<usize>,
 }
 
@@ -100,7 +99,7 @@ impl Cache {
         self.growth_bytes += bytes as u64;
     }
 
-    /// Keeps only the entries that requests are waiting for.
+    /// Evicts all entries except those that requests are waiting for.
     fn evict(&mut self) {
         self.entries.retain(|_, entry| Rc::strong_count(entry) > 1);
         self.growth_bytes = 0;
@@ -114,7 +113,7 @@ async fn evict_periodically() {
     }
 }
 
-/// Wakes the waiters when a build ends or is cancelled. If cancelled, a waiter takes over.
+/// Wakes the waiting requests when a build ends. If it was cancelled, one of them takes over.
 struct BuildGuard<'a>(&'a Entry);
 
 impl Drop for BuildGuard<'_> {
@@ -177,7 +176,7 @@ mod tests {
         CacheKey::Namespace { namespace: namespace.into(), lists_checks: false, reader: None }
     }
 
-    /// Requests the revisions concurrently. Returns the numbers of builds and failed requests.
+    /// Requests each revision concurrently. Returns the build count and the failed request count.
     async fn run_request_burst(
         revisions: impl Iterator<Item = u64>,
         fails: bool,
@@ -185,7 +184,7 @@ mod tests {
         let (builds, key) = (Cell::new(0), namespace_key("n"));
         let build = async || {
             builds.set(builds.get() + 1);
-            // Keep building until all requests have started.
+            // Yield, so that all requests start while this build is still running.
             for _ in 0..10 {
                 yield_now().await;
             }

@@ -11,7 +11,7 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// A connection that belongs to no executor.
+/// A peer connection that is not registered with any executor, so it can move between cores.
 #[derive(Debug)]
 pub struct DetachedStream {
     socket: TcpStream,
@@ -20,7 +20,7 @@ pub struct DetachedStream {
 }
 
 impl PeerStream {
-    /// Detaches the connection from this core. The next reader gets the plaintext `unread` first.
+    /// Detaches the connection from this core. Its next reader first gets the `unread` plaintext.
     pub fn detach(self, unread: BytesMut) -> io::Result<DetachedStream> {
         let socket = self.socket.get_ref().try_clone()?;
         Ok(DetachedStream { socket, tls: Box::new(self.tls.into_inner()), unread })
@@ -80,7 +80,7 @@ impl AsyncWrite for TokioStream {
         self.poll_write_vectored(cx, &[IoSlice::new(bytes)])
     }
 
-    /// Buffers encrypted data while there is capacity, so that one flush sends several frames.
+    /// Buffers encrypted data up to the buffer's capacity, so that one flush sends several frames.
     fn poll_write_vectored(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,

@@ -10,7 +10,7 @@ use std::path::Path;
 use std::thread::{current, park, park_timeout};
 use std::time::Duration;
 
-/// Maximum attempts for an event that gets status 500, as in Nacos, so it cannot block the queue.
+/// Maximum attempts if the endpoint returns 500 (as in Nacos), so one event cannot block others.
 const FAILED_ATTEMPTS_MAX: u32 = 7;
 
 /// Maximum backoff between attempts, in seconds. The earlier delays are 1, 4 and 9, as in Nacos.

@@ -16,8 +16,7 @@ use std::fmt;
 /// One `nacos_monitor` sample: (module, name, value).
 type MonitorValue = (&'static str, &'static str, f64);
 
-/// The label of Nacos' gRPC executor. The cores stand in for its thread pool, because each core
-/// handles the requests that it receives.
+/// The metrics label of Nacos' gRPC thread pool. nacre has no such pool and reports its cores.
 const EXECUTOR: &str = "grpcSdkServer";
 
 pub(super) fn write_nacos_metrics(scrape: &Scrape, out: &mut DescriptorEncoder) -> fmt::Result {

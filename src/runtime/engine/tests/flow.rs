@@ -1,4 +1,4 @@
-//! Data transfer: echo, coalescing, slow readers, few buffers, memory.
+//! Tests of data transfer: echo, write coalescing, slow readers, buffer shortage and memory use.
 
 use super::*;
 use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_size};
@@ -92,7 +92,6 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
     assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
 }
 
-/// A send that blocks repeatedly must not be moved to a kernel worker thread.
 #[test]
 fn slow_reader_starts_no_kernel_worker() {
     let mut bed = Harness::with_slots(Kind::IoUring, 10);
@@ -138,8 +137,8 @@ fn receive_is_rearmed_after_buffer_exhaustion() {
     assert!(bed.engine.sends().counters().receive_buffer_misses > 0, "buffers never ran out");
 }
 
-/// With input on many sockets at once, each receive may lack a buffer a few times, but the total of
-/// retries must stay linear.
+/// When many sockets get input at once, a receive may find no free buffer and be retried. The total
+/// number of retries must stay linear in the number of sockets.
 #[test]
 fn input_burst_causes_linear_receive_retries() {
     let sockets = 400;

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Size of the blocks that are kept in memory: redb's page size.
 const BLOCK_BYTES: u64 = 4_096;
 
-/// A copy-on-write view of a file. Only redb's repair writes (its free lists) use memory.
+/// A copy-on-write view of a file. Writes stay in memory; only redb's repair makes any.
 #[derive(Debug)]
 pub struct Overlay {
     base: Box<dyn StorageBackend>,

@@ -1,4 +1,4 @@
-//! Records that changed since the last checkpoint, and writing the next one.
+//! Tracks the records changed since the last checkpoint, and writes the next checkpoint.
 
 use super::{AppliedState, Machine};
 use crate::raft::encoding::Totals;
@@ -22,7 +22,7 @@ pub struct PendingRecords {
     pub commands: u64,
 }
 
-/// The changes that one checkpoint writes: those of all log entries up to `last`.
+/// The changes that one checkpoint writes, which cover all log entries up to `last`.
 pub(super) struct Changes {
     records: Vec<Record>,
     commands: u64,
@@ -30,7 +30,7 @@ pub(super) struct Changes {
     membership: StoredMembership,
 }
 
-/// Overhead per record (map entry, spare buffer capacity); more than a small config's record.
+/// Memory overhead per record (map entry, spare capacity). It can exceed the record's own size.
 const RECORD_OVERHEAD_BYTES: usize = 256;
 
 fn record_bytes(key_bytes: usize, value: Option<&Bytes>) -> usize {
@@ -38,7 +38,6 @@ fn record_bytes(key_bytes: usize, value: Option<&Bytes>) -> usize {
 }
 
 impl PendingRecords {
-    /// Adds changed records; they replace earlier ones of the same key.
     pub fn add(&mut self, records: &mut Vec<Record>) {
         for Record { table, key, value } in records.drain(..) {
             let key_bytes = key.len();
@@ -83,7 +82,7 @@ impl PendingRecords {
 }
 
 impl<M: Machine> AppliedState<M> {
-    /// Limits the pending records to `bytes`, at most [`CHECKPOINT_WAITING_BYTES_MAX`].
+    /// Sets the size limit of the pending records, capped at [`CHECKPOINT_WAITING_BYTES_MAX`].
     pub fn limit_pending_bytes(&self, bytes: u64) {
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         self.pending_bytes_max.set(bytes.clamp(CHECKPOINT_BYTES, CHECKPOINT_WAITING_BYTES_MAX));
@@ -98,15 +97,15 @@ impl<M: Machine> AppliedState<M> {
         self.last.get() > self.checkpointed.get()
     }
 
-    /// Starts a checkpoint in the background. If one is being written, waits only while too many
-    /// bytes of records are pending.
+    /// Starts a checkpoint in the background. If one is already being written, starts none, but
+    /// waits while the pending records exceed their size limit.
     pub(super) async fn checkpoint_or_wait(this: &Rc<Self>) {
         if !this.is_checkpointing.get() {
             this.is_checkpointing.set(true);
             let applied = this.clone();
             executor::spawn(async move {
-                // The store keeps the error, and the group checks it every second. The records stay
-                // pending for the next checkpoint.
+                // On failure, the store records the error, which the Raft group checks every
+                // second, and the records stay pending for the next checkpoint.
                 if applied.write_checkpoint().await.is_ok()
                     && let Some(then) = &*applied.on_checkpoint.borrow()
                 {
@@ -130,7 +129,7 @@ impl<M: Machine> AppliedState<M> {
         .await;
     }
 
-    /// Waits for any checkpoint in progress, then writes one of everything applied.
+    /// Waits for any checkpoint in progress, then writes a checkpoint of all applied state.
     pub async fn checkpoint_now(&self) -> Result<(), StoreError> {
         self.lock_checkpoints().await;
         self.write_checkpoint().await
@@ -177,7 +176,7 @@ impl<M: Machine> AppliedState<M> {
             let result = file.write_checkpoint(&mut records, last, membership);
             Ok((result, records))
         };
-        // If the storage thread has ended, the records are lost, but no write follows anyway.
+        // If the storage thread has ended, these records are lost, but nothing more is written.
         let (result, records) =
             self.store.run_state_job(job).await.unwrap_or_else(|f| (Err(f), Vec::new()));
         match &result {

@@ -1,4 +1,4 @@
-//! Tests of disk-only records, which startup does not load, and of older file formats.
+//! Tests of older file formats, and of disk-only records (those not loaded at startup).
 
 use super::*;
 use crate::raft::check::{CheckDepth, check_files};

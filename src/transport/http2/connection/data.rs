@@ -52,7 +52,7 @@ impl<C: Default> Connection<C> {
         Ok(None)
     }
 
-    /// Discards DATA for a closed stream; a connection error if the peer itself had ended it.
+    /// Discards DATA for a closed stream. It is a connection error if the peer ended the stream.
     fn on_closed_stream_data(&mut self, id: u32, core: &mut Core) -> Result<(), Reason> {
         if self.closed_streams.closed_by(id) == ClosedBy::Peer {
             return Err(Reason::StreamClosed);
@@ -107,8 +107,8 @@ impl<C: Default> Connection<C> {
         Ok(event)
     }
 
-    /// Delivers a chunk of the payload, with the end of the request if it is the last.
-    /// `frame_bytes` is the size of the frame's data, set only for its first chunk.
+    /// Delivers a chunk of a DATA frame's payload, and signals the end of the request after the
+    /// last one. `frame_bytes` is the frame's total data size, given only with its first chunk.
     fn deliver_data_chunk<'i>(
         &mut self,
         chunk: &'i [u8],
@@ -127,7 +127,7 @@ impl<C: Default> Connection<C> {
             return Ok(None);
         }
         let Some(stream) = self.streams.get_mut(id) else {
-            // The layer above reset the stream between two parts of the frame.
+            // The application reset the stream between two chunks of this frame.
             return Ok(None);
         };
         if let Some(bytes) = frame_bytes

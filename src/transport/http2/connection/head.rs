@@ -69,7 +69,7 @@ impl<C: Default> Connection<C> {
         self.handle_header_block(frame.stream, end, false, &block, core, out)
     }
 
-    /// Even the block of a rejected stream is decoded, to keep the HPACK state in sync.
+    /// Decodes a header block, even for a rejected stream, to keep the HPACK state in sync.
     fn handle_header_block<'i>(
         &mut self,
         id: u32,

@@ -11,7 +11,7 @@ pub const TABLE_BYTES_INITIAL: u16 = 4_096;
 
 const PACKED: u32 = 1 << 31;
 
-/// A stored table entry: an interned field's ID, or a packed timeout.
+/// A 32-bit table entry: the ID of an interned header field, or an inline timeout value.
 #[derive(Debug, Clone, Copy)]
 struct Slot(u32);
 
@@ -37,12 +37,12 @@ impl Slot {
     }
 }
 
-/// A dynamic table. It holds references to atoms: drop them with [`Table::release`].
+/// An HPACK dynamic table. Call [`Table::release`] to free its interned fields (atoms).
 pub struct Table {
     /// Oldest first. At most 128 entries fit into the initial size, so moving them is cheap.
     entries: Vec<Slot>,
     bytes: u16,
-    /// Set by the peer's size updates, up to the initial SETTINGS_HEADER_TABLE_SIZE.
+    /// The size limit. The peer can change it, up to the initial SETTINGS_HEADER_TABLE_SIZE.
     bytes_max: u16,
 }
 
@@ -58,14 +58,14 @@ impl Table {
         self.raw_slot(index).map(|slot| Slot(slot).entry())
     }
 
-    /// The stored form of an entry, which is equal for equal fields in all tables of a core.
+    /// Returns an entry's packed value. Equal header fields have equal values on one core.
     pub(super) fn raw_slot(&self, index: usize) -> Option<u32> {
         let from_newest = index.checked_sub(static_table::LEN + 1)?;
         let position = self.entries.len().checked_sub(from_newest + 1)?;
         Some(self.entries[position].0)
     }
 
-    /// Adds a field; `None` if the core's limit of atoms is reached.
+    /// Adds a header field. Returns `None` if the core's limit of interned fields is reached.
     pub fn insert(&mut self, name: &[u8], value: &[u8], atoms: &mut Atoms) -> Option<InsertResult> {
         let bytes = name.len() + value.len() + ENTRY_OVERHEAD_BYTES;
         if bytes > usize::from(self.bytes_max) {
@@ -82,7 +82,7 @@ impl Table {
         Some(InsertResult::Entry(slot.entry()))
     }
 
-    /// Applies a size update of the peer; `false` if it exceeds the initial size.
+    /// Applies a dynamic table size update. Returns false if it exceeds the initial size.
     pub fn resize(&mut self, bytes_max: usize, atoms: &mut Atoms) -> bool {
         if bytes_max > usize::from(TABLE_BYTES_INITIAL) {
             return false;
@@ -108,7 +108,7 @@ impl Table {
         self.entries.drain(..evicted);
     }
 
-    /// Drops all references. The table is then empty and owns no memory.
+    /// Releases the references to all interned fields. The table is then empty and owns no memory.
     pub fn release(&mut self, atoms: &mut Atoms) {
         for slot in std::mem::take(&mut self.entries) {
             if let Entry::Atom(id) = slot.entry() {

@@ -26,16 +26,16 @@ use tokio::time::{Instant, sleep, sleep_until};
 const PEER_PORT: u16 = HTTP_PORT + 1_001;
 const ADVERTISED_BIT: u32 = 128;
 const CHUNK_BYTES: usize = 16 << 10;
-/// Keeps a throttled sender from writing megabytes into the proxy's socket buffer.
+/// A small buffer, so that a throttled sender cannot queue megabytes in the proxy's socket.
 const RECEIVE_BUFFER_BYTES: u32 = 256 << 10;
-/// Queueing delay that one connection can cause on a throttled link, like a router's buffer.
+/// Maximum queueing delay that one connection can cause on a throttled link, as in a router.
 const QUEUE_DELAY_MAX: Duration = Duration::from_millis(50);
 /// How long a connection survives on a cut link. This stands in for `TCP_USER_TIMEOUT`, which never
 /// expires because the proxy acknowledges TCP segments.
 const CUT_TIMEOUT: Duration = Duration::from_secs(3);
 const CUT_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The properties of one direction between two nodes.
+/// The simulated network properties in one direction between two nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Link {
     pub delay: Duration,
@@ -98,7 +98,7 @@ impl NetworkState {
 }
 
 pub struct Network {
-    /// Bound to host 0 of the subnet, which reserves the subnet among all test processes.
+    /// A listener on host 0 of the subnet. Binding it reserves the subnet against other tests.
     reservation: TcpListener,
     state: NetworkState,
     runtime: Handle,
@@ -133,7 +133,6 @@ impl Network {
         Ipv4Addr::from_bits(subnet.ip().to_bits() + state.hosts)
     }
 
-    /// Begins to forward connections to a node that has been started.
     pub fn attach(&self, node: usize, ip: Ipv4Addr, pid: u32) {
         self.state.lock().running.insert(node, (ip, pid));
         self.update_listeners();
@@ -165,7 +164,7 @@ impl Network {
         let _context = self.runtime.enter();
         let socket = TcpSocket::new_v4().expect("a socket");
         socket.set_reuseaddr(true).expect("set SO_REUSEADDR");
-        // A child between fork and exec may still hold the previous listener.
+        // A forked child process may hold the previous listener open until it calls exec.
         socket.set_reuseport(true).expect("set SO_REUSEPORT");
         socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES).expect("set SO_RCVBUF");
         socket.bind(peer_address(ip)).expect("bind the proxy");
@@ -178,13 +177,13 @@ impl Network {
         })
     }
 
-    /// Sets both directions between each of `nodes` and each of `peers`.
+    /// Sets the link properties, in both directions, between each of `nodes` and each of `peers`.
     pub fn set_links(&self, nodes: &[usize], peers: &[usize], link: Link) {
         let pairs = nodes.iter().flat_map(|&a| peers.iter().flat_map(move |&b| [(a, b), (b, a)]));
         self.state.lock().links.extend(pairs.map(|direction| (direction, link)));
     }
 
-    /// Sets only the direction in which `from` sends to `to`, whichever opened the connection.
+    /// Sets the link properties for data from `from` to `to` only, whichever node connected.
     pub fn set_direction(&self, from: usize, to: usize, link: Link) {
         self.state.lock().links.insert((from, to), link);
     }
@@ -196,12 +195,11 @@ impl Network {
         self.state.lock().rule_added.send_replace(());
     }
 
-    /// Drops new connections to `node`. The connections that it opens still work.
+    /// Drops new connections to `node`. Its outbound connections still work.
     pub fn block_inbound(&self, node: usize) {
         self.add_rule(Rule::DROP.to(node).age(ConnectionAge::New));
     }
 
-    /// Drops new connections from one node to another. Established ones still work.
     pub fn block_new_connections(&self, from: usize, to: usize) {
         self.add_rule(Rule::DROP.from(from).to(to).age(ConnectionAge::New));
     }
@@ -226,17 +224,14 @@ impl Drop for Network {
     }
 }
 
-/// The advertised address of the node that listens on `ip`.
 pub fn advertised_ip(ip: Ipv4Addr) -> Ipv4Addr {
     Ipv4Addr::from_bits(ip.to_bits() | ADVERTISED_BIT)
 }
 
-/// The address that peers connect to for the node that listens on `ip`.
 pub fn peer_address(ip: Ipv4Addr) -> SocketAddr {
     (advertised_ip(ip), PEER_PORT).into()
 }
 
-/// Forwards one connection to the node `to` until either side closes it.
 async fn forward(
     state: NetworkState,
     mut client: TcpStream,
@@ -250,7 +245,7 @@ async fn forward(
     };
     let number = state.lock().firewall.next_connection_number();
     let running = state.lock().running.clone();
-    // Find the source node on another thread, so that new connections do not delay others.
+    // Identify the source node on another thread, so that the lookup delays no other traffic.
     let owner = tokio::task::spawn_blocking(move || {
         let inode = socket_inode(source, proxy)?;
         running.into_iter().find(|(_, (_, pid))| owns_socket(*pid, inode))
@@ -279,7 +274,6 @@ async fn forward(
     outcome
 }
 
-/// A connection, and the faults that apply to it.
 struct ProxiedConnection {
     state: NetworkState,
     connection: Mutex<Connection>,
@@ -318,7 +312,6 @@ impl ProxiedConnection {
     }
 }
 
-/// Relays one direction of a connection until EOF has been delivered.
 async fn relay(
     flow: &ProxiedConnection,
     direction: Direction,

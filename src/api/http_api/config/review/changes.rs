@@ -6,8 +6,8 @@ use similar::{ChangeTag, DiffOp, InlineChange, InlineChangeOptions, TextDiff};
 
 const DIFF_LINES_MAX: usize = 5_000;
 
-/// Work budget for marking changed words: the sum of the squared sizes of the changes, in bytes.
-/// Further changes are shown without marks.
+/// Work budget for marking changed words, counted as the sum of the squared byte sizes of the
+/// changes. Changes beyond the budget are shown without word marks.
 const WORDS_WORK_MAX: usize = (16 * 1024) * (16 * 1024);
 
 /// Returns the diff hunks and the numbers of added and removed lines. The `parts` of each line
@@ -52,11 +52,11 @@ pub fn diff_json(before: &str, after: &str) -> Value {
     json!({ "added": added, "cut": removed_count, "isWhole": lines < DIFF_LINES_MAX, "hunks": hunks })
 }
 
-/// Encodes one diff line. `start` is added to its positions in the two texts.
+/// Encodes one diff line. `start` holds the offsets to add to its old and new line numbers.
 fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
     let mut parts = vec![String::new()];
     for (is_changed, text) in line.values() {
-        // Changed parts have odd indexes.
+        // `parts` alternates: unchanged text has even indexes and changed text has odd ones.
         if *is_changed != parts.len().is_multiple_of(2) {
             parts.push(String::new());
         }
@@ -89,7 +89,6 @@ fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
 mod tests {
     use super::*;
 
-    /// Renders every line of a diff as its line numbers, change kind and parts.
     fn flatten_hunks(changes: &Value) -> Vec<String> {
         let hunks = changes["hunks"].as_array().expect("hunks").iter();
         let lines = hunks.flat_map(|hunk| hunk.as_array().expect("lines"));

@@ -48,7 +48,7 @@ fn write_backup_with_header(target: &Path, mut head: serde_json::Value, made_ms:
     writer.finish(&json!({"pieces": 1}), made_ms, None).unwrap()
 }
 
-/// Later versions must recognize these names, or they would never delete such backups.
+/// Later releases must recognize these names, or they would never prune today's backups.
 #[test]
 fn backup_directory_names_are_stable() {
     let root = TempBackupDir::new("layout");

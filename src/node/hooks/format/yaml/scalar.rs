@@ -1,4 +1,4 @@
-//! Finds the end of a scalar in each of its styles.
+//! Scanners for YAML scalars in plain, quoted and block style.
 
 use super::cursor::{Cursor, END, Error, Result, ends_line, is_break, is_separator};
 use std::borrow::Cow;
@@ -6,8 +6,8 @@ use std::borrow::Cow;
 const ESCAPE_LETTERS: &str = "0abtnvfre \"\\N_LP";
 const ESCAPE_VALUES: &str = "\0\x07\x08\t\n\x0b\x0c\r\x1b \"\\\u{85}\u{a0}\u{2028}\u{2029}";
 
-/// Moves past a plain scalar and the white space after it, and returns the scalar. Outside of
-/// brackets, it continues on lines that are indented by more than `indent`.
+/// Consumes a plain scalar and its trailing white space, and returns the scalar. Outside of
+/// brackets, the scalar continues on lines that are indented by more than `indent`.
 pub fn scan_plain<'a>(cursor: &mut Cursor<'a>, indent: isize, is_in_flow: bool) -> &'a str {
     let (start, mut source) = (cursor.offset, "");
     let is_flow_syntax = |char| is_in_flow && matches!(char, ',' | '[' | ']' | '{' | '}');
@@ -51,7 +51,7 @@ pub fn scan_quoted(cursor: &mut Cursor<'_>) -> Result<()> {
     }
 }
 
-/// Reads what follows a backslash, and returns its code point.
+/// Consumes the escape sequence after a backslash, and returns its code point.
 fn scan_escape(cursor: &mut Cursor<'_>) -> Option<u32> {
     let digits = match cursor.advance() {
         'x' => 2,
@@ -63,7 +63,6 @@ fn scan_escape(cursor: &mut Cursor<'_>) -> Option<u32> {
     code.filter(|code| *code <= u32::from(char::MAX))
 }
 
-/// Moves past a scalar that starts with `|` or `>`, in a collection with this `indent`.
 pub fn scan_block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
     cursor.advance();
     let (mut has_chomping, mut increment) = (false, None);
@@ -83,7 +82,7 @@ pub fn scan_block(cursor: &mut Cursor<'_>, indent: isize) -> Result<()> {
     }
     let least = (indent + 1).max(1);
     let mut indent = least + increment.map_or(0, |increment| increment as isize - 1);
-    // Without an indentation indicator, use the deepest indentation up to the first line of text.
+    // Without an indentation indicator, use the largest indentation up to the first text line.
     while increment.is_none() && (cursor.peek() == ' ' || is_break(cursor.peek())) {
         if cursor.advance() == ' ' {
             indent = indent.max(cursor.column);
