@@ -19,7 +19,7 @@ fn current_commit() -> Option<String> {
     if Path::new(&top).canonicalize().ok()? != std::env::current_dir().ok()?.canonicalize().ok()? {
         return None;
     }
-    // The log of HEAD changes with every commit and checkout.
+    // The reflog of HEAD changes with every commit and checkout.
     if let Some(log) = run_git(&["rev-parse", "--path-format=absolute", "--git-path", "logs/HEAD"])
     {
         println!("cargo::rerun-if-changed={log}");

@@ -1,4 +1,4 @@
-//! Requests of the naming module.
+//! The gRPC requests of the naming (service discovery) module.
 
 use crate::fault::ParseError;
 use crate::form::{self, form};
@@ -9,9 +9,9 @@ use crate::value::{Value, read_list};
 /// An instance as sent by a client. Absent fields get the same defaults as in Nacos.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Instance<'a> {
-    /// The server generates an id if this is blank.
+    /// The instance ID. The server generates one if this is blank.
     pub instance_id: Option<Text<'a>>,
-    /// Address as text; may be a host name.
+    /// The IP address or host name, as text.
     pub ip: Option<Text<'a>>,
     /// Not range-checked here; validation later requires 0..=65535.
     pub port: i64,
@@ -19,13 +19,13 @@ pub struct Instance<'a> {
     pub healthy: bool,
     /// Disabled instances receive no traffic.
     pub enabled: bool,
-    /// Ignored on gRPC, where the request type determines it.
+    /// Ignored on gRPC, where the request type determines whether the instance is ephemeral.
     pub ephemeral: bool,
-    /// `None` and blank both mean `DEFAULT`, but generated ids differ.
+    /// `None` and blank both mean the `DEFAULT` cluster, but yield different instance IDs.
     pub cluster_name: Option<Text<'a>>,
     /// `group@@service` or the plain service name, as sent by the client.
     pub service_name: Option<Text<'a>>,
-    /// Entries keep the order in which the client sent them.
+    /// The metadata entries, in the order in which the client sent them.
     pub metadata: Pairs<'a>,
 }
 
@@ -98,9 +98,9 @@ pub struct BatchInstanceRequest<'a> {
     pub namespace: Option<Text<'a>>,
     pub service_name: Option<Text<'a>>,
     pub group_name: Option<Text<'a>>,
-    /// `batchRegisterInstance`.
+    /// The operation that clients send: `batchRegisterInstance`.
     pub operation: Option<Text<'a>>,
-    /// `None` when absent or null.
+    /// The instances to register; `None` if the field is absent or null.
     pub instances: Option<Vec<Instance<'a>>>,
 }
 
@@ -117,7 +117,7 @@ pub struct ServiceQueryRequest<'a> {
     pub namespace: Option<Text<'a>>,
     pub service_name: Option<Text<'a>>,
     pub group_name: Option<Text<'a>>,
-    /// Comma-separated clusters.
+    /// Comma-separated cluster names.
     pub cluster: Option<Text<'a>>,
     pub healthy_only: bool,
     /// Validated, but unused on gRPC.
@@ -139,7 +139,7 @@ pub struct SubscribeServiceRequest<'a> {
     pub service_name: Option<Text<'a>>,
     pub group_name: Option<Text<'a>>,
     pub subscribe: bool,
-    /// Comma-separated clusters.
+    /// Comma-separated cluster names.
     pub clusters: Option<Text<'a>>,
 }
 
@@ -158,7 +158,7 @@ pub struct ServiceListRequest<'a> {
     pub group_name: Option<Text<'a>>,
     pub page_no: i64,
     pub page_size: i64,
-    /// Ignored by Nacos.
+    /// The service selector, which Nacos ignores.
     pub selector: Option<Text<'a>>,
 }
 

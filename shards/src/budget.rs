@@ -17,35 +17,34 @@ use usage::{Amount, Usage};
 /// Below this percentage of the memory capacity, state may grow without restriction.
 const STATE_PERCENT: u64 = 50;
 
-/// Up to this percentage of capacity, small namespaces may grow and users or namespaces be added.
+/// Up to this percentage of capacity, small namespaces may grow, and users and namespaces be added.
 const RESERVE_PERCENT: u64 = 60;
 
-/// Up to this share of the capacity, clients with few subscriptions and listeners may add more.
+/// Below this percentage of capacity, clients with few subscriptions and listeners may add more.
 const WATCH_PERCENT: u64 = 70;
 
-/// Up to this share of the capacity, connections are accepted and large messages are buffered.
+/// Below this percentage of capacity, connections are accepted and large messages are buffered.
 const BUFFER_PERCENT: u64 = 75;
 
 /// Maximum percentage of the capacity for a small namespace's stored data, and for its instances.
 const SMALL_NAMESPACE_PERCENT: u64 = 3;
 
-/// A connection with fewer subscriptions or listeners than this may add more until memory use
-/// reaches `WATCH_PERCENT`.
+/// Connections with fewer watches than this may add more until memory use reaches `WATCH_PERCENT`.
 const LIGHT_CLIENT_WATCHES_MAX: usize = 1_000;
 
-/// Above `STATE_PERCENT`, the watches of one namespace are limited to this share of the capacity.
+/// Above `STATE_PERCENT` memory use, one namespace's watches may use this percentage of capacity.
 const NAMESPACE_WATCH_PERCENT: u64 = 5;
 
 /// Estimated memory of one subscription or listener, with its topic record and a typical name.
 const WATCH_BYTES: u64 = 256;
 
-/// Maximum size of the config history index, as a percentage of the memory limit. Exceeding it
-/// deletes history, so it is not based on the capacity, which varies with the load.
+/// Maximum size of the config history index, as a percentage of the memory limit. The capacity is
+/// not used as the base, because it varies with load and exceeding this size deletes history.
 const HISTORY_PERCENT: u64 = 15;
 
 const UNCHECKED_BUFFER_BYTES: usize = 64 << 10;
 
-/// Share of a smaller peer's limit that is assumed usable, since the peer's overhead is unknown.
+/// The percentage of a smaller peer's memory limit assumed usable, as its overhead is unknown.
 const PEER_PERCENT: u64 = 85;
 
 /// Kernel memory of an idle TCP socket.
@@ -79,7 +78,7 @@ impl BudgetRejection {
 #[derive(Debug)]
 pub struct Budget {
     limit: u64,
-    /// The lowest limit among the members of the cluster, including this node.
+    /// The lowest memory limit among the members of the cluster, including this node.
     cluster_limit: AtomicU64,
     /// Returns the bytes of all live allocations.
     heap_bytes: fn() -> u64,
@@ -99,8 +98,8 @@ impl Default for Budget {
 }
 
 impl Budget {
-    /// Creates a budget. Call this before loading state: the current heap size becomes the baseline
-    /// and is not available for state.
+    /// Creates a memory budget. Call this before loading state, because the current heap size is
+    /// treated as fixed overhead that state cannot use.
     pub fn new(limit: u64, heap: fn() -> u64, quotas: Quotas) -> Self {
         Self {
             limit,
@@ -118,8 +117,8 @@ impl Budget {
         self.limit
     }
 
-    /// The limit reported to other members, which apply it to replicated state. It is below
-    /// [`Budget::limit`] if this node has more overhead than they assume, as with many shards.
+    /// The memory limit reported to other members, which apply it to replicated state. It is below
+    /// the real limit if this node has more overhead than they assume, as with many shards.
     pub fn advertised_limit(&self) -> u64 {
         (self.capacity() / PEER_PERCENT).saturating_mul(100).clamp(1, self.limit.max(1))
     }
@@ -132,15 +131,15 @@ impl Budget {
         self.quotas.stored_bytes.limit(namespace)
     }
 
-    /// Sets the lowest limit among the other members. State is replicated to all of them.
+    /// Sets the lowest memory limit among the other members, which must all hold replicated state.
     pub fn set_peer_limit(&self, limit: Option<u64>) {
         let smaller = limit.filter(|peer| *peer < self.limit);
         self.cluster_limit
             .store(smaller.map_or(self.limit, |it| percent_of(it, PEER_PERCENT)), Relaxed);
     }
 
-    /// Sets the memory of the process that is not live heap, such as stacks and fragmentation, and
-    /// the number of its sockets. Both reduce the capacity.
+    /// Sets the process's memory overhead: the `bytes` outside the live heap, such as stacks and
+    /// fragmentation, and the kernel memory of `sockets` sockets. Both reduce the capacity.
     pub fn set_overhead(&self, bytes: u64, sockets: u64) {
         self.overhead.store(bytes + sockets * SOCKET_BYTES, Relaxed);
     }
@@ -150,7 +149,7 @@ impl Budget {
         self.heap_used().max(self.usage.total_bytes())
     }
 
-    /// The threshold for [`Budget::used`] above which only small namespaces may grow.
+    /// The threshold for [`Budget::used_bytes`] above which only small namespaces may grow.
     pub fn state_limit(&self) -> u64 {
         percent_of(self.cluster_capacity(), STATE_PERCENT)
     }
@@ -160,12 +159,11 @@ impl Budget {
         self.baseline + percent_of(self.capacity(), BUFFER_PERCENT)
     }
 
-    /// Whether this many bytes may be allocated temporarily.
     pub fn can_buffer(&self, bytes: u64) -> bool {
         (self.heap_bytes)() + bytes <= self.heap_limit()
     }
 
-    /// Checks that a response buffer of this size fits, and counts a rejection if it does not.
+    /// Checks that a response buffer of this size fits in memory; if not, counts a rejection.
     pub fn admit_buffer(&self, bytes: usize) -> Result<(), BudgetRejection> {
         let fits = bytes <= UNCHECKED_BUFFER_BYTES || self.can_buffer(bytes as u64);
         if fits { Ok(()) } else { Err(self.count_rejection(BudgetRejection::Memory)) }
@@ -176,9 +174,9 @@ impl Budget {
         self.heap_used() + bytes <= percent_of(self.cluster_capacity(), BUFFER_PERCENT)
     }
 
-    /// Checks that a namespace may grow by `growth`. `pending` is the namespace's admitted but not
-    /// yet accounted growth, and `pending_bytes` that of all namespaces. Fails with the limit that
-    /// would be exceeded, which the caller [counts](Budget::count_rejection).
+    /// Checks that a namespace may grow by `growth`. `pending` is the namespace's admitted growth
+    /// that is not accounted for yet; `pending_bytes` is the same sum for all namespaces. Fails
+    /// with the limit that would be exceeded, which the caller [counts](Budget::count_rejection).
     pub fn check_growth(
         &self,
         namespace: &str,
@@ -210,7 +208,7 @@ impl Budget {
         if fits { Ok(()) } else { Err(BudgetRejection::Memory) }
     }
 
-    /// Checks that state outside of namespaces, such as users, may grow.
+    /// Checks that state outside any namespace, such as users, may grow by `bytes`.
     pub fn check_global_growth(&self, bytes: u64) -> Result<(), BudgetRejection> {
         let fits = self.used() + bytes <= percent_of(self.cluster_capacity(), RESERVE_PERCENT);
         if fits { Ok(()) } else { Err(BudgetRejection::Memory) }
@@ -223,7 +221,7 @@ impl Budget {
         self.heap_used() + more as u64 * WATCH_BYTES <= percent_of(self.capacity(), percent)
     }
 
-    /// Like [`Budget::can_add_watches`], but counts and returns a rejection.
+    /// Counts and returns a rejection unless [`Budget::can_add_watches`] allows `more` watches.
     pub fn admit_watches(&self, current: usize, more: usize) -> Result<(), BudgetRejection> {
         if self.can_add_watches(current, more) {
             Ok(())
@@ -232,8 +230,8 @@ impl Budget {
         }
     }
 
-    /// Checks that watches may be added in these namespaces. When memory is low, counts and returns
-    /// a rejection if one of them has used its share; otherwise `namespaces` is not read.
+    /// Checks that watches may be added in `namespaces`. If memory is low and one of them has used
+    /// up its share, counts and returns a rejection. `namespaces` is read only when memory is low.
     pub fn admit_namespace_watches<'a>(
         &self,
         namespaces: impl IntoIterator<Item = &'a str>,
@@ -251,7 +249,7 @@ impl Budget {
         Ok(())
     }
 
-    /// The memory that the index of config history may take.
+    /// The maximum size in bytes of the in-memory config history index.
     pub fn history_limit(&self) -> u64 {
         percent_of(self.limit, HISTORY_PERCENT)
     }
@@ -273,7 +271,7 @@ impl Budget {
         self.limit.saturating_sub(self.baseline + self.overhead.load(Relaxed))
     }
 
-    /// The capacity of the smallest member. Local overhead is not subtracted from a peer's limit.
+    /// The memory capacity of the smallest member. This node's overhead is not applied to peers.
     fn cluster_capacity(&self) -> u64 {
         self.capacity().min(self.cluster_limit.load(Relaxed).saturating_sub(self.baseline))
     }

@@ -25,8 +25,8 @@ pub enum CommandError {
     Timeout(Duration),
 }
 
-/// The child process table, and the only caller of `wait`. A process is registered before the
-/// reaper can run, because both happen on one thread.
+/// The table of child processes, and the only caller of `wait`. Spawning and reaping share one
+/// thread, so a child is always in the table before it can be reaped.
 #[derive(Default)]
 pub struct Processes {
     running: RefCell<HashMap<Pid, watch::Sender<Option<ExitStatus>>>>,
@@ -59,7 +59,7 @@ impl Processes {
         self.spawn_in_current_group(command.process_group(0))
     }
 
-    /// Starts a process that stays in this process's group, unless the command sets another.
+    /// Starts a child in this process's own process group, unless `command` sets another group.
     pub fn spawn_in_current_group(&self, command: &mut Command) -> io::Result<Process> {
         let pid = Pid::from_child(&command.spawn()?);
         let (sender, status) = watch::channel(None);
@@ -67,7 +67,7 @@ impl Processes {
         Ok(Process { pid, status })
     }
 
-    /// Runs a command to completion. Daemons that a successful command starts keep running.
+    /// Runs a command to completion. If it succeeds, any daemons that it started keep running.
     pub async fn run(
         &self,
         command: &mut Command,
@@ -101,7 +101,7 @@ impl Process {
         status.expect("the reaper sends a status before it drops the sender")
     }
 
-    /// `None` until the process has been reaped.
+    /// The exit status, or `None` until the process has been reaped.
     pub fn status(&self) -> Option<ExitStatus> {
         *self.status.borrow()
     }
@@ -112,8 +112,8 @@ impl Process {
         }
     }
 
-    /// Whether the process has a handler for a signal, or blocks it, as `signalfd` needs.
-    /// True if that cannot be determined.
+    /// Whether the process handles `signal`, either with a handler or by blocking it for
+    /// `signalfd`. Returns true if that cannot be determined.
     pub fn handles_signal(&self, signal: Signal) -> bool {
         let path = format!("/proc/{}/status", self.pid.as_raw_nonzero());
         let Ok(status) = std::fs::read_to_string(path) else { return true };
@@ -122,7 +122,7 @@ impl Process {
             let mask = mask.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
             mask.is_none_or(|mask| (mask >> (signal.as_raw() - 1)) & 1 == 1)
         };
-        // A process that forks blocks all signals for a moment, including SIGILL.
+        // A forking process briefly blocks all signals, so ignore a mask that includes SIGILL.
         contains("SigCgt:", signal)
             || contains("SigBlk:", signal) && !contains("SigBlk:", Signal::ILL)
     }

@@ -22,7 +22,7 @@ const REGISTER: &str = "/nacre.naming.v1.NamingService/RegisterInstance";
 const RENEW: &str = "/nacre.naming.v1.NamingService/RenewLease";
 const DEREGISTER: &str = "/nacre.naming.v1.NamingService/DeregisterInstance";
 
-/// The server marks an instance as unhealthy after half of its lease, so two renewals may be lost.
+/// Renewals per lease. An instance turns unhealthy after half its lease, so two may be lost.
 const RENEWALS_PER_LEASE: u32 = 6;
 
 /// How long shutdown waits for deregistration, in request timeouts: enough for one failover.
@@ -74,7 +74,7 @@ async fn maintain_registration(context: &Context, index: usize, connection: &Con
     if instance.ip.is_empty() {
         instance.ip = context.client.local_ip(connection).to_string();
     }
-    // Renewals and deregistrations have the same fields, and the server ignores the lease in them.
+    // Renewals and deregistrations reuse this request; the server ignores its lease in those calls.
     let request = RegisterInstanceRequest {
         service: Some(watch::to_service(context, &service.key)),
         instance: Some(instance),
@@ -132,10 +132,10 @@ async fn set_registered(
     Ok(())
 }
 
-/// Stops the checks and deregisters all instances. Returns whether clients may still use one.
+/// Stops health checks and deregisters all instances. Returns whether any may have been listed.
 pub async fn deregister_all(context: &Context) -> bool {
     set_if_changed(&context.is_active, false);
-    // Skip instances that this run has never checked: their address may belong to another process.
+    // Skip instances never health-checked in this run: another process may own their address.
     let states = || context.registrations.iter().filter(|it| it.desired.borrow().is_some());
     let mut was_listed = false;
     for state in states() {
@@ -154,7 +154,7 @@ pub async fn deregister_all(context: &Context) -> bool {
     was_listed
 }
 
-/// Deregisters all instances, and gives their clients time to notice.
+/// Deregisters all instances, then waits so that their clients can notice the removal.
 pub async fn drain(context: &Context) {
     if deregister_all(context).await {
         sleep(context.settings.drain).await;

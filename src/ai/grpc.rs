@@ -1,4 +1,4 @@
-//! Serves the AI requests of Nacos' gRPC, each in a task.
+//! Serves the AI registry requests of Nacos' gRPC protocol, each in its own task.
 
 use crate::context::{self, AuthorizedRequest, Caller};
 use crate::parameters::Parameters;
@@ -86,7 +86,7 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
         connection: connection.clone(),
     };
     let backend = backend.clone();
-    // Detached: a write continues if its client disconnects.
+    // The task is detached, so that a write continues if its client disconnects.
     executor::spawn(async move {
         let body = match handle_request(backend, request).await {
             Ok(json) => Body::new(rpc.response, json),

@@ -1,4 +1,4 @@
-//! The registry's settings. They are the same on every core and never change.
+//! The AI registry's settings. They are the same on every core and never change.
 
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
@@ -7,14 +7,14 @@ static SETTINGS: OnceLock<Settings> = OnceLock::new();
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
-    /// Requests without credentials may read public skills and agent specs.
+    /// Whether requests without credentials may read public skills and agent specs.
     pub anonymous: bool,
     pub skill_upload_bytes: usize,
     pub agentspec_upload_bytes: usize,
     pub mcp_registry: bool,
     pub skill_registry: bool,
     pub registry_port: u16,
-    /// The console may fetch tools from a running MCP server.
+    /// Whether the console may fetch tools from a running MCP server.
     pub tool_import: bool,
     /// Private addresses and networks that the tool import may connect to.
     pub tool_import_allowed: Vec<String>,

@@ -1,8 +1,7 @@
 //! The durable baseline of a `DynamicConfiguration`: the last state that both sides agreed on.
 //!
 //! The baseline is stored in Kubernetes, so it survives the loss of nacre's data. It has its own
-//! Secret, because the resource's schema drops unknown status fields. README.md documents the
-//! format.
+//! Secret, as the resource's schema drops unknown status fields. README.md documents the format.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -26,14 +25,14 @@ pub const SECRET_PREFIX: &str = "nacre-baseline-";
 const SECRET_KEY: &str = "baseline.json.gz";
 const FORMAT_VERSION: u32 = 1;
 
-/// A cluster ID that matches no cluster, so that its baselines permit no overwrite or deletion.
+/// An ID that matches no cluster, so a baseline with this ID permits no overwrite or deletion.
 const UNKNOWN_CLUSTER: ClusterId = ClusterId(0);
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Digests are MD5 sums; local revisions are the configs' modification times.
+    /// The last agreed state. Its digests are MD5s; its local revision is the modification time.
     pub baseline: Baseline<String>,
-    /// The side that the content was last copied from, and when, in Unix milliseconds.
+    /// The side that the content was last copied from. `synced_ms` is the Unix time of that copy.
     pub source: Option<Replica>,
     pub synced_ms: u64,
     /// Whether the key is part of a mass deletion that waits for confirmation.
@@ -48,10 +47,9 @@ struct BaselineDocument {
     version: u32,
     /// The namespace in nacre, not in Kubernetes.
     namespace: String,
-    /// The ID of the nacre cluster that wrote this document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     writer: Option<ClusterId>,
-    /// The session ID of the writing process; `applied` is its applied Raft index.
+    /// The session ID of the process that wrote the document; `applied` is its applied Raft index.
     session: u32,
     applied: u64,
     records: Vec<(ConfigId, Record)>,
@@ -61,15 +59,15 @@ struct BaselineDocument {
 pub struct BaselineStore<'a> {
     api: &'a Api,
     resource: &'a DynamicConfig,
-    /// `None` until the Secret exists.
+    /// The Secret that holds the baseline; `None` until it exists.
     secret: Option<Value>,
     stored: Records,
-    /// The nacre cluster that wrote the Secret last.
+    /// The nacre cluster that last wrote the baseline Secret.
     pub writer: Option<ClusterId>,
 }
 
 impl Record {
-    /// A record without revisions. Without a digest it is a tombstone.
+    /// Creates a baseline record without revisions. If `digest` is `None`, it is a tombstone.
     pub fn new(cluster: ClusterId, digest: Option<String>) -> Self {
         let (local_revision, remote_revision, pending) = (None, None, None);
         let baseline = Baseline { cluster, digest, local_revision, remote_revision, pending };
@@ -177,8 +175,8 @@ impl BaselineDocument {
         }
     }
 
-    /// Returns the records, invalidated if this node's data was rolled back: a directory restored
-    /// from a disk snapshot keeps its cluster ID, but its log ends before the baseline's index.
+    /// Returns the records, invalidated if this node's data was rolled back. A directory restored
+    /// from a snapshot keeps its cluster ID, but its log ends before the baseline's Raft index.
     fn into_records(self, namespace: &str, position: &LogPosition) -> Records {
         if self.namespace != namespace {
             return Records::new();

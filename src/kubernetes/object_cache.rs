@@ -6,11 +6,11 @@ use super::objects::{
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Objects by their keys, `namespace/name`.
+/// Cached Kubernetes objects, by kind and `namespace/name` key.
 #[derive(Debug, Default)]
 pub struct ObjectCache {
     objects: BTreeMap<(Kind, String), Object>,
-    /// The slices of each Service. They may arrive before the Service itself.
+    /// The EndpointSlices of each Service. They may arrive before the Service itself.
     slices_by_service: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -106,7 +106,7 @@ impl ObjectCache {
         };
         match object {
             Object::Service(_) => _ = affected.insert(metadata.key()),
-            // A resource's scope affects which objects the namespace's other resources may sync.
+            // A resource's scope limits which objects other resources in its namespace may sync.
             Object::DynamicConfig(_) => {
                 affected.extend(all_of(Kind::DynamicConfig).chain([metadata.key()]));
             }

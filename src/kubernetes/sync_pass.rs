@@ -1,6 +1,5 @@
 //! One reconciliation of a `DynamicConfiguration`: read both sides, record the intended writes in
-//! the baseline, write conditionally, record the results. An error of one object fails only its
-//! own keys.
+//! the baseline, write conditionally, record the results. A failing object fails only its own keys.
 
 use super::api::Api;
 use super::api_error::ApiError;
@@ -26,7 +25,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub enum PassError {
     Stopped,
     Request(ApiError),
-    /// The given nacre cluster has taken over the baseline.
+    /// Another nacre cluster, with this ID, has taken over the baseline.
     OtherCluster(ClusterId),
 }
 
@@ -49,13 +48,13 @@ pub struct SyncPass<'a> {
     pub configs: &'a ConfigTracker,
     pub shards: &'a ShardCaller,
     pub leader: &'a LeaderTerm,
-    /// The term in which `objects` was listed.
+    /// The leader term in which the cached Kubernetes objects were listed.
     pub term: u64,
     pub unix_ms: u64,
     /// The monotonic timestamp at which this pass records its deletions in `deletions`.
     pub now_ms: u64,
     pub deletions: &'a mut DeletionWindow,
-    /// Whether this cluster owned the baseline after the last pass. Updated by the pass.
+    /// Whether this cluster owned the baseline after the previous sync pass. Each pass updates it.
     pub owns_baseline: bool,
 }
 
@@ -63,16 +62,16 @@ pub struct SyncPass<'a> {
 #[derive(Default)]
 struct Snapshot {
     configs: BTreeMap<ConfigId, Config>,
-    /// The objects that need a change, by config group.
+    /// The Kubernetes objects that need a change, by config group.
     objects: BTreeMap<String, DataObject>,
 }
 
 #[derive(Clone)]
 enum WriteError {
-    /// The target changed after it was read. The key is retried.
+    /// The write's target changed after it was read, so the key will be synced again.
     Superseded,
     Rejected(String),
-    /// The write may have been applied.
+    /// The outcome is unknown: the write may or may not have been applied.
     Unknown(String),
 }
 
@@ -81,14 +80,14 @@ type KeysByGroup = BTreeMap<String, BTreeSet<String>>;
 type WriteResults = BTreeMap<ConfigId, Result<(), WriteError>>;
 
 impl SyncPass<'_> {
-    /// Returns all keys with their new records. Keys that were written are `InSync`; those whose
-    /// target changed concurrently are still `Write`. Fails if the baseline cannot be read or
+    /// Runs the sync and returns all keys with their new records. Written keys are `InSync`; keys
+    /// whose target changed concurrently remain `Write`. Fails if the baseline cannot be read or
     /// stored, another cluster has taken it over, or this node is no longer the leader.
     pub fn run(&mut self) -> Result<Vec<PlannedKey>, PassError> {
         let position = self.position()?;
         let (mut store, mut records) = BaselineStore::load(self.api, self.resource, &position)?;
-        // A restored cluster takes over a baseline only once. Taking it back from another cluster
-        // would start a write loop.
+        // A cluster restored from a backup takes over a baseline only once. If it took the baseline
+        // back from another cluster, the two would keep overwriting each other.
         match store.writer.filter(|writer| *writer != position.cluster()) {
             Some(other) if self.owns_baseline => return Err(PassError::OtherCluster(other)),
             other => self.owns_baseline = other.is_none() && store.writer.is_some(),
@@ -122,7 +121,7 @@ impl SyncPass<'_> {
         Ok(items)
     }
 
-    /// The current log position, if this node is still the leader.
+    /// The current Raft log position. Fails if this node is no longer the leader.
     fn position(&self) -> Result<LogPosition, PassError> {
         self.shards.refresh_term()?;
         match self.leader.current() == self.term {
@@ -135,8 +134,8 @@ impl SyncPass<'_> {
         &self.resource.spec.nacos_server.namespace
     }
 
-    /// Returns the records of out-of-sync keys that this resource no longer covers. They are kept
-    /// for the resource that covers them next.
+    /// Returns the records of out-of-sync keys that this resource no longer syncs. They are kept
+    /// for whichever resource syncs those keys next.
     fn uncovered_records(&self, records: &Records, covered: &KeysByGroup) -> Records {
         let differs = |id: &ConfigId| {
             let data = mirrored_object(&id.0).and_then(|(kind, name)| {
@@ -151,8 +150,8 @@ impl SyncPass<'_> {
         uncovered.map(|(id, record)| (id.clone(), record.for_new_owner())).collect()
     }
 
-    /// Copies missing records from the baselines of other resources. Such a key was synced before,
-    /// so `conflictPolicy` must not treat it as new.
+    /// Copies missing records from the baselines of other resources. Their keys were synced before,
+    /// so `conflictPolicy` must not treat those keys as new.
     fn inherit_records(
         &self,
         records: &mut Records,
@@ -179,7 +178,7 @@ impl SyncPass<'_> {
         Ok(())
     }
 
-    /// The keys that this resource syncs, among those in nacre, in Kubernetes or in the baseline.
+    /// Returns the keys that this resource syncs, whether in nacre, Kubernetes or the baseline.
     fn covered_keys(&self, records: &Records) -> KeysByGroup {
         let mut keys = KeysByGroup::new();
         for (group, key) in records.keys().cloned().chain(self.configs.ids(self.namespace())) {
@@ -195,8 +194,8 @@ impl SyncPass<'_> {
                 }
             }
         }
-        // Leave objects to resources with precedence: two resources with separate baselines would
-        // mistake each other's writes for user edits.
+        // Skip objects that a higher-precedence resource syncs: two resources with separate
+        // baselines would mistake each other's writes for user edits.
         let resources = self.objects.list(Kind::DynamicConfig, Some(namespace));
         let preceding: Vec<_> = resources
             .filter_map(|object| match object {
@@ -206,7 +205,7 @@ impl SyncPass<'_> {
                 _ => None,
             })
             .collect();
-        // Skip baseline Secrets: in a rolling upgrade, older versions copy them into nacre.
+        // Skip the Secrets that hold baselines: in a rolling upgrade, older versions import them.
         let baselines = group(Kind::Secret, SECRET_PREFIX);
         keys.retain(|group, _| !group.starts_with(&baselines));
         keys.retain(|group, _| {
@@ -218,8 +217,8 @@ impl SyncPass<'_> {
         keys
     }
 
-    /// Plans the keys of one object. The watch cache may lag behind this node's own writes, so it
-    /// is trusted only if there is nothing to do.
+    /// Plans the sync of one Kubernetes object's keys. The watch cache may lag behind this node's
+    /// own writes, so the cache is trusted only if it shows nothing to do.
     fn plan_object(
         &self,
         group: &str,
@@ -307,7 +306,6 @@ impl SyncPass<'_> {
         item
     }
 
-    /// The record of a key before anything is written.
     fn observed_record(&self, item: &PlannedKey) -> Option<Record> {
         let previous = item.record.as_ref();
         match item.action {
@@ -333,8 +331,7 @@ impl SyncPass<'_> {
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut ids, mut calls) = (WriteResults::new(), Vec::new(), Vec::new());
         let namespace = self.namespace();
-        // Use batch writes only if the cluster version already allows them: raising it prevents
-        // downgrades.
+        // Use batches only if the cluster version allows them already: raising it bars downgrades.
         let has_batches = self.leader.position().cluster_version >= BATCHES;
         for item in items {
             let Action::Write { target: Replica::Local, .. } = item.action else { continue };
@@ -420,7 +417,7 @@ impl SyncPass<'_> {
                     forced,
                     "synced a config key"
                 );
-                // If the config has changed again, the time of this write is unknown.
+                // If the config has changed again, the timestamp of this write is unknown.
                 let config = self.configs.get(self.namespace(), &item.id);
                 let written = config.filter(|config| {
                     target == Replica::Local
@@ -454,8 +451,8 @@ impl Snapshot {
     }
 }
 
-/// The record to store before the key is written. After a crash it distinguishes this node's own
-/// write from a user's edit.
+/// Returns the record to store before the key is written. After a crash, the record distinguishes
+/// this node's own write from a user's edit.
 fn write_ahead_record(item: &PlannedKey) -> Option<Record> {
     let Action::Write { target, .. } = item.action else { return item.record.clone() };
     let record = item.record.clone().unwrap_or_else(|| Record::new(item.observed.cluster, None));

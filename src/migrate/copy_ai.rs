@@ -1,7 +1,7 @@
 //! Copies each AI resource whole or not at all, and never changes one that the target has.
 //!
-//! A resource is copied only if its configs and services on the target equal the source's or are
-//! missing. An import therefore completes an interrupted one.
+//! A resource is copied only if each of its configs and services is either missing on the target or
+//! identical there. Repeating an interrupted import therefore completes it.
 
 use super::ai_layout::{self, Layout, ResourceId, WriteStage};
 use super::ai_storage::is_unavailable;
@@ -20,14 +20,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 const PRIVATE_REASON: &str = "it is private, and Nacos would publish it";
 
-/// The parts of a resource on the source.
+/// The configs and services that make up one AI resource on the source server.
 #[derive(Debug, Default)]
 struct SourceResource {
     configs: Vec<ConfigRow>,
     services: Vec<ServiceName>,
     /// The reason why the resource is not copied.
     conflict: Option<String>,
-    /// Set if the copy was skipped or has failed.
+    /// Set if the copy of this resource was skipped or has failed.
     is_abandoned: AtomicBool,
 }
 
@@ -37,19 +37,17 @@ impl SourceResource {
     }
 }
 
-/// The AI resources of one namespace.
 #[derive(Debug, Default)]
 pub struct AiResources {
     namespace: String,
     source: Layout,
     target: Layout,
     resources: BTreeMap<ResourceId, SourceResource>,
-    /// The error if a server's records cannot be read, in which case no resource is copied.
+    /// The error from reading a server's AI records. If it is set, no resource is copied.
     unavailable: Option<String>,
 }
 
 impl AiResources {
-    /// Finds the resources of both sides, and their conflicts.
     pub fn compare(
         source: &Source,
         target: &Server,
@@ -100,7 +98,7 @@ impl AiResources {
         Ok(())
     }
 
-    /// Marks resources as conflicting if copying could expose a private one.
+    /// Marks AI resources as conflicting if copying them could expose a private resource.
     fn flag_scope_conflicts(&mut self, target: &Server) {
         for (id, resource) in &mut self.resources {
             let is_private = self.source.records.get(id).is_some_and(|it| it["scope"] == "PRIVATE");
@@ -154,8 +152,8 @@ impl AiResources {
             let Some(id) = id.filter(|id| !self.source.deleting.contains(id)) else { continue };
             let Some(is_compatible) = is_compatible? else { continue };
             let resource = self.resources.entry(id).or_default();
-            // If the source has only the service, copying it would add endpoints to the target's
-            // own resource of that name.
+            // If the source has only the service and no configs, copying the service would add
+            // endpoints to an unrelated resource of the same name on the target.
             if !is_compatible || resource.configs.is_empty() {
                 resource.conflict.get_or_insert_with(|| format!("service {name} differs"));
             }
@@ -168,7 +166,6 @@ impl AiResources {
         self.source.owner(group, name).or_else(|| self.target.owner(group, name))
     }
 
-    /// Returns true if the config or service belongs to a resource that is not copied.
     fn is_omitted(&self, group: &str, name: &str) -> bool {
         let is_copied =
             |it: &SourceResource| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed);
@@ -187,19 +184,19 @@ impl AiResources {
         self.is_omitted(&name.group, &name.service)
     }
 
-    /// Whether a config may be copied only with its resource. Also true for records and MCP indexes
-    /// created after the comparison.
+    /// Whether a config belongs to an AI resource, and so may be copied only with that resource.
+    /// Also true for records and MCP indexes created after the servers were compared.
     pub fn is_resource_config(&self, name: &Name) -> bool {
         ai_layout::is_record_or_mcp_index(name) || self.owner(&name.group, &name.data_id).is_some()
     }
 
-    /// Whether the target has the record of a deleted resource under this name.
+    /// Whether the target server holds the tombstone of a deleted AI resource under this name.
     pub fn is_tombstone(&self, name: &Name) -> bool {
         self.target.tombstones.contains(name)
     }
 
-    /// Returns true if an item that the source has deleted is part of a resource of the target,
-    /// and records a conflict for that resource.
+    /// Whether the target must keep an item that the source deleted, because it is a tombstone or
+    /// part of an AI resource on the target. Marks such a resource as conflicting.
     pub fn blocks_deletion(&mut self, item: &Item) -> bool {
         if matches!(item, Item::Config(name) if self.is_tombstone(name)) {
             return true;
@@ -218,12 +215,12 @@ impl AiResources {
         id.and_then(|id| self.resources.get(id)).is_some_and(|resource| resource.conflict.is_some())
     }
 
-    /// One line for each resource that is left out because it differs, with the reason.
+    /// Returns a report line for each AI resource that is skipped because it differs on the target.
     pub fn conflict_lines(&self) -> Vec<String> {
         self.skipped_lines(false)
     }
 
-    /// One line for each resource that is left out because it could lose its scope.
+    /// Returns a report line for each AI resource that is skipped because it could become public.
     pub fn scope_errors(&self) -> Vec<String> {
         self.skipped_lines(true)
     }
@@ -243,7 +240,7 @@ impl AiResources {
         nacre_runtime::escape::line(&format!("{title}: {reason}")).to_string()
     }
 
-    /// Copies the resources without a conflict. Returns those that were rejected.
+    /// Copies the AI resources that have no conflict, and returns those that the target rejected.
     ///
     /// # Errors
     /// Fails if a server is unreachable or a signal has stopped the import.
@@ -252,7 +249,7 @@ impl AiResources {
         copier: &ConfigCopier<'_>,
         copied: &mut CopyStats,
     ) -> Result<Vec<String>, HttpError> {
-        // A resource is not created again if a part of it was deleted on the target.
+        // Do not recreate an AI resource if any part of it was deleted on the target.
         let excluded = copier.excluded.iter().filter(|it| it.namespace() == Some(&*self.namespace));
         let ids =
             excluded.filter_map(group_and_name).filter_map(|(group, name)| self.owner(group, name));
@@ -328,7 +325,7 @@ impl AiResources {
         let record = ai_layout::record_name(&self.namespace, id);
         let has_record = resource.has_record();
         if !has_record {
-            // Re-read the record: no conditional write detects one created since the comparison.
+            // Re-read the record on both servers: conditional writes miss a newly created one.
             let read = || Ok([copier.source.config(&record)?, copier.target.config(&record)?]);
             if copier.with_retries(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
                 return Err(changed_error(&record));
@@ -360,7 +357,6 @@ impl AiResources {
     }
 }
 
-/// The group and the name of a config or of an instance's service.
 fn group_and_name(item: &Item) -> Option<(&str, &str)> {
     match item {
         Item::Config(name) => Some((&name.group, &name.data_id)),
@@ -377,9 +373,9 @@ fn changed_error(name: &Name) -> HttpError {
     HttpError::rejected(format!("config {name} changed while it was copied; try again"))
 }
 
-/// Writes `config` if it still matches the listed `row` and the target still has `replaced`.
-/// History is not copied, because an earlier record may be public. Returns false if the target
-/// already has the config.
+/// Writes `config` to the target, provided that its MD5 still matches the listed row and the target
+/// still holds `replaced`. Returns false if the target already has the config. History is not
+/// copied, because an earlier AI resource record may be public.
 pub fn copy_config(
     config: Option<Config>,
     target: &Server,
@@ -403,7 +399,7 @@ pub fn copy_config(
     }
 }
 
-/// Removes the configs of a rejected resource in reverse order, unless a client has changed one.
+/// Deletes a rejected resource's written configs in reverse order, unless a client changed one.
 fn roll_back(target: &Server, written: &[&ConfigRow], has_record: bool) -> Result<(), HttpError> {
     for row in written {
         if target.config(&row.name)?.is_some_and(|it| it.md5() != row.md5) {

@@ -1,7 +1,7 @@
 //! Translates gRPC payloads into messages for the shard.
 //!
-//! This module only translates. The served types, the order of rejections (`grpc-protocol.md` 4)
-//! and the responses are defined in `proto` and `shards`.
+//! The supported request types, the order in which requests are checked (`grpc-protocol.md` 4) and
+//! the responses are defined in `proto` and `shards`.
 
 pub mod audit;
 pub(crate) mod route;

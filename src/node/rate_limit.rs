@@ -24,7 +24,7 @@ pub struct RateLimitRule {
     pub intercepts: bool,
 }
 
-/// An active rule and its counters since startup.
+/// An active rate limit rule and its counters since startup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RuleStatus {
     pub point: Point,
@@ -32,7 +32,7 @@ pub struct RuleStatus {
     /// Recent request rate, including rejected requests.
     pub per_second: u64,
     pub passed: u64,
-    /// Requests over the limit that were counted but not rejected.
+    /// The number of requests that exceeded the limit but were only counted, not rejected.
     pub monitored: u64,
     pub denied: u64,
 }
@@ -44,7 +44,7 @@ pub struct RateLimitError {
     max: u32,
 }
 
-/// The fixed-window limiter of one point. Aligned to avoid false sharing between points.
+/// The fixed-window rate limiter of one request kind. Aligned to avoid false sharing.
 #[derive(Debug)]
 #[repr(align(128))]
 struct Limiter {
@@ -57,16 +57,16 @@ struct Limiter {
     passed: SharedCounter,
     monitored: SharedCounter,
     denied: SharedCounter,
-    /// The request total at the last rate measurement.
+    /// The total number of requests when the request rate was last measured.
     last_total: AtomicU64,
     per_second: AtomicU64,
 }
 
-/// The rules of a node, shared by all cores.
+/// The rate limit rules of a node, shared by all cores.
 #[derive(Debug)]
 pub struct RateLimits {
     limiters: [Limiter; Point::ALL.len()],
-    /// Maximum connections plus long polls; negative for no limit.
+    /// The maximum number of connections plus long polls; negative for no limit.
     connections_max: AtomicI64,
     rejected_connections: SharedCounter,
     pub monitored: MonitoredClients,
@@ -97,7 +97,6 @@ impl RateLimits {
         }
     }
 
-    /// Whether this rate limit point has a rule, so that its requests must be counted.
     pub fn has_rule(&self, point: Point) -> bool {
         self.limiters[point as usize].period_ms.load(Ordering::Relaxed) > 0
     }
@@ -216,7 +215,7 @@ impl Limiter {
 }
 
 impl MetricSource for RateLimits {
-    /// Omits rate limit points that have never had a rule.
+    /// Returns the counters to export, omitting per-rule counters that are still zero.
     fn counters(&self) -> Vec<&SharedCounter> {
         let all = self
             .limiters
@@ -291,7 +290,6 @@ mod tests {
         assert_eq!(all, 10_000);
     }
 
-    /// Prints the time per rate limit check.
     #[test]
     #[ignore = "a measurement"]
     fn measure_check_cost() {

@@ -1,4 +1,4 @@
-//! The HTTP client of one nacre or Nacos server: connection pool, login and limits.
+//! The HTTP client for one nacre or Nacos server: connection pool, login and limits.
 
 use super::explain::{self, DenialReason};
 use super::resolver::PinnedResolver;
@@ -18,8 +18,7 @@ use ureq::unversioned::transport::DefaultConnector;
 /// Maximum response size in bytes. A larger page of configs is requested in smaller parts.
 pub const RESPONSE_BYTES_MAX: u64 = 96 * 1024 * 1024;
 
-/// The `casMd5` for creating a config. It matches no content, and servers ignore `casMd5` if the
-/// config does not exist.
+/// The `casMd5` for creating a config. It matches no content, but is ignored if no config exists.
 pub const NO_CONTENT_MD5: &str = "00000000000000000000000000000000";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -71,7 +70,6 @@ impl HttpError {
         Self::new(0, text)
     }
 
-    /// An error that a retry of the same request does not fix.
     pub fn rejected(text: impl Into<String>) -> Self {
         Self::new(LOCAL_ERROR, text)
     }
@@ -86,7 +84,6 @@ impl HttpError {
         self.status == 404 || matches!(self.code, 20_004 | 21_008 | 22_001)
     }
 
-    /// Whether the route is unknown or disabled on the server.
     pub fn is_unsupported_route(&self) -> bool {
         matches!(self.status, 404 | 405 | 410 | 500 | 501)
     }
@@ -100,7 +97,7 @@ impl HttpError {
         self.exceeded == Some(RequestLimit::Timeout)
     }
 
-    /// Whether the page exceeds [`RESPONSE_BYTES_MAX`] or the server's own limit.
+    /// Whether the response exceeds [`RESPONSE_BYTES_MAX`] or the server's own size limit.
     pub fn is_too_large(&self) -> bool {
         self.exceeded == Some(RequestLimit::ResponseSize)
     }
@@ -119,7 +116,7 @@ impl fmt::Display for HttpError {
 
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// Maximum idle connections.
+    /// The maximum number of idle connections in the pool.
     pub connections: usize,
     pub timeout: Duration,
 }
@@ -133,10 +130,10 @@ pub struct HttpClient {
     clock: Epoch,
     /// Time of the last login, in ms since the start; 0 if there was none.
     logged_in_ms: AtomicU64,
-    /// The time to renew the token before it expires, in ms since the start.
+    /// When to renew the token ahead of its expiry, in ms since the start.
     renew_at_ms: AtomicU64,
     resolver: PinnedResolver,
-    /// The login path, determined by the first login.
+    /// The URL path for logins, which the first login determines.
     login_path: OnceLock<&'static str>,
 }
 
@@ -154,11 +151,11 @@ impl HttpClient {
         let base = base_url(address);
         // If the system trust store fails to load, each HTTPS request reports an unknown issuer.
         let trust = base.starts_with("https:").then(TrustRoots::system).and_then(Result::ok);
-        // Nacos sends UDP pushes only to certain user agents; this is not one of them.
+        // Use a user agent to which Nacos does not send UDP pushes.
         Self::with_base(base, trust.as_ref(), "nacre-moving", login, limits, clock)
     }
 
-    /// Like [`HttpClient::new`], for a URL with its context path and no trailing slash.
+    /// Like [`HttpClient::new`], but `base` must have its context path and no trailing slash.
     pub fn with_base(
         base: String,
         trust: Option<&TrustRoots>,
@@ -213,7 +210,7 @@ impl HttpClient {
         sent.is_ok_and(|response| http::read_body(response, RESPONSE_BYTES_MAX).is_ok())
     }
 
-    /// Sends a GET request with the token of `other`. `None` if `other` has no token.
+    /// Sends a GET request with the access token of `other`; `None` if `other` has no token.
     pub fn get_with_token_of(
         &self,
         other: &Self,
@@ -258,7 +255,7 @@ impl HttpClient {
         self.parse_json_data(path, &text)
     }
 
-    /// Calls `send` with the access token, and again with a new one if that is rejected.
+    /// Calls `send` with the access token. If the token is rejected, retries with a new one.
     fn with_token(&self, send: &dyn Fn(Option<&String>) -> BodyResult) -> BodyResult {
         if self.clock.elapsed_ms() >= self.renew_at_ms.load(Ordering::Relaxed) {
             self.renew_token();
@@ -268,7 +265,7 @@ impl HttpClient {
         if !result.as_ref().is_err_and(|error| matches!(error.status, 401 | 403)) {
             return result;
         }
-        // Another thread may have logged in meanwhile.
+        // Skip the renewal if another thread has already replaced the token.
         if *self.token.load() == token {
             self.renew_token();
         }
@@ -278,7 +275,7 @@ impl HttpClient {
         }
     }
 
-    /// Sends a request and returns its JSON data. An error code in the envelope is an error.
+    /// Sends a request and returns its JSON data. Fails if the envelope has an error code.
     pub fn json(
         &self,
         method: Method,
@@ -374,13 +371,13 @@ impl HttpClient {
         }
         let parsed = parse_error(status, &body, &self.login);
         Err(match parsed.denial == Some(DenialReason::LoginRequired) {
-            // Name the server in the message, because the import and the bridge use two.
+            // Name the server in the message, because imports and bridges talk to two servers.
             true => HttpError { text: format!("{}: {}", self.base, parsed.text), ..parsed },
             false => parsed,
         })
     }
 
-    /// Logs in with the password, if there is one. Later logins also use `path`.
+    /// Logs in at `path` if a password is configured. Later logins also use `path`.
     pub fn log_in_at(&self, path: &'static str) -> Result<(), HttpError> {
         self.log_in(self.login_path.get_or_init(|| path))
     }
@@ -389,7 +386,7 @@ impl HttpClient {
         let Login::Password { user, password } = &self.login else { return Ok(()) };
         self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
         let pairs = [("username", user.as_str()), ("password", password.as_str())];
-        // Omit the token: the server would check it instead of the password, even if expired.
+        // Omit the token: the server would check even an expired token instead of the password.
         let result = self.send_once(Method::Post, path, &pairs, &[], None);
         let text = result.map_err(|error| match error.status {
             0 => error,
@@ -458,7 +455,7 @@ fn unwrap_envelope(mut value: Value) -> Result<Value, HttpError> {
     }
 }
 
-/// Normalizes `old:8848` to `http://old:8848/nacos`.
+/// Normalizes a server address to a base URL: `old:8848` becomes `http://old:8848/nacos`.
 pub fn base_url(address: &str) -> String {
     let address = address.trim().trim_end_matches('/');
     let url = match address.contains("://") {

@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 const AI_STORAGE_PATH: &str = "/v3/admin/ai/storage/list";
 const NAMESPACE_PATH: &str = "/v3/console/core/namespace";
 
-/// The characters that the server rejects in a display name.
 const ILLEGAL_IN_NAME: [char; 7] = ['@', '#', '$', '%', '^', '&', '*'];
 
 /// The server's limit on a display name and a description, in UTF-16 units.
@@ -93,7 +92,7 @@ fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Re
     let pairs =
         [("customNamespaceId", id), ("namespaceName", name), ("namespaceDesc", description)];
     match write(session, Method::Post, &pairs) {
-        // An attempt whose response was lost may have succeeded.
+        // The conflict may come from an earlier attempt that succeeded but lost its response.
         Err(Error::Conflict(_)) => {
             let is_ours = |it: &Namespace| {
                 it.name == name && it.description.as_deref().unwrap_or_default() == description
@@ -147,10 +146,10 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
             result => result,
         })
     };
-    // List the configs too: without read permission the listing fails, whereas the count is just 0.
+    // List the configs too: without read permission, listing fails but counting just returns 0.
     let listed = get("/v3/console/cs/history/configs", &[])?;
     let listed = listed.as_array().map_or(&[][..], Vec::as_slice);
-    // If the AI registry's storage is inaccessible, its records are counted as configs.
+    // If the AI registry's storage cannot be read, its records are counted as user configs.
     let in_group = |group, exclude_deleted| {
         let filter = [("groupName", group), ("excludeDeleted", exclude_deleted)];
         let pairs = [&pairs[..], &filter].concat();
@@ -162,8 +161,7 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     let ai_records = in_group(AI_RECORD_GROUP, "true");
     let configs = find_namespace(session)?.map_or(0, |it| it.configs).max(listed.len());
     let configs = configs.saturating_sub(internal);
-    // Count orphaned gray releases. Nacos ignores the parameter and lists published configs
-    // instead.
+    // Count orphaned gray releases. Nacos ignores this filter and lists published configs.
     let grays = get("/v3/console/cs/config/list", &[("orphanedGrays", "true")])?;
     let has_grays = grays["pageItems"][0]["grayNames"].is_array();
     let configs =
@@ -200,7 +198,6 @@ pub fn check_session_namespace(session: &Session) -> Result<(), Error> {
         .map_err(|reason| Error::Input(explain_display_name(session).unwrap_or(reason)))
 }
 
-/// Explains the mistake if the session's namespace is a display name and not an ID.
 fn explain_display_name(session: &Session) -> Option<String> {
     let (input, all) = (&session.namespace, list_readable(&session.client).ok()?);
     let ids: Vec<_> = all.iter().filter(|it| it.name == *input).map(|it| &*it.id).collect();
@@ -216,7 +213,7 @@ pub fn unknown_namespace_message(session: &Session) -> String {
     format!("namespace {} does not exist; {remedy}", session.namespace)
 }
 
-/// Warns about an unknown namespace. Not an error: clients may use an ID that was never created.
+/// Warns if the namespace is unknown. That is no error: clients may use an ID without creating it.
 pub fn warn_if_unknown(session: &Session) {
     if matches!(session.has_namespace(), Ok(false)) {
         note(&format!("warning: {}", unknown_namespace_message(session)));
@@ -224,7 +221,7 @@ pub fn warn_if_unknown(session: &Session) {
 }
 
 pub fn add_namespace_hint(session: &Session, error: Error) -> Error {
-    // Query only if connected: otherwise each request would be another failed login.
+    // Query the namespace only if connected, or each query would be another failed login.
     let is_unknown =
         || session.client.is_connected() && matches!(session.has_namespace(), Ok(false));
     match error {

@@ -1,4 +1,4 @@
-//! The environment variables of remote commands. None of them is the name of a server setting.
+//! The environment variables of the client commands. None is named like a server setting.
 
 pub const SERVER: &str = "NACRE_SERVER";
 pub const CONTEXT_PATH: &str = "NACRE_CONTEXT_PATH";
@@ -8,7 +8,7 @@ pub const PASSWORD: &str = "NACRE_PASSWORD";
 pub const TOKEN: &str = "NACRE_TOKEN";
 pub const NAMESPACE: &str = "NACRE_NAMESPACE";
 
-/// All variables above. A server that inherits them does not report them as unknown settings.
+/// All client environment variables. A server that inherits them does not report them as unknown.
 pub const ALL: [&str; 7] = [SERVER, CONTEXT_PATH, CA_FILE, USER, PASSWORD, TOKEN, NAMESPACE];
 
 pub type Environment = [(String, String)];

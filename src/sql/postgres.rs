@@ -63,7 +63,7 @@ impl BlockingRuntime {
         self.block_on_with_timeout(self.timeout, call)?.map_err(|error| classify_error(&error))
     }
 
-    /// Queues a request without waiting for its response. Requests are sent in this order.
+    /// Queues a request without waiting for its response. Requests are sent in queueing order.
     fn send_pipelined(&self, call: Pin<&mut impl Future>) -> Result<(), SqlError> {
         match self.block_on_with_timeout(self.timeout, poll_once(call))? {
             None => Ok(()),
@@ -137,8 +137,7 @@ impl Postgres {
         Ok(Self { client, driver, begin_sql: begin, is_in_transaction: false })
     }
 
-    /// Runs a statement. Outside a transaction, pipelines `BEGIN` and `COMMIT` in the same round
-    /// trip.
+    /// Runs a statement. Outside a transaction, pipelines `BEGIN` and `COMMIT` with the statement.
     fn execute(
         &self,
         statement: &str,
@@ -154,7 +153,7 @@ impl Postgres {
             return driver.receive_rows(query, take);
         }
         let mut begin = pin!(client.batch_execute(&self.begin_sql));
-        // After an error, `COMMIT` rolls back.
+        // If the statement fails, PostgreSQL treats this `COMMIT` as a rollback.
         let mut commit = pin!(client.batch_execute("COMMIT"));
         driver.send_pipelined(begin.as_mut())?;
         driver.send_pipelined(query.as_mut())?;

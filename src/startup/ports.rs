@@ -7,15 +7,15 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 
-/// How long to wait for an address that is in use. The kernel destroys the io_uring instances of a
-/// process only after it has exited, and a pending accept keeps its listener open until then.
+/// How long to wait for an address that is in use. The kernel destroys a process's io_uring
+/// instances only after it exits, and until then a pending accept keeps its listener open.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The wait for an address after a node was killed. With a million connections the kernel needs
-/// many seconds to close them, and closes the listeners last.
+/// How long to wait for an address after a node was killed. With a million connections, the kernel
+/// needs many seconds to close them, and it closes the listeners last.
 const RELEASE_TIMEOUT_AFTER_KILL: Duration = Duration::from_secs(60);
 
-/// The timeout for the console's default port: enough for a restart, but no noticeable delay.
+/// How long to wait for the console's default port: enough for a restart, but not noticeable.
 const DEFAULT_CONSOLE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The name of a port and the setting that changes it, for error messages.
@@ -39,7 +39,6 @@ const CONSOLE: PortRole = PortRole {
 };
 
 impl PortRole {
-    /// Opens one listener on each of these reserved addresses.
     pub fn open_listeners(self, addresses: &[SocketAddr]) -> Result<Vec<TcpListener>, FatalError> {
         let open = |&address| {
             listen::open_listener(address).map_err(|error| self.listen_error(address, &error))
@@ -70,7 +69,7 @@ impl PortRole {
 #[derive(Debug)]
 pub struct ReservedPorts {
     _reservations: Vec<Reservation>,
-    /// Listeners of the console's own port, one for each host; empty if it has none.
+    /// Listeners on the console's separate port, one per host; empty if there is no such port.
     pub console: Vec<TcpListener>,
 }
 
@@ -135,7 +134,7 @@ fn required_addresses(settings: &Settings) -> Vec<(SocketAddr, PortRole)> {
         all.extend(addresses.iter().map(|address| (*address, role)));
     }
     all.sort_by_key(|(address, _)| (address.port(), address.ip()));
-    // A wildcard sorts first, and its reservation covers the other addresses of its family.
+    // A wildcard address sorts first. Reserving it covers all addresses of its IP family.
     all.dedup_by(|(next, next_role), (kept, role)| {
         let is_covered = kept.ip().is_unspecified() && kept.is_ipv4() == next.is_ipv4();
         role == next_role && (kept == next || is_covered && kept.port() == next.port())

@@ -55,7 +55,7 @@ pub(super) struct StartupBarrier {
 }
 
 impl StartupBarrier {
-    /// Blocks the thread until all cores arrive. Returns false if one of them failed.
+    /// Blocks the thread until all cores arrive. Returns false if any core failed to start.
     pub fn wait(&self, succeeded: bool) -> bool {
         if !succeeded {
             self.failed.store(true, Ordering::SeqCst);

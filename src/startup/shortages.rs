@@ -1,4 +1,4 @@
-//! Reports the node-wide limits on open files and unfinished uploads.
+//! Updates the metrics and alerts for the node's limits on open files and unfinished uploads.
 
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::members::Members;

@@ -12,7 +12,6 @@ use nacre_shards::key::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 /// How Nacos writes its default group in host names, which cannot contain underscores.
 const DEFAULT_GROUP_LABEL: &str = "DEFAULT-GROUP";
 
-/// The suffix of route configuration names.
 const ROUTES_SUFFIX: &str = "_route_config";
 
 /// The escaped form of a group that is literally named `DEFAULT-GROUP`.
@@ -21,21 +20,21 @@ const HYPHENATED_GROUP: &str = "DEFAULT%2DGROUP";
 /// The escaped form of a dot in a group or namespace, because dots separate the parts of a name.
 const DOT: &str = "%2E";
 
-/// Literal text that looks like an escape, and its escaped form. The first entry must apply first.
+/// Pairs of text that looks like an escape and its escaped form. They must be applied in order.
 const ESCAPED: [(&str, &str); 3] = [("%25", "%2525"), (DOT, "%252E"), ("%2D", "%252D")];
 
 #[derive(Debug, Clone)]
 pub struct ResourceNames {
-    /// The domain suffix of all hosts, with a leading dot.
+    /// The domain suffix of all host names, with a leading dot.
     domain: Box<str>,
 }
 
-/// The cluster that a route configuration targets, derived from its name.
+/// The xDS cluster that a route configuration targets, derived from the configuration's name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RouteTarget {
-    /// The service's cluster for proxies, whose name contains a port.
+    /// The service's xDS cluster for proxies. The cluster's name contains a port.
     Proxy,
-    /// The cluster without a port in its name.
+    /// The service's xDS cluster whose name has no port.
     Plain,
 }
 
@@ -55,7 +54,7 @@ impl ResourceNames {
         format!("{}.{group}.{}{}", key.service(), escape(key.namespace()), self.domain)
     }
 
-    /// The cluster name of a service for wildcard subscriptions.
+    /// The xDS cluster name under which wildcard subscriptions receive a service.
     pub fn cluster_name(&self, key: &ServiceKey, port: u16) -> String {
         format!("outbound|{port}||{}", self.host(key))
     }
@@ -88,7 +87,6 @@ impl ResourceNames {
         ServiceKey::new(namespace, &group, service).ok().filter(|_| is_short && is_complete)
     }
 
-    /// The inverse of [`ResourceNames::cluster_name`].
     pub fn service_of_cluster(&self, name: &str) -> Option<ServiceKey> {
         let (port, _) = name.strip_prefix("outbound|")?.split_once("||")?;
         let port = port.parse().ok().filter(|port| *port > 0)?;

@@ -1,4 +1,4 @@
-//! Faults of single links and directions. The tests of `nacre-shards` cover their timing.
+//! Tests faults of individual links, also in one direction only. `nacre-shards` tests their timing.
 
 use super::availability::{ALL, assert_listed, connect, register_provider, wait_listed};
 use nacre_client::messages::GrpcStream;
@@ -42,7 +42,6 @@ fn subscribe_typed(bed: &Testbed, node: usize, name: &str) -> GrpcStream<Subscri
     call
 }
 
-/// Creates an MCP server whose endpoints are the instances of `orders`.
 fn create_mcp_server(bed: &Testbed, node: usize) {
     let server = r#"{"name":"m","protocol":"mcp-sse","frontProtocol":"mcp-sse",
         "versionDetail":{"version":"1.0.0"},"remoteServerConfig":{"exportPath":"/sse"}}"#;
@@ -96,8 +95,8 @@ fn assert_cli_skips_unready_node(bed: &Testbed, unready: usize, ready: usize) {
     assert!(String::from_utf8_lossy(&output.stdout).contains("orders"), "{output:?}");
 }
 
-/// Asserts that a new subscriber gets a higher revision: it may come from an unready node, with a
-/// revision as high as the current time.
+/// Asserts that subscribing raises the list's revision. The subscriber may have come from an
+/// unready node, where it could have received a revision as high as the current time.
 fn assert_new_subscriber_raises_revision(bed: &Testbed, node: usize) {
     let list = bed[node].endpoint().instance_list("orders").expect("a list");
     let moved = connect(bed, node).subscribe(&ServiceName::public("orders"), "");
@@ -190,7 +189,7 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
         request.form(&[("Listening-Configs", "app\u{2}g\u{2}\u{1}")]).send().status
     });
     wait_listed(&bed, &[0, 1], "dead", 0);
-    // Together with the wait above, this exceeds the retention time of a stopped node's instances.
+    // Both waits together exceed the time for which a stopped node's instances are retained.
     assert_throughout(Duration::from_secs(12), || assert_listed(&bed, &ALL, "live", 1));
     assert_eq!(poll.join().expect("a response"), 503, "the listener moves to another node");
     assert!(bed[2].endpoint().is_ready());
@@ -211,7 +210,7 @@ fn agent_fails_over_from_an_isolated_node() {
     wait_until("a failover", || current().is_some_and(|other| other != node));
 }
 
-/// Applies `rule` from each node to the next, so that no node has a complete view of instances.
+/// Applies the fault `rule` to each node's link to the next, so no node sees all instances.
 fn assert_lists_converge_in_ring(rule: Rule) {
     let (bed, _) = Testbed::start_cluster(&["nacre.naming.unreachable-retention-ms=1000"]);
     wait_until("cluster version 3", || {

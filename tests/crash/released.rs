@@ -1,6 +1,5 @@
-//! Loads the store of a released version that was killed with log entries after its last
-//! checkpoint, and its file of ephemeral instances. `data/0.1.0` was written by that version and
-//! never changes.
+//! Tests loading the data of a released version: a store that was killed with log entries after its
+//! last checkpoint, and a file of ephemeral instances. The `data/0.1.0` fixture never changes.
 
 use flate2::read::GzDecoder;
 use nacre_testkit::http::{get_text, send, send_ok};
@@ -81,7 +80,7 @@ fn store_of_0_1_0_is_loaded() {
     assert_fixture_data(&server);
 }
 
-/// The fixture is the store of 0.1.0 after a cluster version raise and a state check.
+/// The fixture was written by 0.1.0 after it raised the cluster version and ran a state check.
 #[test]
 fn a_store_of_cluster_version_2_is_loaded() {
     let home = unpack_store("cluster-version-2");
@@ -105,7 +104,7 @@ fn a_store_with_comments_is_loaded() {
     assert_response_contains(&server, history, &["\"totalCount\":3"]);
 }
 
-/// In the fixture, one batch is in the checkpoint and one only in the log.
+/// In the fixture, one config batch is in the checkpoint and another only in the log.
 #[test]
 fn a_store_with_baselines_is_loaded() {
     let home = unpack_store("cluster-version-4");

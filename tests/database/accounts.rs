@@ -1,4 +1,4 @@
-//! Namespaces, quotas, users and permissions, written by the node or by another server.
+//! Tests of namespaces, quotas, users and permissions in a database that other servers also write.
 
 use crate::database::support::*;
 use nacre_testkit::database::{DatabaseServer, Kind};

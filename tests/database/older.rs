@@ -5,7 +5,6 @@ use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 
-/// Downgrades the current schema to that of Nacos 1.4.
 fn downgrade_schema(engine: &DatabaseServer) {
     let big = if engine.kind() == Kind::MariaDb { "longtext" } else { "text" };
     let serial = match engine.kind() {
@@ -46,7 +45,7 @@ pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut Database
     assert_eq!(read_config(&first, "beta").as_deref(), Some("for some"), "an active gray release");
     let log = first.log_tail();
     assert!(log.contains("an older Nacos schema") && log.contains("new gray"), "{log}");
-    // Changes sync in both directions with a server of that version.
+    // Changes sync in both directions with a Nacos server that uses the old schema.
     publish_ok(&first, "old", "from here");
     assert_eq!(
         engine.sql("SELECT content FROM config_info WHERE data_id = 'old'"),
@@ -80,7 +79,7 @@ pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut Database
     assert_eq!(read_config(&first, "stopped").as_deref(), Some("formal"));
     assert_eq!(engine.sql("SELECT data_id FROM config_info_beta"), ["beta"]);
     assert_eq!(engine.sql("SELECT nid FROM his_config_info WHERE data_id = 'stopped'"), [""; 0]);
-    // After the migration scripts, the tables store everything, and gray releases continue.
+    // After the migration scripts, the schema can store every field, and gray releases are kept.
     engine.run_schema_file("-2.1");
     engine.run_schema_file("-2.5");
     first.terminate();
@@ -97,7 +96,7 @@ fn stop_gray_release(node: &Server, query: &str) {
     assert_eq!(response.status, 200, "{}", response.text());
 }
 
-/// Nacos copies the old gray tables to `config_info_gray` at startup, so they must be current.
+/// Nacos copies the old gray tables to `config_info_gray` at startup, so they must stay up to date.
 fn assert_old_gray_tables_stay_in_sync(engine: &DatabaseServer, node: &Server) {
     let rows = |table: &str, rule: &str| {
         engine
@@ -114,7 +113,7 @@ fn assert_old_gray_tables_stay_in_sync(engine: &DatabaseServer, node: &Server) {
     }
     stop_gray_release(node, "dataId=c&tenant=dev&tag=b");
     assert_eq!(tags(), ["c\tdev\ttwo\ta"]);
-    // A row that only the old table has is deleted too.
+    // Stopping a gray release also deletes a row that exists only in the old beta table.
     engine.sql("DELETE FROM config_info_gray WHERE gray_name = 'beta'");
     stop_gray_release(node, "dataId=old&beta=true");
     assert_eq!(betas(), [""; 0]);

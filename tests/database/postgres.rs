@@ -28,8 +28,7 @@ fn every_form_of_the_tz_variable_is_accepted() {
     });
 }
 
-/// A transaction pooler hands the server connection to another client after each transaction, so no
-/// session state may remain.
+/// A transaction pooler shares server connections between clients, so no session state may remain.
 #[test]
 fn no_setting_or_prepared_statement_outlasts_a_transaction() {
     with_tables(Kind::PostgreSql, |engine| {

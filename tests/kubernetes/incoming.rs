@@ -1,4 +1,4 @@
-//! Kubernetes Services are imported as nacre services.
+//! Tests the import of Kubernetes Services as nacre services.
 
 use crate::kubernetes::support::{
     Namespace, SERVICES, SLICES, counter_value, healthy_addresses, instance_list, request_ok,

@@ -1,9 +1,8 @@
 //! Mock servers that replay the responses of real Nacos versions to an import. The tests show that
 //! each version can be imported, and which requests a Nacos server receives.
 //!
-//! All recordings have the same data: a config with history and a beta in the namespace `dev`,
-//! three more in the default namespace, a service with two persistent instances, and a user with
-//! one permission.
+//! All recordings hold a config with history and a beta in the namespace `dev`, three configs in
+//! the default namespace, a service with two persistent instances, and a user with one permission.
 
 use crate::moving::support::{create_administrator, data, get, import, post, request};
 use nacre_testkit::http::mock::{MockRequest, MockServer};
@@ -11,7 +10,6 @@ use nacre_testkit::server::Server;
 use serde_json::Value;
 use std::sync::mpsc;
 
-/// One line of a recording.
 struct RecordedResponse {
     method: &'static str,
     path: &'static str,
@@ -41,12 +39,12 @@ const UNMATCHED_MAX: usize = 16;
 
 pub struct MockNacos {
     pub address: String,
-    /// Requests without a recorded response.
+    /// Receives the requests for which the recording has no response.
     pub unmatched: mpsc::Receiver<String>,
 }
 
 impl MockNacos {
-    /// Serves the recording on a free port until the test ends.
+    /// Serves the recorded Nacos responses on a free port until the test ends.
     pub fn start(recording: &'static str) -> Self {
         let recorded = parse_recording(recording);
         let (sender, unmatched) = mpsc::sync_channel(UNMATCHED_MAX);
@@ -76,7 +74,7 @@ fn find_response(recorded: &[RecordedResponse], request: &MockRequest) -> Option
     if path == "/v1/cs/configs" && params.contains(&"pageSize=200") {
         return Some((400, "the contents of this page are too large".to_owned()));
     }
-    // The import must work without this list, which Nacos 3.x does not have.
+    // The import must work without the service name list, which Nacos 3.x does not have.
     if path == "/v1/ns/service/names" {
         return Some((410, "gone".to_owned()));
     }

@@ -1,4 +1,4 @@
-//! Properties of every SDK's config client. Each function is one test with its own server.
+//! Behaviour required of every SDK's config client. Each function is a test with its own server.
 
 use std::time::{Duration, Instant};
 
@@ -46,7 +46,7 @@ pub fn check_config_client_across_crash(sdk: &str, mut server: Server) {
 
     server.kill();
     if sdk == "python-2.0.11" {
-        // See `properties::reregisters_after_a_detected_outage`.
+        // This SDK must notice the outage; see `reregisters_after_a_detected_outage`.
         clients.writer.wait_for_outage();
         clients.listener.wait_for_outage();
     }
@@ -61,7 +61,7 @@ pub fn check_config_client_across_crash(sdk: &str, mut server: Server) {
     clients.run_lifecycle(&server, "second-life", 3);
 }
 
-/// Checks that a Java client reports its metrics on request. Retries until it responds.
+/// Checks that a Java client reports its metrics on request. Retries until the client responds.
 fn check_client_metrics(server: &Server, address: &str) {
     let path = format!("/nacos/v3/admin/cs/metrics/ip?ip={address}");
     let deadline = Instant::now() + LISTEN_TIMEOUT;
@@ -81,8 +81,7 @@ struct WriterAndListener {
 }
 
 impl WriterAndListener {
-    /// Runs all operations on one config. `listeners` is the server's expected listener count,
-    /// including the one added here.
+    /// Runs all operations on one config. `listeners` is the expected total with this one added.
     fn run_lifecycle(&mut self, server: &Server, data_id: &str, listeners: u64) {
         let Self { writer, listener, .. } = self;
         assert_eq!(writer.get(data_id), None);
@@ -114,7 +113,7 @@ impl WriterAndListener {
         assert_eq!(writer.get(data_id), None);
     }
 
-    /// Only the listed address sees the beta content, and only until the beta ends.
+    /// Checks that only the listed address gets the beta content, and only until the beta ends.
     fn check_beta(&mut self, server: &Server, data_id: &str) {
         let Self { writer, listener, .. } = self;
         let other = connect_other_client(server);
@@ -191,7 +190,7 @@ pub fn accepts_both_default_namespace_names(v3: &str) {
     v3.wait_content("shared", Some("again"));
 }
 
-/// Waits until the server has this many listeners. SDKs register them late, Go by up to 5 s.
+/// Waits until the server has `expected` listeners. SDKs register them late; Go takes up to 5 s.
 fn wait_for_listeners(server: &Server, expected: u64) {
     let deadline = Instant::now() + LISTEN_TIMEOUT;
     loop {
@@ -204,8 +203,8 @@ fn wait_for_listeners(server: &Server, expected: u64) {
     }
 }
 
-/// Waits until no SDK has sent a listen request for a while, which covers notifications that are
-/// still in transit, and until the listener has processed its last response.
+/// Waits until no SDK has sent a listen request for a while, so that notifications in transit have
+/// arrived, and until the listener has processed its last response.
 fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
     const QUIET_PERIOD: Duration = Duration::from_millis(400);
     let listens = || metric(server, "nacre_config_listens_total").expect("the counter");
@@ -223,8 +222,8 @@ fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
     listener.wait_listen_idle();
 }
 
-/// A raw gRPC client that reports another IP address. It sees the regular content during a beta,
-/// and publishes betas for SDKs that cannot.
+/// A raw gRPC client that reports a different IP address than the SDKs. It gets the regular content
+/// during a beta release, and publishes betas on behalf of SDKs that cannot.
 struct RawConfigClient(Client);
 
 fn connect_other_client(server: &Server) -> RawConfigClient {

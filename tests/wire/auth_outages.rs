@@ -7,7 +7,7 @@ use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::{Directory, Server, free_port};
 use std::net::{TcpListener, TcpStream};
 
-/// A port that accepts connections and never responds.
+/// Listens on a port that accepts connections but never responds.
 pub fn start_hung_service() -> (TcpListener, u16) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     listener.set_nonblocking(true).expect("a socket option");
@@ -37,7 +37,7 @@ fn oidc_settings(port: u16) -> Vec<String> {
     ]
 }
 
-/// A token with the header `{"alg":"RS256"}`, which needs the provider's keys.
+/// A token with the header `{"alg":"RS256"}`, so verifying it needs the OIDC provider's keys.
 const PROVIDER_TOKEN: &str = "eyJhbGciOiJSUzI1NiJ9.e30.AAAA";
 const CONFIG_PATH: &str = "/nacos/v1/cs/configs?tenant=shop&group=g&dataId=d";
 

@@ -1,8 +1,8 @@
 //! Sends boundary values in every field of every API. Each must get a response, without a panic.
 //!
-//! The requests are generated, so new routes and fields are covered automatically: those of HTTP
-//! from the OpenAPI document of the route table, those of the typed API from the `.proto` files,
-//! and those of Nacos' gRPC from recorded SDK requests. `NACRE_BOUNDARY_SEED` selects other values.
+//! Requests are generated, so new routes and fields are covered automatically. HTTP requests come
+//! from the OpenAPI document, typed API requests from the `.proto` files, and Nacos gRPC requests
+//! from SDK recordings. `NACRE_BOUNDARY_SEED` selects other values.
 
 mod grpc;
 mod http;
@@ -79,7 +79,7 @@ impl BoundaryValues {
     }
 }
 
-/// Picks the first `always` values and two random others; with `NACRE_BOUNDARY_ALL`, all values.
+/// Picks the first `always` values and two random others, or all if `NACRE_BOUNDARY_ALL` is set.
 fn pick_values(random: &mut Random, values: &[String], always: usize) -> Vec<String> {
     if std::env::var_os("NACRE_BOUNDARY_ALL").is_some() {
         return values.to_vec();
@@ -89,7 +89,6 @@ fn pick_values(random: &mut Random, values: &[String], always: usize) -> Vec<Str
     first.iter().cloned().chain(chosen).collect()
 }
 
-/// Runs `send` against a server with parameter validation enabled, and one with it disabled.
 fn run_with_validation_on_and_off(
     send: impl Fn(&Server, &mut BoundaryValues) -> usize,
     requests_min: usize,

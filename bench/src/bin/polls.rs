@@ -30,7 +30,7 @@ fn main() -> Result<()> {
         for _ in 0..round {
             held.push(open_long_poll(address)?);
         }
-        // Acts as a barrier: the server responds to this publish only after reading all the polls.
+        // This publish is a barrier: the server responds to it only after reading all the polls.
         publish_config(address, "first")?;
         let bytes = resident_bytes(pid)?.saturating_sub(before) / round as u64;
         let started = now();

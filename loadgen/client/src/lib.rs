@@ -45,7 +45,7 @@ pub struct Profile {
     pub version: String,
     /// The `tenant` of the setup request. `None` omits it, as Java's naming client does.
     pub tenant: Option<String>,
-    /// Labels, including `source` and `module`.
+    /// The connection labels, including `source` and `module`.
     pub labels: Map,
     /// If `None`, the setup has no ability table and the server sends no `SetupAckRequest`.
     pub ability_table: Option<BTreeMap<String, bool>>,
@@ -60,14 +60,13 @@ pub struct Profile {
 }
 
 impl Default for Profile {
-    /// Returns the profile of the Java 3.1.1 naming client.
     fn default() -> Self {
         Self::module("naming")
     }
 }
 
 impl Profile {
-    /// A Java 3.1.1 client of one module (`naming`, `config`, `lock`, `ai`).
+    /// The profile of a Java 3.1.1 client for one module (`naming`, `config`, `lock` or `ai`).
     pub fn module(module: &str) -> Self {
         let labels = [
             ("source", "sdk"),
@@ -88,7 +87,7 @@ impl Profile {
         }
     }
 
-    /// This profile without an ability table, like Go 2.3.2 and old clients.
+    /// This profile without an ability table, as sent by the Go SDK 2.3.2 and old clients.
     pub fn without_abilities(mut self) -> Self {
         self.ability_table = None;
         self
@@ -117,19 +116,18 @@ pub enum AckMode {
     Manual,
 }
 
-/// A request the server sent on the stream.
+/// A request that the server sent to this client on the bidirectional stream.
 #[derive(Debug, Clone)]
 pub struct Push {
-    /// `Metadata.type`.
+    /// The message type, from the `Metadata.type` field of the payload.
     pub kind: String,
     pub body: Vec<u8>,
-    /// `requestId` of the body; `None` on a `SetupAckRequest`.
+    /// The `requestId` field of the push's body; `None` for a `SetupAckRequest`.
     pub request_id: Option<String>,
     pub at: Instant,
 }
 
 impl Push {
-    /// Parses the body as `M`. Fails if the push has another type.
     pub fn parse<M: NamedMessage>(&self) -> Result<M, ClientError> {
         if self.kind != M::NAME {
             return Err(ClientError::WrongKind { expected: M::NAME, got: self.kind.clone() });
@@ -138,16 +136,14 @@ impl Push {
     }
 }
 
-/// The response to a unary call, success or failure.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallResponse {
-    /// `Metadata.type`.
+    /// The message type, from the `Metadata.type` field of the payload.
     pub kind: String,
     pub body: Vec<u8>,
 }
 
 impl CallResponse {
-    /// Parses the fields common to all responses.
     pub fn parse_status(&self) -> Result<Response, ClientError> {
         Ok(serde_json::from_slice(&self.body)?)
     }
@@ -156,7 +152,7 @@ impl CallResponse {
         Ok(serde_json::from_slice(&self.body)?)
     }
 
-    /// The body as `R` when `resultCode` is 200, else [`ClientError::Rejected`].
+    /// Parses the body as `R` if `resultCode` is 200; otherwise returns [`ClientError::Rejected`].
     pub fn parse_success<R: NamedMessage>(&self) -> Result<R, ClientError> {
         let outcome = self.parse_status()?;
         if outcome.result_code != 200 {
@@ -191,9 +187,9 @@ impl std::fmt::Debug for Client {
 }
 
 impl Client {
-    /// Connects to a gRPC port and sets up the connection as the SDKs do: ServerCheck, stream,
-    /// ConnectionSetup; then SetupAck if both sides negotiate abilities, otherwise HealthCheck
-    /// until the server knows the connection.
+    /// Connects to a gRPC port and sets up the connection as the SDKs do: sends ServerCheck, opens
+    /// the stream and sends ConnectionSetup. Then waits for SetupAck if both sides negotiate
+    /// abilities, or else repeats HealthCheck until the server has registered the connection.
     pub fn connect(addr: SocketAddr, profile: Profile) -> Result<Self, ClientError> {
         let (push_sender, pushes) = mpsc::sync_channel(PUSHES_MAX);
         let session = Session::connect(addr, profile.client_ip.clone(), push_sender)?;
@@ -235,7 +231,6 @@ impl Client {
         }
     }
 
-    /// The connection id from `ServerCheckResponse`.
     pub fn connection_id(&self) -> Option<&str> {
         self.server_check.as_ref().map(|check| check.connection_id.as_str())
     }
@@ -244,7 +239,6 @@ impl Client {
         self.server_check.as_ref()
     }
 
-    /// The server's abilities, when it sent a `SetupAckRequest`.
     pub fn server_abilities(&self) -> Option<&BTreeMap<String, bool>> {
         self.setup_ack.as_ref().map(|ack| &ack.ability_table)
     }
@@ -257,8 +251,8 @@ impl Client {
         self.call_timeout = timeout;
     }
 
-    /// Makes one unary call with exactly this type and body. Any response is `Ok`, including
-    /// failures. `headers` are added to those of the profile.
+    /// Makes one unary call with exactly this type and body, adding `headers` to the profile's.
+    /// Returns `Ok` for any response, even one that reports a failure.
     pub fn call_raw(
         &self,
         kind: &str,
@@ -272,7 +266,7 @@ impl Client {
         self.call_bytes("/Request/request", message)
     }
 
-    /// Sends `message`, which includes its gRPC prefix, unchanged as a unary call to `path`.
+    /// Sends `message` unchanged as a unary call to `path`. It must include the gRPC prefix.
     pub fn call_bytes(&self, path: &str, message: Vec<u8>) -> Result<CallResponse, ClientError> {
         let (reply, response) = mpsc::sync_channel(1);
         self.session.send_command(Command::Call { path: path.into(), message, reply })?;
@@ -302,7 +296,7 @@ impl Client {
         Ok(response)
     }
 
-    /// Makes one typed unary call; anything but an `R` with `resultCode` 200 is an error.
+    /// Makes one typed unary call. Fails unless the response is an `R` with `resultCode` 200.
     pub fn call<R: NamedMessage, Q: NamedMessage>(&self, request: &Q) -> Result<R, ClientError> {
         self.call_raw(Q::NAME, &serde_json::to_vec(request)?, &[])?.parse_success()
     }
@@ -328,13 +322,12 @@ impl Client {
         self.send_on_stream(&stream::ack_kind(&push.kind), &stream::ack_body(id, 200))
     }
 
-    /// Acknowledges a push as failed: `resultCode` 500.
     pub fn nack(&self, push: &Push) -> Result<(), ClientError> {
         let id = push.request_id.as_deref().unwrap_or_default();
         self.send_on_stream(&stream::ack_kind(&push.kind), &stream::ack_body(id, 500))
     }
 
-    /// The next push in order of arrival, `ClientDetectionRequest` included.
+    /// Returns the next push in order of arrival, including `ClientDetectionRequest`s.
     pub fn next_push(&self, timeout: Duration) -> Result<Push, ClientError> {
         self.pushes.recv_timeout(timeout).map_err(|error| match error {
             RecvTimeoutError::Timeout => {
@@ -369,12 +362,10 @@ impl Client {
         self.pushes.try_iter().collect()
     }
 
-    /// The number of pushes that were dropped because the queue was full. Zero in a correct test.
     pub fn dropped_push_count(&self) -> u64 {
         self.session.ack_policy().pushes_lost()
     }
 
-    /// Stops reading from the socket until [`Client::resume_reading`].
     pub fn pause_reading(&self) {
         self.session.socket().set_reading(false);
     }
@@ -387,7 +378,6 @@ impl Client {
         self.session.close_reason().is_some()
     }
 
-    /// Waits until the connection is closed and returns the reason.
     pub fn wait_closed(&self, timeout: Duration) -> Result<String, ClientError> {
         self.session
             .wait_closed(timeout)
@@ -399,7 +389,7 @@ impl Client {
         self.session.close(SETUP_TIMEOUT)
     }
 
-    /// Closes with RST and drops everything unsent, as if the host had crashed.
+    /// Closes the connection with RST and drops all unsent data, as if the host had crashed.
     pub fn kill(self) {
         self.session.kill();
     }

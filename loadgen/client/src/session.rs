@@ -1,7 +1,7 @@
 //! The asynchronous side of a client: one HTTP/2 connection on the shared background thread.
 //!
-//! Commands arrive over a bounded channel. Each call is a small task of its own, so calls overlap.
-//! The stream has one reader, which keeps pushes in wire order, and one writer.
+//! Commands arrive over a bounded channel. Each call runs in its own task, so calls overlap. The
+//! push stream has one writer and one reader, which keeps pushes in wire order.
 
 use super::socket::{SharedSocket, SocketIo};
 use super::stream::{AckPolicy, StreamReader};
@@ -130,7 +130,7 @@ impl Session {
     }
 
     pub(super) fn closed_error(&self) -> ClientError {
-        // A call may fail slightly before the end of the connection is recorded.
+        // Wait briefly: a call may fail just before the reason for the disconnect is recorded.
         let reason = self.wait_closed(Duration::from_secs(1));
         ClientError::Closed(reason.unwrap_or_else(|| "stream ended, connection open".to_owned()))
     }
@@ -179,7 +179,6 @@ async fn handshake(addr: SocketAddr) -> Result<Handshake, ClientError> {
     Ok((requests, connection, socket))
 }
 
-/// Executes the commands of one client.
 struct CommandRunner {
     requests: SendRequest<Bytes>,
     authority: String,
@@ -250,7 +249,7 @@ impl CommandRunner {
             commands: self.commands.clone(),
         };
         tokio::spawn(async move {
-            // When the stream ends, `pushes` is dropped, which ends the test's queue.
+            // When the stream ends, dropping `pushes` closes the test's push queue.
             if let Ok(response) = response.await {
                 reader.run(response.into_body()).await;
             }
@@ -266,8 +265,7 @@ async fn unary_call(
 ) -> Result<CallResponse, ClientError> {
     let mut ready = requests.ready().await.map_err(to_closed_error)?;
     let (response, mut stream) = ready.send_request(request, false).map_err(to_closed_error)?;
-    // Ignore send errors: a server may respond early (request too large, unknown method) and reset
-    // the sending half.
+    // Ignore send errors: a server may reject the request early and reset the stream.
     let _ = stream.send_data(message.into(), true);
     let response = response.await.map_err(to_closed_error)?;
     let status = response.status();
@@ -303,7 +301,6 @@ async fn unary_call(
     }
 }
 
-/// Returns an error if the headers contain a non-zero `grpc-status`.
 fn grpc_status_error(headers: &HeaderMap) -> Option<ClientError> {
     let status = headers.get("grpc-status")?.to_str().ok()?.parse().unwrap_or(-1);
     let message = headers.get("grpc-message").and_then(|text| text.to_str().ok());
@@ -315,7 +312,6 @@ fn to_closed_error(error: h2::Error) -> ClientError {
     ClientError::Closed(error.to_string())
 }
 
-/// The tokio runtime, on one background thread, that all clients of this process share.
 fn shared_runtime() -> &'static Handle {
     static REACTOR: OnceLock<Handle> = OnceLock::new();
     REACTOR.get_or_init(|| {

@@ -1,4 +1,4 @@
-//! Tests the fleet and config scenarios against a correct server and against injected faults.
+//! Tests the many-client and config load scenarios, with and without injected server faults.
 
 use crate::load::{fleet_plan, probed_target};
 use crate::registry::{MockRegistry, RegistryFault};
@@ -165,7 +165,7 @@ fn config_run_ends_with_every_listener_up_to_date() {
     assert_eq!(registry.config_count(), 0, "the run removes its configs");
 }
 
-/// The content exceeds the flow-control windows of both sides.
+/// The content is larger than the HTTP/2 flow-control windows of both client and server.
 #[test]
 fn a_config_of_a_megabyte_reaches_its_listeners() {
     let registry = MockRegistry::start(true);

@@ -9,7 +9,6 @@ pub const CONNECTION_MANAGER: &str =
 pub const PROTOCOL_OPTIONS: &str = "envoy.extensions.upstreams.http.v3.HttpProtocolOptions";
 
 impl ConfigSource {
-    /// Returns the config source that refers to the current ADS stream.
     pub fn ads() -> Option<Self> {
         Some(Self { ads: Some(Empty {}), resource_api_version: ApiVersion::V3.into() })
     }

@@ -24,7 +24,7 @@ pub const AGENT_TAG: &str = "nacos.internal.config=agent";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ConfigClass {
-    /// An application's config. Bulk tools handle only this class.
+    /// An application's config. Bulk tools handle only this class of configs.
     User,
     /// Internal storage of the AI registry. The config APIs neither read nor write it.
     Internal,

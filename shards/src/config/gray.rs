@@ -1,4 +1,4 @@
-//! Gray (canary) variants: the rules that decide which clients receive them (`config.md` 8).
+//! Gray (canary) config versions, and the rules that select their clients (`config.md` 8).
 
 pub mod addresses;
 mod expression;
@@ -7,13 +7,13 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::change::plan;
 pub use expression::ExpressionError;
 
-/// Prefix of the name of a gray variant that was published for a tag; the tag follows.
+/// The name of a gray release that targets a client tag is this prefix followed by the tag.
 pub const TAG_PREFIX: &str = "tag_";
 
-/// Name of the gray variant that is published with `betaIps`.
+/// The name of the gray release that is published with `betaIps`.
 pub const BETA: &str = "beta";
 
-/// `type` of the rules with label expressions.
+/// The `type` value of gray rules that have a label expression.
 pub const LABEL_RULE_TYPE: &str = "tagv2";
 
 const TAG_LABEL: &str = "Vipserver-Tag";
@@ -25,15 +25,15 @@ const APP_LABEL_PREFIX: &str = "app_";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub enum RuleKind {
-    /// The client's address is in a comma-separated list.
+    /// Matches clients whose IP address is in a comma-separated list.
     Beta = 1,
-    /// The client's `Vipserver-Tag` equals the expression.
+    /// Matches clients whose `Vipserver-Tag` header equals the rule's expression.
     Tag = 2,
-    /// One label of the client has one of the listed values.
+    /// Matches clients for which one label has one of the listed values.
     SingleLabel = 3,
-    /// Several label conditions, joined by `&&` and `||`.
+    /// Matches clients by several label conditions, joined by `&&` and `||`.
     MultiLabel = 4,
-    /// The current stage of a rollout selects the client's address. Only the server creates these.
+    /// Matches client addresses that a rollout's current stage selects. Created only by the server.
     Rollout = 5,
 }
 
@@ -45,7 +45,7 @@ impl RuleKind {
         Self::RELEASES.into_iter().find(|kind| kind.name() == name && kind.version() == version)
     }
 
-    /// `type` of the rule's JSON.
+    /// The value of the `type` field in the gray rule's JSON.
     pub const fn name(self) -> &'static str {
         match self {
             RuleKind::Beta => "beta",
@@ -55,7 +55,7 @@ impl RuleKind {
         }
     }
 
-    /// `version` of the rule's JSON.
+    /// The value of the `version` field in the gray rule's JSON.
     pub const fn version(self) -> &'static str {
         match self {
             RuleKind::Beta | RuleKind::Tag | RuleKind::SingleLabel | RuleKind::Rollout => "1.0.0",
@@ -94,7 +94,7 @@ impl RuleKind {
 pub struct Rule<'a> {
     pub kind: RuleKind,
     pub expression: &'a str,
-    /// The highest priority is tried first.
+    /// The rule's priority. Rules with a higher priority are tried first.
     pub priority: i32,
 }
 
@@ -102,7 +102,7 @@ pub struct Rule<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Labels<'a> {
     pub client_ip: &'a str,
-    /// Label `Vipserver-Tag`; never blank.
+    /// The value of the client's `Vipserver-Tag` label; never blank.
     pub tag: Option<&'a str>,
     /// Labels from the gRPC connection setup; `None` for HTTP and the typed API.
     pub connection: Option<ConnectionLabels<'a>>,
@@ -116,7 +116,6 @@ pub struct ConnectionLabels<'a> {
 }
 
 impl<'a> Labels<'a> {
-    /// Creates the labels of an HTTP or typed API client, which has no connection labels.
     pub fn new(client_ip: &'a str, tag: Option<&'a str>) -> Self {
         Self { client_ip, tag, connection: None }
     }
@@ -192,7 +191,7 @@ mod tests {
         assert!(!tag("").matches(Labels::new("", None)));
     }
 
-    /// Fixtures of the stored format: kind, priority, expression.
+    /// The expected bytes pin the stored format of a rule: kind, priority, expression.
     #[test]
     fn label_rule_encoding_is_stable() {
         for (kind, bytes) in [

@@ -1,7 +1,7 @@
 //! A slab: records addressed by a small index, which is valid until the record is removed.
 //!
-//! Indexes are reused. Code that may keep an index after its record is removed explains why that is
-//! safe; an index sent to another core is accompanied by a generation or a counter.
+//! Indexes are reused. Code that keeps an index after its record is removed must explain why that
+//! is safe. An index sent to another core is accompanied by a generation or a counter.
 
 #[derive(Debug)]
 pub struct Slab<T> {
@@ -29,7 +29,7 @@ impl<T> Default for Slab<T> {
 impl<T> Slab<T> {
     pub const ENTRY_BYTES: usize = size_of::<Entry<T>>();
 
-    /// Stores a record and returns its index, reusing the most recently freed one.
+    /// Stores a record and returns its index. The most recently freed index is reused first.
     pub fn insert(&mut self, record: T) -> u32 {
         self.used += 1;
         if self.free == END {
@@ -75,7 +75,7 @@ impl<T> Slab<T> {
         }
     }
 
-    /// An exclusive upper bound of the record numbers in use.
+    /// An exclusive upper bound of the indexes in use.
     pub fn index_bound(&self) -> u32 {
         self.entries.len() as u32
     }

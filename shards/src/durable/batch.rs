@@ -1,8 +1,8 @@
 //! The atomic batch: publishes and deletions of formal (non-gray) configs in one namespace, each
-//! conditional on its base, the expected current MD5. All of them are applied, or none.
+//! conditional on the config's expected current MD5, called its base. All are applied, or none.
 //!
-//! An item embeds the command of a single write, so history, audit records and webhook events are
-//! produced by the same code.
+//! An item embeds the command of a single write, so batches and single writes produce history,
+//! audit records and webhook events through the same code.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::capacity::Capacities;
@@ -16,7 +16,6 @@ use bytes::Bytes;
 use nacre_proto::code::Code;
 use std::collections::BTreeSet;
 
-/// Maximum number of conflicting configs listed in an error message.
 const CONFLICTS_LISTED_MAX: usize = 3;
 
 /// The first byte of an encoded [`Operation`].
@@ -27,7 +26,7 @@ const CLAIM: u8 = 3;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Batch<'a> {
     pub namespace: &'a str,
-    /// The source whose [baselines](super::baseline) the batch updates; empty if there is none.
+    /// The named writer whose [baselines](super::baseline) the batch updates; empty if none.
     pub source: &'a str,
     /// The entry that the batch adds to the source's [apply log](super::applies).
     pub apply: Option<ApplyLogEntry<&'a str>>,
@@ -37,7 +36,7 @@ pub struct Batch<'a> {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Item<'a> {
-    /// The MD5 that the formal config must have. `None`: it must not exist.
+    /// The MD5 that the formal (non-gray) config must have; `None` if the config must not exist.
     pub base: Option<Md5>,
     pub operation: Operation<'a>,
 }
@@ -47,8 +46,8 @@ pub struct Item<'a> {
 pub enum Operation<'a> {
     Publish(Publish<'a>),
     Remove(Remove<'a>),
-    /// Leaves the config unchanged, and records the base as the source's baseline. With `claims`,
-    /// the source also becomes the config's owner.
+    /// Leaves the config unchanged, and records its base MD5 as the baseline of the batch's source.
+    /// If `claims` is set, that source also becomes the config's owner.
     Keep {
         name: ConfigName<'a>,
         claims: bool,
@@ -102,12 +101,11 @@ impl<'a> Batch<'a> {
         std::iter::from_fn(move || Item::read(&mut reader).ok())
     }
 
-    /// The single writes that the batch consists of. Each increments the revision by one.
+    /// The single writes that make up the batch. Each increments the revision by one.
     pub fn commands(&self) -> impl Iterator<Item = Command<'a>> + use<'a> {
         self.items().filter_map(|item| item.command())
     }
 
-    /// The number of formal configs that the batch creates, minus those that it deletes.
     pub(super) fn net_creations(&self) -> isize {
         let change = |item: Item<'_>| match (item.operation, item.base) {
             (Operation::Publish(_), None) => 1,
@@ -146,8 +144,8 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    /// Checks Nacos' capacity limits for the state after the batch, which adds `added` configs to
-    /// `counts`. The bases must have been checked, because they determine which configs are new.
+    /// Checks Nacos' capacity limits as they would stand after the batch adds `added` configs to
+    /// `counts`. Check the base MD5s first, because they determine which configs are new.
     pub(super) fn check_capacity(
         &self,
         capacities: &Capacities,
@@ -190,7 +188,6 @@ impl<'a> Batch<'a> {
 pub struct BatchBuilder(Writer);
 
 impl BatchBuilder {
-    /// Adds the encoded command of a single publish or deletion.
     pub fn add_write(&mut self, base: Option<Md5>, command: &[u8]) {
         self.write_item_header(base, WRITE);
         self.0.bytes(command);

@@ -146,7 +146,7 @@ pub struct ApprovedCommand {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Precondition {
     Nothing,
-    /// No client may publish ephemeral instances of the service until the command completes.
+    /// The service must have no ephemeral instances until the command completes.
     Persistent,
     /// The service exists: it has ephemeral instances or replicated state.
     Exists,

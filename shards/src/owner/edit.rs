@@ -16,8 +16,8 @@ use std::collections::HashSet;
 
 type ApiResult = Result<CallResult, CallError>;
 
-/// Builds the command that edits an instance. A full replacement needs only the service to exist,
-/// as in Nacos, since the instance may be registered later. A patch needs the instance.
+/// Builds the command that edits an instance. A patch requires the instance to exist. As in Nacos,
+/// a full replacement requires only the service, since the instance may register later.
 pub(super) fn api_edit(
     services: &ServiceTable,
     key: &ServiceKey,

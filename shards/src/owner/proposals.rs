@@ -1,4 +1,4 @@
-//! Commands for the Raft log that no client waits for. The queue is bounded and keeps their order.
+//! A bounded, ordered queue of Raft commands whose results no client waits for.
 
 use crate::durable::command::Command;
 use crate::durable::naming::{HealthChange, HealthChanges, NamingChange, ServiceRef};
@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub struct Proposals {
-    /// Commands that wait for send credit.
+    /// Raft commands that are waiting for flow-control credit to be sent.
     proposals: VecDeque<Bytes>,
 }
 
@@ -23,7 +23,7 @@ impl Proposals {
         !self.proposals.is_empty()
     }
 
-    /// Queues a command. Returns false if the queue is full; the caller retries later.
+    /// Queues a Raft command. Returns false if the queue is full; the caller retries later.
     pub fn propose(&mut self, change: NamingChange<'_>) -> bool {
         let has_capacity = self.proposals.len() < PROPOSALS_WAITING_MAX;
         if has_capacity {
@@ -32,7 +32,7 @@ impl Proposals {
         has_capacity
     }
 
-    /// Queues all health changes, or none and returns false if the queue lacks capacity.
+    /// Queues all health changes. If they do not all fit, queues none and returns false.
     pub fn propose_health(&mut self, updates: &[HealthUpdate]) -> bool {
         let commands = updates.len().div_ceil(HEALTH_CHANGES_MAX);
         if self.proposals.len() + commands > PROPOSALS_WAITING_MAX {
@@ -51,7 +51,7 @@ impl Proposals {
         true
     }
 
-    /// Sends queued commands while there is send credit. Returns true if the credit ran out first.
+    /// Sends queued commands up to the flow-control credit. Returns true if the credit ran out.
     pub fn drain_proposals(
         &mut self,
         env: &Environment,

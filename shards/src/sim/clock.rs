@@ -25,7 +25,7 @@ impl<E> Default for Clock<E> {
 }
 
 impl<E> Clock<E> {
-    /// Schedules an event for `at_ms`, or for now if that is in the past.
+    /// Schedules an event for `at_ms`, or for the current time if `at_ms` is in the past.
     pub fn push(&mut self, at_ms: u64, event: E) {
         self.sequence += 1;
         self.heap.push(Entry { at_ms: at_ms.max(self.now_ms), sequence: self.sequence, event });

@@ -1,23 +1,23 @@
 //! The expected state, derived from successful responses in the order of their requests.
 //!
-//! A connection's requests for a service are handled in order, and each connection has its own
-//! publication. So a service must list the union over all open connections, whatever the timing.
+//! A connection's requests for a service are handled in order, and each connection publishes its
+//! own instances. So a service must always list the union of the instances of all open connections.
 
 use crate::key::ServiceKey;
 use crate::sim::client::{Instance, Op};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The expected state of one connection, from the responses it received.
+/// The expected state of one connection, derived from the responses that it received.
 #[derive(Debug, Clone, Default)]
 pub struct ExpectedState {
     pub published: BTreeMap<ServiceKey, Vec<Instance>>,
-    /// Subscribed services, with the requested clusters.
+    /// The subscribed services, each with its cluster filter.
     pub subscriptions: BTreeMap<ServiceKey, &'static str>,
     pub watches: BTreeSet<&'static str>,
 }
 
 impl ExpectedState {
-    /// Applies a request that got a successful response.
+    /// Updates the expected state for a request that got a successful response.
     pub fn apply(&mut self, op: &Op) {
         match op {
             Op::Register(service, instance) => {
@@ -48,7 +48,6 @@ pub struct ExpectedServices {
 }
 
 impl ExpectedServices {
-    /// Merges the expected states of all open connections.
     pub fn new<'a>(clients: impl Iterator<Item = &'a ExpectedState>) -> Self {
         let mut truth = Self::default();
         for expected in clients {
@@ -61,7 +60,6 @@ impl ExpectedServices {
         truth
     }
 
-    /// The list that a client with this cluster filter must see.
     pub fn list(&self, service: &ServiceKey, clusters: &str) -> BTreeSet<String> {
         let is_listed = |instance: &&Instance| {
             instance.enabled
@@ -72,7 +70,7 @@ impl ExpectedServices {
         instances.filter(is_listed).map(Instance::id).collect()
     }
 
-    /// Services with a publisher, even if it publishes no instances.
+    /// The services that have a publisher, even one that publishes no instances.
     pub fn published_services(&self) -> impl Iterator<Item = &ServiceKey> {
         self.instances.keys()
     }

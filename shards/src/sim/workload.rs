@@ -1,4 +1,4 @@
-//! The random actions of clients.
+//! Generates the random actions of simulated clients.
 
 use crate::key::ServiceKey;
 use crate::sim::client::{Instance, Op, Session};
@@ -7,7 +7,7 @@ use crate::sim::random::Random;
 
 pub const SERVICE_GROUPS: [(&str, &str); 2] = [("public", "g0"), ("dev", "g1")];
 
-/// Clusters of instances, and cluster filters of requests.
+/// The clusters that simulated instances use, and the cluster filters that requests use.
 const CLUSTERS: [&str; 3] = ["DEFAULT", "east", "west"];
 const FILTERS: [&str; 4] = ["", "", "east", "west,DEFAULT"];
 
@@ -17,7 +17,7 @@ pub const PATTERNS: [&str; 4] = ["public>>*>>*", "dev>>g1>>s*", "public>>g0>>s1*
 pub enum Action {
     Call(Op),
     SetReading(bool),
-    /// Does nothing for this many milliseconds.
+    /// The client does nothing for this many milliseconds.
     Freeze(u64),
     /// Disconnects. If `is_graceful`, the server still receives everything sent before.
     Leave {
@@ -34,7 +34,6 @@ pub fn services(count: u64) -> Vec<ServiceKey> {
     (0..count).map(service).collect()
 }
 
-/// Draws the next action of a client that has completed its setup.
 pub fn next_action(
     online: &Session,
     number: u64,

@@ -1,7 +1,7 @@
 //! Runs a reload command for all files that share it.
 //!
-//! A marker file records that a reload is due, from before the replacement until a reload succeeds.
-//! Without it, an agent killed in between would find the file up to date after its restart, and the
+//! A marker file exists from just before a file is replaced until the reload succeeds. Without the
+//! marker, an agent killed in between would find the file up to date after its restart, and the
 //! application would keep the old content.
 
 use crate::atomic;
@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// How long a reload waits for concurrent updates of other files, so that one reload covers all.
+/// How long a reload waits for other files' updates to finish, so that one reload covers them all.
 const GATHER_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub struct Reloader {
@@ -39,14 +39,14 @@ pub fn marker_path(path: &Path) -> PathBuf {
     atomic::sibling_path(path, ".nacre-reload.")
 }
 
-/// Whether an earlier run left a reload marker. Also migrates a marker of release 0.1.0c.
+/// Whether an earlier run left the marker file of a pending reload. Renames a 0.1.0c marker first.
 pub fn has_reload_marker(path: &Path) -> bool {
     let marker = marker_path(path);
     let _ = fs::rename(marker.with_extension(""), &marker);
     marker.exists()
 }
 
-/// Delays the reload while a file is being updated.
+/// A guard that delays the reload command while a file is being updated.
 pub struct UpdateGuard<'a>(&'a Reloader);
 
 impl Drop for UpdateGuard<'_> {

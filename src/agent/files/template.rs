@@ -1,4 +1,4 @@
-//! Templates over configs and instance lists.
+//! Renders file templates from configs and instance lists.
 
 use super::strict;
 use crate::limits::{TEMPLATE_BYTES_MAX, TEMPLATE_FUEL};
@@ -125,7 +125,7 @@ fn load_included_template(directory: &Path, name: &str) -> Result<Option<String>
 
 impl TemplateError {
     fn new(name: &str, mut error: &Error) -> Self {
-        // An error in an included template is the source of the outer one.
+        // Report the innermost error: a failure in an included template is nested as a source.
         while let Some(inner) = error.source().and_then(|it| it.downcast_ref::<Error>()) {
             error = inner;
         }
@@ -148,7 +148,7 @@ impl TemplateError {
                 Some(detail),
                 _,
             ) => format!("{kind}: {detail}"),
-            // The details of other errors may quote the content of a config.
+            // Omit the details of all other errors, because they may quote config content.
             (kind, ..) => code.map_or(kind.to_string(), |code| format!("{kind} in `{code:.80}`")),
         };
         let name = error.name().unwrap_or(name);

@@ -16,7 +16,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// The reply to `INFO`. Reporting version 6 keeps Dapr from trying RESP3.
+/// The reply to `INFO`. It reports Redis 6, so that Dapr does not try the RESP3 protocol.
 const INFO: &str = "# Server\r\nredis_version:6.2.0\r\nredis_mode:standalone\r\n\r\n\
                     # Replication\r\nrole:master\r\nconnected_slaves:0\r\n";
 const CHANNEL_PREFIX: &str = "__keyspace@0__:";
@@ -25,7 +25,7 @@ const CHANNEL_PREFIX: &str = "__keyspace@0__:";
 const SEPARATOR: &str = "||";
 const TRUNCATED: &str = "the config contains ||, at which Dapr would truncate it";
 
-/// MD5s by key; empty for a config that does not exist.
+/// The content MD5 of each config key; an empty string for a config that does not exist.
 type Versions = BTreeMap<Key, String>;
 
 fn current_versions(context: &Context) -> Versions {
@@ -37,16 +37,16 @@ fn current_versions(context: &Context) -> Versions {
 }
 
 /// The version of each key that a client last read. Dapr does not re-read after a reconnect, so a
-/// new subscription is notified of keys that changed since, or were never read.
+/// new subscription is notified of keys that changed since their last read, or were never read.
 #[derive(Default)]
 pub struct LastReadVersions(RefCell<Versions>);
 
 struct Session<'a> {
     context: &'a Context,
     last_read: &'a LastReadVersions,
-    /// Channel names, each with a flag for whether it is a pattern.
+    /// The subscribed Redis channels, as pairs of an is-pattern flag and a name.
     subscriptions: BTreeSet<(bool, String)>,
-    /// The versions that subscribers on this connection were notified of.
+    /// The config versions that this connection's subscriber was last notified of.
     notified: Versions,
 }
 
@@ -68,7 +68,7 @@ pub async fn serve(
                 if words[0].eq_ignore_ascii_case("QUIT") {
                     return send(&mut stream, &[ok_frame()]).await;
                 }
-                // Flush pending notifications first, so a new subscription does not get them.
+                // Flush pending notifications first, so a new subscription does not receive them.
                 let mut frames = session.take_notifications();
                 frames.extend(session.execute(&words[0].to_ascii_uppercase(), &words[1..]).await);
                 frames
@@ -129,7 +129,7 @@ fn matches(pattern: &str, text: &str) -> bool {
     pattern.strip_suffix('*').map_or(pattern == text, |prefix| text.starts_with(prefix))
 }
 
-/// The keyspace notification for a subscription, if it covers the key.
+/// Returns the Redis keyspace notification for `key`, if the subscription covers that key.
 fn notification((is_pattern, name): &(bool, String), key: &Key, version: &str) -> Option<Frame> {
     let channel = format!("{CHANNEL_PREFIX}{}", key.name);
     let event = if version.is_empty() { "del" } else { "set" };
@@ -190,7 +190,7 @@ impl Session<'_> {
         report.clear(Component::Config, &subject);
         match &*config {
             None => Frame::Null,
-            // Omit the version, or Dapr would split at the trailing `|` of the content.
+            // Omit the version: a trailing `|` would merge with Dapr's `||` separator.
             Some(config) if config.content.ends_with('|') => bulk_string(&config.content),
             Some(config) => bulk_string(&[&config.content, SEPARATOR, &config.md5].concat()),
         }

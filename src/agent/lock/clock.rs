@@ -1,4 +1,4 @@
-//! The time since boot. Unlike `Instant`, it includes suspend and is the same in both processes.
+//! The time since boot. Unlike `Instant`, it includes suspend and is comparable across processes.
 
 use std::time::Duration;
 use tokio::time::sleep;
@@ -6,18 +6,17 @@ use tokio::time::sleep;
 /// Timers do not advance during suspend, so a deadline is checked at least this often.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// `CLOCK_BOOTTIME`, rounded down to 10 ms.
+/// Reads the time since boot, including suspend (`CLOCK_BOOTTIME`), rounded down to 10 ms.
 fn read_uptime() -> Option<Duration> {
     let uptime = std::fs::read_to_string("/proc/uptime").ok()?;
     Duration::try_from_secs_f64(uptime.split(' ').next()?.parse().ok()?).ok()
 }
 
-/// The time since boot. Zero if the clock cannot be read, so derived deadlines count as expired.
+/// The time since boot, or zero if the clock is unreadable, so that deadlines count as expired.
 pub fn now() -> Duration {
     read_uptime().unwrap_or_default()
 }
 
-/// The time left until `deadline`. Zero if the clock cannot be read.
 pub fn until(deadline: Duration) -> Duration {
     read_uptime().map_or(Duration::ZERO, |now| deadline.saturating_sub(now))
 }

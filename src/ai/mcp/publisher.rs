@@ -4,9 +4,8 @@
 //! any node, so each client also has an index service with one instance per endpoint. The index is
 //! replicated and expires like the endpoints.
 //!
-//! Clients that register the same address share one instance. Each therefore holds a lease on it,
-//! and the instance is removed with the last lease. The quota of the endpoint's namespace limits
-//! the leases too.
+//! Clients that register the same address share one instance. Each holds a lease on the instance,
+//! which is removed with the last lease. Leases count toward the quota of the endpoint's namespace.
 
 use super::client::{parse_endpoint_request, prepare_registration, registered_services};
 use crate::Action::{Read, Write};
@@ -27,8 +26,8 @@ pub fn routes() -> Vec<Route> {
     vec![
         endpoint(Route::client(Post, "/mcp/endpoints", register)),
         endpoint(Route::client(Delete, "/mcp/endpoints", deregister)),
-        // The heartbeat is declared as a read so that it needs no quorum. The handler checks the
-        // write permission per endpoint.
+        // The heartbeat route is declared as a read, so that it needs no quorum. The handler checks
+        // the write permission for each endpoint.
         Route::client(Put, "/mcp/endpoints/heartbeat", heartbeat)
             .action(Read)
             .authn_only()
@@ -36,7 +35,7 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-/// The index service of the calling client. Equal IDs of different users are different clients.
+/// The service that indexes the caller's endpoints. A client is identified by its ID and its user.
 fn index_service(cx: &Context) -> Result<Service> {
     let id = cx.header("x-nacos-client-id").ok_or_else(|| Error::missing("X-Nacos-Client-Id"))?;
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
@@ -48,9 +47,8 @@ fn index_service(cx: &Context) -> Result<Service> {
     Ok(Service::new(AI_CLIENTS_NAMESPACE, "mcp", name))
 }
 
-/// Builds the index entry of an endpoint. The entry's cluster identifies the endpoint's service.
-/// Its host is a digest, because instances must be unique by host and port, but servers may share
-/// an address.
+/// Builds an endpoint's entry in the client's index. Its cluster identifies the endpoint's service.
+/// Its host is a hash, as host and port must be unique but MCP servers may share an address.
 fn index_entry(server: &str, service: &Service, endpoint: &Instance) -> Instance {
     let target = json!([server, service.namespace, service.group, service.name]).to_string();
     let host = naming::md5_hex(format!("{target} {}", endpoint.ip).as_bytes());
@@ -86,7 +84,7 @@ fn liveness_response() -> Response {
     }))
 }
 
-/// Replaces the client's endpoint in the version's service.
+/// Registers the client's endpoint for an MCP server version, replacing its previous one.
 async fn register(cx: &Context) -> Result<Response> {
     let (index, (record, mut endpoint)) = (index_service(cx)?, parse_endpoint_request(cx).await?);
     let service = prepare_registration(cx, &record, &mut endpoint).await?;
@@ -99,8 +97,7 @@ async fn register(cx: &Context) -> Result<Response> {
     }
     let (leases, mut lease) = (lease_service(&service, &endpoint), lease_instance(&index, &entry));
     lease.metadata.clone_from(&endpoint.metadata);
-    // Take the lease first, so that a concurrent release either sees the lease or finishes before
-    // the endpoint is added.
+    // Take the lease first, so a concurrent release sees it or ends before the endpoint is added.
     register_instance(cx, &leases, &lease).await?;
     if let Err(error) = register_instance(cx, &service, &endpoint).await {
         if replaced.iter().all(|old| (&old.ip, old.port) != (&entry.ip, entry.port)) {
@@ -124,7 +121,7 @@ async fn deregister(cx: &Context) -> Result<Response> {
     Ok(Response::data(()))
 }
 
-/// Ends the client's registration, if any. The endpoint stays while other clients hold a lease.
+/// Releases the client's lease on an endpoint. The endpoint stays while others hold a lease.
 async fn release_lease(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
     deregister_instance(cx, index, entry).await?;
     let Some((_, service, endpoint)) = parse_index_entry(entry) else { return Ok(()) };
@@ -137,7 +134,7 @@ async fn release_lease(cx: &Context, index: &Service, entry: &Instance) -> Resul
         return Ok(());
     }
     deregister_instance(cx, &service, &endpoint).await?;
-    // Another client may have registered the address since the check.
+    // Restore the instance if another client leased the address while it was being removed.
     match find_other_lease(cx, &leases, &local_lease).await? {
         Some(other) => {
             register_instance(cx, &service, &Instance { metadata: other.metadata, ..endpoint })
@@ -156,14 +153,14 @@ async fn find_other_lease(
     Ok(cx.store().instances(leases).await?.into_iter().find(is_other))
 }
 
-/// Renews all endpoints of the client. If one has expired, the client must register again.
+/// Renews all endpoints of the client. If an endpoint has expired, the client must register again.
 async fn heartbeat(cx: &Context) -> Result<Response> {
     let index = index_service(cx)?;
     let entries = cx.store().instances(&index).await?;
     let mut is_complete = !entries.is_empty();
     for entry in &entries {
         let Some((server, service, endpoint)) = parse_index_entry(entry) else { continue };
-        // An endpoint whose permission was revoked expires, and does not affect the others.
+        // If permission was revoked, let this endpoint expire without affecting the others.
         if cx.in_namespace(&service.namespace).authorize(Write, &server).await.is_err() {
             continue;
         }

@@ -14,7 +14,7 @@ use percent_encoding::utf8_percent_encode;
 use serde_json::{Value, json};
 
 const SCHEMA: &str = "https://schemas.agentskills.io/discovery/0.2.0/schema.json";
-/// The Agent Skills specification's limit. Clients skip an entry with a longer description.
+/// The Agent Skills specification's description limit. Clients skip skills that exceed it.
 const DESCRIPTION_CHARS_MAX: usize = 1_024;
 const RESULTS_DEFAULT: i64 = 10;
 const RESULTS_MAX: i64 = 100;
@@ -32,7 +32,7 @@ pub fn routes() -> Vec<Route> {
     ]
 }
 
-/// The version to serve. Skips invalid names, which older releases accepted but clients reject.
+/// The version to serve. `None` if the skill has a legacy name that clients reject as invalid.
 fn served_version(record: &Record) -> Option<&Version> {
     let is_valid = Skill::check_name(&record.name).is_ok();
     record.resolve_online(None, None).filter(|_| record.scope == Scope::Public && is_valid)

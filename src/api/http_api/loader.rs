@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 /// Maximum connections per response, at about a kilobyte each. Larger lists are rejected.
 const CONNECTIONS_MAX: usize = 10_000;
 
-/// Prefix of labels that describe the application.
+/// Prefix of the connection labels that the application sets.
 const APP_LABEL: &str = "app_";
 
 pub(super) static OPERATIONS: &[Operation] = &[
@@ -65,7 +65,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .route(Post, "/v3/admin/core/loader/smartReloadCluster", WRITE_ADMIN),
 ];
 
-/// A no-op, because nodes rebalance automatically (`cluster::balance`).
+/// Validates the request but moves no clients: nodes rebalance automatically (`cluster::balance`).
 fn smart_reload(input: &Input<'_>) -> Outcome {
     let factor = input.get("loaderFactor").unwrap_or("0.1").trim();
     let number = factor.trim_end_matches(['f', 'F']).parse::<f32>();
@@ -106,7 +106,7 @@ async fn list_connections(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(json_response(input, &all.into()))
 }
 
-/// The JSON of Nacos' `Connection`.
+/// Returns a connection in the JSON format of Nacos' `Connection`.
 fn connection_json(row: &ConnectionRow, local_port: u16) -> Value {
     let text_map = |pairs: &[(Box<str>, Box<str>)]| -> Map<String, Value> {
         pairs.iter().map(|(key, value)| (key.to_string(), json!(value))).collect()
@@ -158,7 +158,7 @@ fn cluster_load_json(api: &Api, input: &Input<'_>) -> Value {
     let count = |gauges: &[Gauge]| -> u64 {
         gauges.iter().map(|gauge| api.info.metrics.gauge(*gauge)).sum()
     };
-    // Only SDKs use the gRPC port; `sdk` excludes connections that are not yet identified.
+    // Only SDKs use the gRPC port. The `sdk` count omits connections that are not identified yet.
     let (all, sdk) = (count(&CONNECTION_GAUGES), count(&CONNECTION_GAUGES[..5]));
     let process = ProcessStats::read();
     let mut detail = vec![json!({

@@ -29,7 +29,7 @@ impl ServicePattern {
         has_syntax.then(|| Self { patterns: texts.map(std::mem::take), case })
     }
 
-    /// Filters `services` by both patterns, as substring or regex. Returns the count and one page.
+    /// Filters `services` by both patterns (substring or regex). Returns the total and one page.
     pub async fn filter_page(
         self,
         mut services: Vec<ServiceKey>,
@@ -66,7 +66,6 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
     .ok()
 }
 
-/// Fetches all services that match `name` by substring.
 pub async fn fetch_candidates(
     api: &Api,
     name: &RawName,

@@ -243,7 +243,7 @@ fn parses_query_form_and_multipart_parameters() {
     assert!(parse("", multipart, "--x").unwrap_err().starts_with("the multipart body has"));
 }
 
-/// Size limit of a response's future, which hyper moves and a long poll keeps in memory.
+/// Size limit of a response future. Hyper moves the future, and a long poll keeps it in memory.
 const FUTURE_BYTES_MAX: usize = 3 * 1024;
 
 #[test]

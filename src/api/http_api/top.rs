@@ -22,7 +22,7 @@ impl<T: Ord> TopK<T> {
         }
     }
 
-    /// The items in ascending order, without the first `skipped`.
+    /// Returns the items in ascending order, omitting the first `skipped` items.
     pub async fn into_page(mut self, skipped: usize) -> Vec<T> {
         let mut page = Vec::new();
         for_each(skipped..self.heap.len(), |_| page.extend(self.heap.pop())).await;

@@ -12,19 +12,19 @@ use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::{fmt, io};
 
-/// The entries of a data directory that belong to its store. All others stay in place, because an
-/// operator may keep secrets or certificates there. The store moves last, so a node that starts
-/// after an interruption still has its data.
+/// The entries of a data directory that hold node state, which a reset moves aside. Other entries
+/// stay, because an operator may keep secrets or certificates there. The store moves last, so a
+/// node that starts after an interruption still has its data.
 const STATE_ENTRIES: [&str; 6] =
     ["token.key", "first-administrator.token", "instances", "webhook.events", "database", DIR];
 
 /// Prefix of the directories with data that was set aside.
 pub const REPLACED_PREFIX: &str = "replaced-";
 
-/// Temporary name of an encrypted node's new, empty store, until the old one has been set aside.
+/// Temporary name of an encrypted node's new, empty store, until the old store is set aside.
 const NEW_STORE: &str = "raft.reset";
 
-/// Marks a store that must be encrypted, but whose key service was unknown during the reset.
+/// A marker file: the store must be encrypted, but the reset could not determine its key service.
 const NEEDS_KEY: &str = "needs-key";
 
 /// Whether a reset has marked the store as encrypted, so that the node needs a key service.
@@ -32,7 +32,7 @@ pub fn needs_key(data: &Path) -> bool {
     data.join(DIR).join(NEEDS_KEY).exists()
 }
 
-/// Whether the reset of an encrypted node was interrupted. A node started there would have no key.
+/// Whether the reset of an encrypted node was interrupted, leaving the node without its key.
 pub fn is_interrupted(data: &Path) -> bool {
     data.join(NEW_STORE).exists() && !data.join(DIR).exists()
 }
@@ -61,7 +61,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
             note = format!("{reason}; the node starts only with nacre.data.kms\n");
         }
     }
-    // Also move the staged store of an interrupted restore, which would prevent startup.
+    // Also move aside the staged store of an interrupted restore, which would prevent startup.
     let previous = move_state_aside(data, &[STAGING_DIR], now_ms).map_err(failed)?;
     if next.exists() {
         fs::rename(next, data.join(DIR)).map_err(failed)?;
@@ -81,8 +81,8 @@ pub(super) enum StoreEncryption {
 }
 
 impl StoreEncryption {
-    /// Returns the configured key service, or else that of the existing store, because the node may
-    /// have been started with a flag that this command lacks.
+    /// Returns the configured key service, or else the existing store's key service, because the
+    /// node may have been started with a key service flag that this command was not given.
     pub(super) fn detect(data: &Path, configured: Option<&Kms>) -> Self {
         if let Some(kms) = configured {
             return Self::On(kms.clone());
@@ -91,8 +91,7 @@ impl StoreEncryption {
             Self::UnknownService(format!("the key service of the old data is unknown ({reason})"))
         };
         let mut encryption = Self::Off;
-        // Check all three stores: after an interruption between renames, only the new one has a
-        // key.
+        // Check all three stores: after an interrupted reset, only the new store may have a key.
         for store in [DIR, STAGING_DIR, NEW_STORE].map(|name| data.join(name)) {
             match Envelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
@@ -107,8 +106,8 @@ impl StoreEncryption {
     }
 }
 
-/// Moves the node's state and the entries in `more` to a new subdirectory of `data`. Returns its
-/// path, or `None` if there was nothing to move.
+/// Moves the node's state and the entries in `more` to a new subdirectory of `data`. Returns the
+/// subdirectory's path, or `None` if there was nothing to move.
 pub(super) fn move_state_aside(
     data: &Path,
     more: &[&str],

@@ -25,7 +25,7 @@ const ALERT: &str = "backup";
 /// Delay before a failed or stale backup is retried, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
-/// A backup that takes longer is reported as failing until it completes.
+/// A backup that takes longer than this is reported as failing until it completes.
 const DURATION_MAX: Duration = Duration::from_secs(600);
 
 const READINESS_POLL: Duration = Duration::from_millis(200);
@@ -45,21 +45,21 @@ pub struct BackupSchedule {
     /// Free space that a backup must leave on the data directory's file system.
     pub reserve_bytes: u64,
     pub readiness: Readiness,
-    /// The cluster members' state, which holds the backup alert.
+    /// The cluster membership state, where the backup alert is raised.
     pub members: Members,
     pub metrics: Arc<BackupMetrics>,
 }
 
 impl BackupSchedule {
-    /// Starts the thread. It is never joined: a hung backup disk must not delay shutdown, and the
-    /// next run removes what an interrupted one left.
+    /// Starts the backup thread. It is never joined: a hung backup disk must not delay shutdown,
+    /// and the next backup removes the leftovers of an interrupted one.
     pub fn start(self) -> io::Result<()> {
         Builder::new().name("backup".to_owned()).spawn(move || self.run()).map(drop)
     }
 
     fn run(&self) {
         nacre_transport::http1::lower_priority();
-        // Only the first delay is computed from the wall clock; later ones use monotonic time.
+        // Only the first delay is computed from the wall clock; later delays use monotonic time.
         let mut is_resuming = true;
         while self.wait_until_started() {
             let job = BackupJob { schedule: self, is_resuming };
@@ -75,8 +75,7 @@ impl BackupSchedule {
             self.report_outcome(result.as_ref().err());
             let delay = match result {
                 Ok(delay) => delay,
-                // The backup itself succeeded. An early retry would only add more backups that
-                // cannot be pruned.
+                // Only pruning failed; an early retry would just add more unprunable backups.
                 Err(BackupError::Retention(_)) => self.settings.interval,
                 Err(_) => {
                     thread::sleep(RETRY_DELAY.min(self.settings.interval));
@@ -88,9 +87,9 @@ impl BackupSchedule {
         }
     }
 
-    /// Waits while the node is starting, because it may have no data yet. Returns false if it is
-    /// stopping. An impaired node is backed up: it may have the only copy of its data, and stale
-    /// backups never displace current ones.
+    /// Waits while the node is starting, as it may have no data yet. Returns false if it is
+    /// stopping. An impaired node is still backed up: it may hold the only copy of its data, and a
+    /// stale backup never displaces a current one.
     fn wait_until_started(&self) -> bool {
         loop {
             match self.readiness.state() {
@@ -111,7 +110,7 @@ impl BackupSchedule {
     }
 }
 
-/// Runs `work` on another thread and waits for it. Calls `overdue` if that takes more than `limit`.
+/// Runs `work` on another thread and waits for it. Calls `overdue` if `work` exceeds `limit`.
 fn run_with_watchdog<T: Send>(
     limit: Duration,
     work: impl FnOnce() -> T + Send,

@@ -12,9 +12,8 @@ use std::io;
 use std::path::Path;
 
 pub const EXIT_OK: u8 = 0;
-/// Exit code: damage was found, and is described in the output.
+/// The exit code if damage was found. The output describes the damage.
 pub const EXIT_CORRUPT: u8 = 1;
-/// Exit code: the files could not be read.
 pub const EXIT_UNREADABLE: u8 = 2;
 
 const REMEDY: &str = "\
@@ -32,7 +31,7 @@ pub fn verify_data_dir(dir: &Path) -> (String, u8) {
     }
 }
 
-/// Checks every checksum of a backup. Returns a text for the operator and an exit code.
+/// Verifies every checksum of a backup. Returns a report for the operator and an exit code.
 pub fn verify_backup(directory: &Path, kms: Option<&Kms>) -> Result<(String, u8), CommandError> {
     let (manifest, _) = restore::verify(directory, kms)?;
     let text = format!(

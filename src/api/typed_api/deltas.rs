@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-/// A log's size limit is the size of the service's list, clamped to these bounds. Sizes are
+/// A delta log may be as large as the service's instance list, clamped to these bounds. Sizes are
 /// measured in JSON, which is larger than the log's own encoding.
 const LOG_BYTES_MIN: usize = 16 << 10;
 const LOG_BYTES_MAX: usize = 4 << 20;
@@ -31,18 +31,18 @@ const DELTA_FIELD: u32 = 3;
 pub struct DeltaLogs(RefCell<HashMap<Filter, Rc<RefCell<DeltaLog>>, RandomState>>);
 
 struct DeltaLog {
-    /// The service's state at the end of the log. `end` is the position of that state.
+    /// The service's instances after the last logged delta. `end` is the position of this view.
     view: Arc<View>,
     end: Rc<Position>,
-    /// Consecutive steps, oldest first.
+    /// The deltas between consecutive logged revisions, oldest first.
     steps: VecDeque<DeltaStep>,
     bytes: usize,
 }
 
-/// A revision that subscribers have received. The log drops steps before the oldest one in use.
+/// A revision that subscribers have received. Deltas before the oldest such revision are dropped.
 pub struct Position {
     revision: u64,
-    /// The cached delta message from this position, with the revision that it leads to.
+    /// The cached delta message that starts at this position, and the revision that it leads to.
     message: RefCell<Option<(u64, Bytes)>>,
 }
 
@@ -52,15 +52,15 @@ struct DeltaStep {
     bytes: usize,
 }
 
-/// The new state of one address.
+/// The new state of the instance at one address.
 struct AddressChange {
-    /// An encoded `Address`.
+    /// An `Address` message, encoded as protobuf.
     address: Vec<u8>,
     /// An encoded `Delta` with only this change. Concatenating such encodings merges the deltas.
     delta: Vec<u8>,
 }
 
-/// One stream's handle to a log. The log is removed with its last subscriber.
+/// One stream's handle to a delta log. The log is removed when its last subscriber is dropped.
 pub struct DeltaSubscriber<'a> {
     logs: &'a DeltaLogs,
     filter: &'a Filter,
@@ -74,8 +74,8 @@ impl DeltaLogs {
 }
 
 impl DeltaSubscriber<'_> {
-    /// Returns the position of `view`, which must be the service's latest, and the delta response
-    /// from `base` to it. If there is no delta, the subscriber needs the full list.
+    /// Returns the position of `view`, which must be the service's latest view, and the delta
+    /// response from `base` to that position. Without a delta, the subscriber needs the full list.
     pub fn advance(
         &mut self,
         base: Option<&Rc<Position>>,
@@ -97,7 +97,7 @@ impl DeltaSubscriber<'_> {
 
 impl Drop for DeltaSubscriber<'_> {
     fn drop(&mut self) {
-        // A count of 2 means that only this subscriber and the table hold the log.
+        // A count of 2 means that only this subscriber and `self.logs` still hold the delta log.
         if self.log.as_ref().is_some_and(|log| Rc::strong_count(log) == 2) {
             self.logs.0.borrow_mut().remove(self.filter);
         }
@@ -132,13 +132,13 @@ impl DeltaLog {
         }
     }
 
-    /// Computes the step to `view`; `None` if it is too large for the log or the free memory.
+    /// Computes the delta to `view`; `None` if it is too large for the log or the free memory.
     fn compute_step(&self, view: &View, filter: &Filter, bytes_max: usize) -> Option<DeltaStep> {
         let diff = view.diff(&self.view, filter, bytes_max, &RandomState::new())?;
         let bytes = STEP_OVERHEAD_BYTES + diff.updated.len() + diff.removed.len();
         // Reserve memory for the parsed instances and their encoding.
         let _reservation = heap::reserve(2 * bytes)?;
-        // A parse error is reported when the full list is sent instead.
+        // Ignore parse errors here: the full list is then sent instead, which reports them.
         let parse = |json: &[u8]| serde_json::from_slice::<Vec<Listed>>(json).ok();
         let mut deltas = BTreeMap::<_, Delta>::new();
         for updated in parse(&diff.updated)?.into_iter().map(instance) {

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 type DecisionMap = HashMap<u128, (Instant, bool), ahash::RandomState>;
 
-/// A cache with two generations: when the young one is full, it replaces the old one.
+/// A two-generation cache of authorization decisions. A full young generation replaces the old one.
 #[derive(Debug)]
 pub struct DecisionCache {
     hashers: [ahash::RandomState; 2],

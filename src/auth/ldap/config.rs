@@ -10,17 +10,16 @@ const TLS_PORT: u16 = 636;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LdapConfig {
-    /// Replicas of the same directory; at least one.
+    /// The LDAP servers, which are replicas of one directory; at least one.
     pub servers: Vec<LdapServer>,
     pub referral_servers: Vec<LdapServer>,
-    /// Whether connections to `ldap://` servers are upgraded with StartTLS.
     pub start_tls: bool,
     /// The trusted CAs; `None` if no connection uses TLS.
     pub trust: Option<TrustRoots>,
-    /// A user's DN with `{0}` for the name. With a template there is no search.
+    /// A user's DN, with `{0}` for the user name. If set, the directory is not searched.
     pub template: Option<String>,
     pub base: String,
-    /// The search account; empty for an anonymous search.
+    /// The DN of the account that searches the directory; empty for an anonymous search.
     pub bind_dn: String,
     pub bind_password: Password,
     pub attribute: String,
@@ -71,7 +70,7 @@ impl fmt::Display for LdapServer {
     }
 }
 
-/// Rewrites `ldap://::1:389`, which is not a URL but is accepted in settings.
+/// Adds brackets to the IPv6 host of `ldap://::1:389`, an invalid URL that settings accept.
 fn bracket_ipv6(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
     let (host, port) = rest.rsplit_once(':')?;

@@ -57,7 +57,7 @@ fn merge_recursively(claims: &mut TokenPayload, more: TokenPayload) {
 
 fn role_claims<'a>(payload: &'a TokenPayload, settings: &OidcSettings) -> Vec<&'a Value> {
     let claim = &settings.roles_claim;
-    // In Nacos, `roles` is the default setting and also enables the other common claims.
+    // As in Nacos, the default claim name `roles` also enables the other common role claims.
     if claim.is_empty() || claim == "roles" {
         let realm_roles = || payload.get("realm_access")?.get("roles");
         let client_roles =
@@ -65,8 +65,7 @@ fn role_claims<'a>(payload: &'a TokenPayload, settings: &OidcSettings) -> Vec<&'
         let usual = [payload.get("roles"), payload.get("groups"), realm_roles(), client_roles()];
         return usual.into_iter().flatten().collect();
     }
-    // Try the claim name literally first, because URLs contain dots. Otherwise treat it as a path,
-    // such as `realm_access.roles`.
+    // Try the claim name literally, as URLs contain dots, then as a path (`realm_access.roles`).
     let nested = || {
         let mut parts = claim.strip_prefix("$.").unwrap_or(claim).split('.');
         let first = payload.get(parts.next()?)?;
@@ -75,7 +74,7 @@ fn role_claims<'a>(payload: &'a TokenPayload, settings: &OidcSettings) -> Vec<&'
     payload.get(claim).or_else(nested).into_iter().collect()
 }
 
-/// The user's roles, sorted and without duplicates.
+/// Returns the user's roles, sorted and without duplicates.
 fn user_roles(payload: &TokenPayload, settings: &OidcSettings) -> Box<[Box<str>]> {
     let mut roles: Vec<Box<str>> = Vec::new();
     for list in role_claims(payload, settings) {
@@ -88,7 +87,7 @@ fn user_roles(payload: &TokenPayload, settings: &OidcSettings) -> Box<[Box<str>]
         }
     }
     let is_admin = roles.iter().any(|role| **role == *settings.admin_role && !role.is_empty());
-    // Only the configured role grants administrator status, whatever the other roles are called.
+    // Drop a claimed `ROLE_ADMIN`: only the configured admin role grants administrator status.
     roles.retain(|role| **role != *ROLE_ADMIN && !role.is_empty());
     if is_admin {
         roles.push(ROLE_ADMIN.into());

@@ -12,26 +12,25 @@ use std::sync::Arc;
 /// How often the namespaces and their config counts are read.
 const COUNT_INTERVAL_MS: u64 = 3_000;
 
-/// How often all configs are listed, to find changes that counts and config listening miss.
+/// How often all configs are listed, to catch changes that config counts and listeners miss.
 const LIST_INTERVAL_MS: u64 = 300_000;
 
 /// The persistent instances of both servers, as the instance loop last listed them.
 #[derive(Debug, Default)]
 pub struct PersistentInstances {
     pub digests: HashMap<Item, [Option<Md5>; 2]>,
-    /// The unhealthy instances on each server.
     pub unhealthy: [HashSet<Item>; 2],
-    /// Per server, a value that changes at each restart; `None` while it is unreachable or loading.
+    /// Per server, an ID that changes at each restart; `None` if the server is down or loading.
     pub incarnations: [Option<u64>; 2],
 }
 
 #[derive(Default)]
 pub struct Changes {
-    /// Items whose cached digest has changed.
+    /// The items whose cached digest has changed.
     pub listed: Vec<Item>,
     /// Configs that differ from their cached digest, and instances whose health has changed.
     pub notified: Vec<Item>,
-    /// The namespaces of each server, if they were read.
+    /// The namespaces of the old and the new server, if they were read.
     pub namespaces: Option<[Vec<Namespace>; 2]>,
 }
 
@@ -44,7 +43,7 @@ pub struct Detector<'a> {
     pub namespaces: BTreeSet<String>,
     count_due_ms: u64,
     list_due_ms: u64,
-    /// The error of each namespace that cannot be listed, by server.
+    /// The listing error of each failed namespace, keyed by server index and namespace.
     pub failures: BTreeMap<(usize, String), String>,
 }
 

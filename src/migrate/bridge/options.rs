@@ -12,7 +12,7 @@ pub const SIDE_NAMES: [&str; 2] = ["old", "new"];
 /// Number of configs per namespace sampled to detect a shared database.
 const SAMPLE_ROWS: usize = 20;
 
-/// The index of a server in arrays of both: 0 for the old one, 1 for the new one.
+/// Returns the index into a per-server array: 0 for the old server, 1 for the new one.
 pub fn index(replica: Replica) -> usize {
     usize::from(replica == Replica::Local)
 }
@@ -24,7 +24,7 @@ pub enum SyncMode {
     TwoWay,
     ToNew,
     ToOld,
-    /// Persistent instances both ways, and no configs.
+    /// Syncs persistent instances in both directions, and no configs.
     InstancesOnly,
 }
 
@@ -42,19 +42,19 @@ impl SyncMode {
 #[derive(Debug, Clone)]
 pub struct BridgeOptions {
     pub mode: SyncMode,
-    /// Resolve conflicts in favour of [`SyncMode::winner`].
+    /// Whether conflicts are resolved by overwriting with the data of [`SyncMode::winner`].
     pub overwrite: bool,
-    /// Maximum deletions per minute. Above it, all deletions wait for confirmation.
+    /// Maximum deletions per minute. Above this rate, all deletions wait for confirmation.
     pub deletions_max: usize,
     pub dry_run: bool,
     /// Additional namespaces to sync that the servers do not list.
     pub namespaces: Vec<String>,
-    /// The number of concurrent requests. Instances and configs each get this many.
+    /// The number of concurrent requests, applied separately to instances and to configs.
     pub jobs: usize,
 }
 
-/// Whether both servers appear to use one database: the new one has an external database, and the
-/// same configs have the same row ids on both, or neither has any.
+/// Whether both servers appear to share a database: the new server uses an external database, and
+/// either the same configs have the same row IDs on both servers, or neither has any configs.
 pub fn share_a_database(old: &Server, new: &Server) -> Result<bool, HttpError> {
     if !new.has_database {
         return Ok(false);

@@ -1,13 +1,13 @@
-//! Keeps an operator's override on Nacos from expiring with a mirror. Nacos reports no overrides.
+//! Keeps Nacos from deleting an operator's instance override when a mirror (the bridge's copy of an
+//! instance) expires. Nacos has no API that reports overrides.
 //!
-//! All registrations at an address share one override. So the bridge registers a *probe* beside a
-//! gRPC client: a disabled instance that keeps its own values only if no override exists. A probe
-//! can expire like a mirror, so it is used only while the override is saved.
+//! All registrations at an address share one override. To detect it, the bridge registers a *probe*
+//! next to a gRPC client: a disabled instance that keeps its own values only if no override exists.
+//! A probe can expire like a mirror, so it is used only while the override is saved.
 //!
 //! Nacos deletes an override a minute after a mirror at its address has expired, even if a client
-//! is there. Registering the probe cancels that deletion. If it comes too late, the override is
-//! restored. That cannot undo an operator's edit: an operator can change an override, but not
-//! delete it.
+//! is there. Registering the probe cancels that deletion. If the probe is too late, the override is
+//! restored. That never undoes an edit, because operators can change overrides but not delete them.
 
 use super::instances::RETENTION_MS;
 use super::mirrors::{
@@ -28,20 +28,20 @@ use std::io::{self, Write};
 
 const FILE: &str = "overrides.json";
 
-/// A probe's heartbeat interval, which distinguishes it from a mirror.
+/// The heartbeat interval of a probe instance. The odd value distinguishes it from mirrored ones.
 const PROBE_INTERVAL_MS: u64 = 5_007;
 
-/// How long to wait for a probe to be listed before registering it again.
+/// How long to wait for Nacos to list a probe instance before registering it again.
 const PROBE_TIMEOUT_MS: u64 = 10_000;
 
 /// The precision of [`SavedOverride::copied_ms`], which limits how often the file is written.
 const TIME_PRECISION_MS: u64 = 60_000;
 
-/// An override that is known to have existed.
+/// An operator's instance override that the bridge has seen, saved so that it can be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 struct SavedOverride {
     values: Override,
-    /// When a mirror or probe was last at the address (Unix ms).
+    /// When the bridge last had a mirror or probe instance at the address, in Unix ms.
     copied_ms: u64,
 }
 
@@ -55,7 +55,7 @@ pub struct Time {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum OverrideStep {
-    /// Registers a probe beside this client, unless it uses HTTP.
+    /// Registers a probe instance at this client's address, unless the client uses HTTP.
     Probe(Instance),
     RemoveProbe {
         probe: Instance,
@@ -64,7 +64,7 @@ pub enum OverrideStep {
     Restore(Instance, Override),
 }
 
-/// The client, mirror and probe instances that Nacos lists at one address.
+/// The instances that Nacos lists at one address: the client's, the bridge's mirror and its probe.
 #[derive(Default)]
 struct AddressListing<'a> {
     client: Option<&'a Instance>,
@@ -75,12 +75,12 @@ struct AddressListing<'a> {
 #[derive(Default)]
 struct AddressState {
     known: Option<SavedOverride>,
-    /// The client's listed values when it was last probed.
+    /// The override values listed for the client's instance when its address was last probed.
     checked: Option<Override>,
     probed_ms: Option<u64>,
-    /// The last probe has not been listed yet.
+    /// True while Nacos has not yet listed the most recently registered probe instance.
     is_pending: bool,
-    /// The override is gone, but so old that the address may belong to another client by now.
+    /// The override has vanished but is too old to restore: its address may have a new client.
     is_lost: bool,
 }
 
@@ -89,14 +89,14 @@ impl AddressState {
         self.probed_ms.is_some_and(|ms| now.elapsed_ms < ms + duration_ms)
     }
 
-    /// Records an override that applies to a mirror or probe.
+    /// Saves the override whose values Nacos lists for this mirror or probe instance.
     fn record_override(&mut self, mirror: &Instance, now: Time) {
         let copied_ms = now.unix_ms.next_multiple_of(TIME_PRECISION_MS);
         self.known = Some(SavedOverride { values: Override::from_instance(mirror), copied_ms });
         self.is_lost = false;
     }
 
-    /// `registered` is the mirror that the bridge maintains at the address.
+    /// Decides the next steps for an address. `registered` is the bridge's mirror instance there.
     fn plan(
         &mut self,
         listed: &AddressListing<'_>,
@@ -117,14 +117,13 @@ impl AddressState {
             return Vec::new();
         }
         let Some(client) = listed.client.filter(|_| self.known.is_some()) else {
-            // A client that registers later stops Nacos from deleting the override, so no probe is
-            // needed.
+            // No probe is needed: a client that registers later cancels the override's deletion.
             *self = Self { probed_ms: self.probed_ms, ..Self::default() };
             return Vec::new();
         };
         let values = Override::from_instance(client);
         if self.checked == Some(values) {
-            // The probe has confirmed the override and is gone, so it need not be saved any more.
+            // The probe confirmed the override and is gone, so the saved copy is no longer needed.
             self.known.take_if(|it| it.values == values);
             return Vec::new();
         }
@@ -153,7 +152,7 @@ impl AddressState {
     }
 }
 
-/// Tracks the listed addresses on Nacos that are known to have an override.
+/// Tracks the instance addresses on Nacos that are known to have an operator's override.
 #[derive(Default)]
 pub struct OverrideTracker {
     entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, AddressState>>,
@@ -174,7 +173,7 @@ impl OverrideTracker {
         tracker
     }
 
-    /// Writes the known overrides if they have changed.
+    /// Writes the known overrides to the state directory if they have changed.
     pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
         let current = self.collect_overrides(|_| true);
         if current != self.saved {
@@ -196,7 +195,6 @@ impl OverrideTracker {
         self.entries.keys()
     }
 
-    /// Returns a report line for each override that is gone and was not restored.
     pub fn describe_lost(&self) -> Vec<String> {
         let lost = self.collect_overrides(|it| it.is_lost).into_iter().map(|(name, key, known)| {
             let (item, values) = (Item::Instance(name, key), known.values);
@@ -205,7 +203,7 @@ impl OverrideTracker {
         lost.collect()
     }
 
-    /// Plans the steps for one service. Removes the probes from its list.
+    /// Plans the override steps for one service, and removes probe instances from its list.
     pub fn plan(
         &mut self,
         name: &ServiceName,
@@ -214,7 +212,7 @@ impl OverrideTracker {
         now: Time,
     ) -> Vec<OverrideStep> {
         let mut entries = self.entries.remove(name).unwrap_or_default();
-        // A client also has `PROBE_MARK` if an operator has edited the probe in a console.
+        // A client also gets `PROBE_MARK` if an operator has edited the probe in a console.
         let is_recent = |it: &AddressState| it.is_probed_within(EXPIRED_MS, now);
         let is_probe = |it: &mut Instance| {
             it.metadata.contains_key(PROBE_MARK)
@@ -253,11 +251,11 @@ impl OverrideTracker {
         steps
     }
 
-    /// Records a step's result from [`OverrideStep::execute`]; `None` if it failed.
+    /// Records the result of [`OverrideStep::execute`]. `was_sent` is `None` if the step failed.
     pub fn record(&mut self, name: &ServiceName, step: &OverrideStep, was_sent: Option<bool>) {
         let entry = self.entries.get_mut(name).and_then(|it| it.get_mut(&step.key()));
         match (entry, step, was_sent) {
-            // An HTTP client has replaced the mirror, so no expiry can delete the override.
+            // An HTTP client has replaced the mirror instance, so the override cannot expire.
             (Some(entry), OverrideStep::Probe(_), Some(false)) => *entry = AddressState::default(),
             (Some(entry), _, None) => entry.checked = None,
             _ => {}
@@ -272,7 +270,8 @@ fn probe(client: &Instance) -> Instance {
         port,
         cluster,
         weight: PROBE_WEIGHT,
-        // An override can enable the probe, which then counts for the protection threshold.
+        // Copy the client's health: an override may enable the probe, which then counts toward the
+        // protection threshold.
         healthy: client.enabled && client.healthy,
         ephemeral: true,
         ..Instance::default()
@@ -289,7 +288,7 @@ impl OverrideStep {
         it.key()
     }
 
-    /// Sends the step. Returns false if it was skipped because an HTTP client may have the address.
+    /// Executes the step. Returns false if skipped because an HTTP client may own the address.
     pub fn execute(&self, target: &Server, service: &ServiceName) -> Result<bool, HttpError> {
         let key = self.key();
         let interval = || target.heartbeat_interval(service, &key);
@@ -300,7 +299,7 @@ impl OverrideStep {
                 }
                 target.register(service, &probe(client))?;
             }
-            // A plain removal lets the override of a departed client expire.
+            // The client has left, so simply remove the probe and let the override expire.
             Self::RemoveProbe { has_client: false, .. } => {
                 if interval()? != Some(PROBE_INTERVAL_MS) {
                     return Ok(false);

@@ -1,7 +1,7 @@
 //! All counters and gauges with their exported names and labels.
 //!
-//! A metric defined with `= value` is copied from [`Sources`] about ten times a second. The others
-//! are updated where the event occurs.
+//! A metric defined with `= value` is copied from [`MetricSources`] about ten times a second. The
+//! others are updated where the event occurs.
 
 use nacre_auth::authenticator::AuthCounters;
 use nacre_auth::ext_authz::ExtAuthzCounters;
@@ -11,7 +11,7 @@ use nacre_sql::Database;
 use nacre_storage::raft::CounterSnapshot;
 use nacre_transport::{grpc, http2};
 
-/// The components of one core that keep their own totals. Metrics of absent components are skipped.
+/// The components of one core that keep their own counters. Absent components export no metrics.
 #[derive(Clone, Copy)]
 pub(crate) struct Sources<'a> {
     pub engine: &'a engine::Counters,
@@ -58,7 +58,7 @@ macro_rules! entries {
                 Self::ENTRIES[self as usize]
             }
 
-            /// Reads the metric from its source component; `None` if it has none on this core.
+            /// Reads the metric; `None` if this core has no component that supplies it.
             pub(crate) fn read(self, $sources: Sources<'_>) -> Option<u64> {
                 $(let $alias = &$part;)*
                 match self {
@@ -532,7 +532,7 @@ entries! {
     }
 }
 
-/// The gauges whose sum is the number of gRPC connections, by the client's module.
+/// The gauges of gRPC connections, one per client module. Their sum is the connection total.
 pub const CONNECTION_GAUGES: [Gauge; 6] = [
     Gauge::ConnectionsNaming,
     Gauge::ConnectionsConfig,

@@ -17,7 +17,7 @@ use std::time::{Duration, UNIX_EPOCH};
 /// The log's column of maximum values is in milliseconds by convention.
 const NS_PER_MS: f64 = 1e6;
 
-/// The histograms at the last reset, which exports subtract.
+/// The histograms as of the last reset. Each export subtracts them from the current counts.
 #[derive(Debug, Default)]
 pub(super) struct HistogramBaseline(ArcSwap<HistogramSnapshot>);
 

@@ -23,7 +23,7 @@ pub struct ProcessStats {
     pub threads: u64,
     pub open_files: u64,
     pub open_files_max: u64,
-    /// The start time, as a Unix timestamp.
+    /// The process's start time, as a Unix timestamp.
     pub start_seconds: f64,
     pub uptime_seconds: f64,
     pub cpus: u64,

@@ -1,4 +1,4 @@
-//! Sends the changes of `apply`, and the baselines of unchanged configs, to the server.
+//! Sends the writes of `nacre config apply`, and baselines of unchanged configs, to the server.
 
 use super::batch::{self, BatchPurpose, NoBaselinesReason};
 use super::plan::{Action, Owner};
@@ -26,7 +26,7 @@ pub fn write_changes(
     let mut entry = workspace.log_entry();
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
-    // Delete last, so that across batches a rename creates the new config first.
+    // Sort deletions last, so that a rename split across batches creates the new config first.
     items.sort_by_key(|item| item.action == Action::Delete);
     let encoded = encode(session, &mut items, comment)?;
     let batches = batch::split(&encoded);
@@ -56,7 +56,7 @@ pub fn write_changes(
         let items;
         (items, rest) = rest.split_at_mut(encoded.len());
         match batch::send(session, source, encoded, BatchPurpose::Write(entry.take().as_ref())) {
-            // An attempt whose response was lost may have succeeded.
+            // The conflict may come from an earlier attempt that succeeded but lost its response.
             Err(Error::Conflict(_)) if batch::is_applied(session, group, items) => {}
             Err(error @ Error::Unavailable(_)) => {
                 return Err(error.context("the batch was applied either completely or not at all"));
@@ -68,7 +68,7 @@ pub fn write_changes(
     Ok(())
 }
 
-/// Submits the planned writes as one change. The server records their baselines when it completes.
+/// Submits the planned writes as one change. The server records their baselines on completion.
 pub fn propose(
     session: &Session,
     workspace: &mut Workspace,
@@ -93,8 +93,7 @@ pub fn propose(
     change::print_outcome(session, submitted, apply.mode.wait.then_some(apply.mode.wait_timeout))
 }
 
-/// Encodes the batch items. Reads the current configs to keep their metadata, which a publish would
-/// replace.
+/// Encodes the batch items, adding each config's current metadata so that the publish keeps it.
 fn encode(
     session: &Session,
     items: &mut [&mut Item],
@@ -137,15 +136,15 @@ fn warn_if_not_atomic(changes: usize, batches: usize, no_batches: Option<NoBasel
 }
 
 fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result<(), Error> {
-    // This read is the only check before a deletion, which has no compare-and-set.
+    // Deletions have no compare-and-set, so this read is their only conflict check.
     let current = read_planned_version(session, item)?;
     let Some(content) = &item.content else { return api::delete_config(session, &item.key) };
     let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
     api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }
 
-/// If the apply wrote nothing, verifies the unchanged configs through the Raft log. Otherwise the
-/// plan could be based on the stale state of an isolated node.
+/// If the apply wrote nothing, confirms through the Raft log that the configs are unchanged.
+/// Without this check, the plan could rest on the stale state of an isolated node.
 pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Workspace { items, unsupported, .. } = workspace;
     if unsupported.is_some() || items.iter().any(|item| item.action.is_write()) {
@@ -165,11 +164,11 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
     Ok(())
 }
 
-/// Adds an apply that wrote nothing to the source's log. The entry is sent with the first config
-/// that the user may write.
+/// Records an apply that wrote nothing in the source's apply log. The log entry is attached to the
+/// first config that the user may write.
 pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), Error> {
     let Some(entry) = workspace.log_entry() else { return Ok(()) };
-    // Skip the entry if files were pulled, because other checkouts do not have them yet.
+    // Log no apply if files were pulled, because other checkouts do not have those files yet.
     if workspace.items.iter().any(|item| item.action.is_write() || item.versions.record.pulled) {
         return Ok(());
     }
@@ -185,11 +184,11 @@ pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), E
     Ok(())
 }
 
-/// Records baselines for the configs that equal their files. Claims those without an owner, or all
-/// with `force`. Also removes the baselines of configs that are gone from both sides.
+/// Records baselines for the configs that equal their local files, and claims ownership of unowned
+/// ones (all, with `force`). Removes the baselines of configs that are gone from both sides.
 ///
-/// Pulled versions are recorded only by a checkout that has received them through the repository.
-/// Until then, the old baseline protects them from checkouts with the old files.
+/// A pulled version is recorded only by a checkout that has received it through the repository.
+/// Until then, the old baseline keeps checkouts with the old file from overwriting that version.
 pub fn record_unchanged_baselines(session: &Session, workspace: &Workspace, force: bool) {
     let unchanged = workspace.items.iter().filter(|item| item.action == Action::Unchanged);
     let (pulled, unchanged): (Vec<_>, Vec<_>) =
@@ -213,9 +212,8 @@ pub fn record_unchanged_baselines(session: &Session, workspace: &Workspace, forc
     record_baselines(session, workspace, &outdated.collect::<Vec<_>>());
 }
 
-/// Records the server's versions as baselines. Each group has its own batches, because a user may
-/// have read-only groups. A missing baseline causes a conflict, never an overwrite, so a failure is
-/// only a warning.
+/// Records the server's versions as baselines. Each group is sent separately, because some groups
+/// may be read-only. A failure only warns: a missing baseline causes a conflict, not an overwrite.
 pub fn record_baselines(session: &Session, workspace: &Workspace, items: &[(&Item, bool)]) {
     if workspace.unsupported.is_some() {
         return;

@@ -114,7 +114,6 @@ fn bound_address(fd: &OwnedFd) -> io::Result<SocketAddr> {
     Ok(decode_address(&storage))
 }
 
-/// A zeroed address for the kernel to fill.
 pub(super) fn empty_address() -> libc::sockaddr_storage {
     // SAFETY: sockaddr_storage is plain data for which all zeros is a valid value.
     unsafe { std::mem::zeroed() }

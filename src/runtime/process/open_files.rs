@@ -20,14 +20,14 @@ pub fn reserved_count(limit: u64) -> u64 {
     (limit / 16).clamp(128, 4_096).min(limit / 4)
 }
 
-/// Returns true if a client's descriptor is below the reserved range. Otherwise counts a rejection.
+/// Whether a client's file descriptor is below the reserved range. If not, counts a rejection.
 pub fn admit_client(socket: impl AsFd) -> bool {
     let limit = limit();
     record_admission(fd_number(socket) < limit - reserved_count(limit))
 }
 
 /// Whether a health check or a forwarded query may open a socket; otherwise counts a rejection.
-/// Clients can trigger these sockets, so they may use only half of the reserved descriptors.
+/// Clients can trigger these sockets, so the sockets may use only half of the reserved descriptors.
 pub fn admit_outbound() -> bool {
     let limit = limit();
     record_admission(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
@@ -36,7 +36,7 @@ pub fn admit_outbound() -> bool {
     })
 }
 
-/// Counts a failed accept as a rejection if no descriptor was left.
+/// Counts a failed `accept` as a rejected connection if no file descriptor was left.
 pub fn record_accept_error(errno: Option<i32>) {
     record_admission(!matches!(errno, Some(libc::EMFILE | libc::ENFILE)));
 }

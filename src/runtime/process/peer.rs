@@ -15,7 +15,6 @@ pub struct PeerCredentials {
     pub uid: Uid,
 }
 
-/// Reads `SO_PEERCRED`.
 pub fn credentials(stream: &UnixStream) -> io::Result<PeerCredentials> {
     let mut peer = libc::ucred { pid: 0, uid: 0, gid: 0 };
     let mut length = size_of::<libc::ucred>() as libc::socklen_t;

@@ -8,10 +8,10 @@ use nacre_runtime::executor::yield_if_slice_ended;
 use std::borrow::Cow;
 use std::fmt;
 
-/// Maximum parameters per request; more are rejected with 400.
+/// Maximum number of parameters in a request; a request with more is rejected with 400.
 pub const PARAMETERS_MAX: usize = 1_024;
 
-/// Maximum parts per multipart body; more are rejected with 400.
+/// Maximum number of parts in a multipart body; a body with more is rejected with 400.
 pub const PARTS_MAX: usize = 64;
 
 /// Bytes decoded between two yields to the executor: about 0.1 ms of work.
@@ -136,7 +136,6 @@ impl<'a> Form<'a> {
     }
 }
 
-/// Decodes form encoding: `+` is a space, `%41` is `A`.
 pub fn decode(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     unescape(text, b' ')
 }
@@ -164,7 +163,7 @@ fn split_once_at(separator: u8, text: &[u8]) -> (&[u8], &[u8]) {
     memchr(separator, text).map_or((text, &[]), |at| (&text[..at], &text[at + 1..]))
 }
 
-/// Decodes a path segment: here `+` stands for itself.
+/// Percent-decodes a path segment. Unlike in a form, `+` is not decoded as a space.
 pub fn decode_path(text: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     unescape(text, b'+')
 }
@@ -177,7 +176,6 @@ pub fn validate_unencoded(text: &[u8]) -> Result<&str, DecodeError> {
     }
 }
 
-/// Locates the first NUL or invalid UTF-8 sequence.
 fn locate_error(text: &[u8]) -> DecodeError {
     let end = std::str::from_utf8(text).map_or_else(|error| error.valid_up_to(), str::len);
     let nul = text[..end].iter().position(|byte| *byte == 0);
@@ -316,7 +314,7 @@ fn parse_disposition(head: &[u8]) -> (Option<Vec<u8>>, Option<String>) {
     (name, file_name)
 }
 
-/// Parses `key=value` or `key="value"`, where `\"` is an escaped quote. Also returns the rest.
+/// Parses `key=value` or `key="value"` (`\"` is a quote). Also returns the unparsed input.
 fn parse_attribute(text: &[u8]) -> (&[u8], Vec<u8>, &[u8]) {
     let end = text.iter().position(|byte| matches!(byte, b'=' | b';')).unwrap_or(text.len());
     let (key, rest) = text.split_at(end);

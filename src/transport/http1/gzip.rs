@@ -11,7 +11,7 @@ use std::io::{self, Write};
 /// Largest body that is compressed in one step (up to 2 ms). Larger bodies are streamed.
 const ONE_SHOT_BYTES_MAX: usize = 256 << 10;
 
-/// Bytes that are compressed in one step of a streamed body.
+/// The number of bytes of a streamed body that are compressed in one step.
 const STEP_BYTES: usize = 32 << 10;
 
 #[derive(Clone)]
@@ -23,8 +23,8 @@ pub fn mark_compressible(mut reply: Reply) -> Reply {
     reply
 }
 
-/// Compresses a long response if `accept-encoding` allows gzip. Short ones are not worth it: a list
-/// of ten instances is 4 KiB, and compressing it would cost more than the rest of the request.
+/// Compresses a large response if `accept-encoding` allows gzip. Small ones stay uncompressed:
+/// compressing a 4 KiB list of ten instances would cost more than the rest of the request.
 pub fn compress_if_accepted(mut reply: Reply, accept_encoding: Option<&str>) -> Reply {
     let length = reply.body().bytes().len();
     let is_streamed =

@@ -11,9 +11,9 @@ pub struct Core {
     pub limits: Limits,
     pub counters: Counters,
     pub atoms: Atoms,
-    /// The head or trailers of the last returned event.
+    /// The headers or trailers of the event that was last returned to the caller.
     pub head: Head,
-    /// The caller's clock; only differences matter. Set it before each call.
+    /// The current time in ms; only differences matter. The caller must set it before each call.
     pub now_ms: u32,
     pub(super) pending: PendingMemory,
     /// Bytes of pending output that may still be copied to send buffers. At zero, each connection
@@ -46,11 +46,11 @@ impl Core {
         self.pending.bytes()
     }
 
-    /// Sets the number of bytes in the send buffers of all connections, which limits how much
-    /// pending output is copied there. Call it once per event-loop iteration.
+    /// Sets the total bytes in all connections' send buffers, which limits how much more pending
+    /// output may be copied into them. Call it once per event-loop iteration.
     pub fn set_total_backlog(&mut self, bytes: usize) {
-        // Copies must not exhaust the memory budget, which would close clients that do read. A
-        // growing buffer may take twice its length.
+        // Copying output must not exhaust the memory budget, or even clients that do read would be
+        // closed. Only half the free memory is used, as a growing buffer may double in size.
         let free = heap::limit().saturating_sub(heap::allocated()) / 2;
         let free = usize::try_from(free).unwrap_or(usize::MAX);
         self.copy_budget = CORE_OUT_BYTES_MAX.saturating_sub(bytes).min(free);

@@ -11,7 +11,7 @@ use std::process::{Command, Stdio};
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
-/// More deletions would trigger the mass-deletion guards of the bridge and the ConfigMap sync.
+/// Deleting more configs would trigger the mass-deletion guards of the bridge and ConfigMap sync.
 const DELETIONS_MAX: usize = 8;
 
 const EXIT_CONFLICT: i32 = 5;
@@ -33,7 +33,7 @@ pub const ALL: [Step; 11] = [
 ];
 
 impl Scenario {
-    /// A unique line, which is also a valid data ID.
+    /// Returns a unique line of config content that is also a valid data ID.
     fn unique_line(&mut self, writer: &str) -> String {
         self.line_count += 1;
         format!("{writer}-{}", self.line_count)
@@ -47,14 +47,13 @@ impl Scenario {
         self.read(Store::Node, id).expect("a shared config")
     }
 
-    /// Reads a config for the writer's next step, and returns what it read in its previous one.
+    /// Reads a config for the writer's next step, and returns the writer's previous read.
     fn swap_last_read(&mut self, writer: &'static str) -> Option<(&'static str, String)> {
         let id = self.random_shared_id();
         self.last_reads.insert(writer, (id, self.current_content(id)))
     }
 
-    /// Randomly decides whether the writer deletes one of its configs, and returns that config's
-    /// ID.
+    /// Randomly picks one of the writer's own configs to delete, or none. Returns its ID.
     fn pick_for_deletion(&mut self, writer: &str) -> Option<String> {
         let deleted = self.private.values().filter(|(.., must_exist)| !must_exist).count();
         let own = self.private.iter().find(|(_, it)| it.0 == writer && it.2);
@@ -121,7 +120,7 @@ impl Scenario {
         self.review_and_publish(id, &content, ("baseMd5", &md5(&base)));
     }
 
-    /// Starts a gray release, or promotes the one that was started.
+    /// Starts a gray release, or promotes the gray release that is in progress.
     fn advance_gray_release(&mut self) {
         let gray = |run: &Self, method, id| {
             console_request(&run.node, method, "cs/config/gray", ["prod", id])
@@ -145,7 +144,7 @@ impl Scenario {
         }
     }
 
-    /// Clones a config from staging with a CAS on the content read in this or the previous step.
+    /// Clones a config from staging, conditional on the content read in this or the previous step.
     fn clone_from_staging(&mut self) {
         if self.random.below(2) == 0 {
             self.swap_last_read("clone");
@@ -165,7 +164,7 @@ impl Scenario {
         }
     }
 
-    /// Runs a command in a directory, and returns one of the expected exit codes.
+    /// Runs `nacre` in `directory` and returns its exit code, which must be one of `expected`.
     fn run_nacre(&self, directory: &Directory, line: &str, expected: &[i32]) -> i32 {
         let mut command = Command::new(binary());
         command.args(line.split(' ')).current_dir(directory.path()).stdin(Stdio::null());
@@ -188,7 +187,7 @@ impl Scenario {
         self.run_nacre(&checkout, &format!("config apply {arguments}"), &[0, EXIT_CONFLICT]) == 0
     }
 
-    /// Applies a commit. After a conflict, adopts the server's versions and tries once more.
+    /// Commits and applies a change. On a conflict, adopts the server's content and retries once.
     fn commit_and_apply(&mut self) {
         let (id, line, deleted) =
             (self.random_shared_id(), self.unique_line("git"), self.pick_for_deletion("git"));
@@ -212,7 +211,6 @@ impl Scenario {
         }
     }
 
-    /// Imports an outdated export that also has a new config.
     fn import_outdated_export(&mut self) {
         let Some((id, outdated)) = self.swap_last_read("import") else { return };
         let (directory, new) = (Directory::new("import"), self.unique_line("import"));

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Creates a wrapper in `directory` that runs the server with these `entries`; `None` if skipped.
+/// Creates a script that runs the server with `entries` as `/etc/hosts`. `None` if unsupported.
 pub fn binary_with_hosts(directory: &Path, entries: &str) -> Option<PathBuf> {
     let unshare = Command::new("unshare").args(["-rm", "true"]).status();
     if !unshare.is_ok_and(|status| status.success()) {

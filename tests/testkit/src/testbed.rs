@@ -34,7 +34,7 @@ pub struct Testbed {
 }
 
 impl Testbed {
-    /// Creates `count` stopped nodes that list each other. `settings` are `key=value`.
+    /// Creates `count` stopped nodes that list each other as members. `settings` are `key=value`.
     pub fn new(count: usize, settings: &[&str]) -> Self {
         let home = Directory::new("testbed");
         let secret = home.path().join("secret");
@@ -47,7 +47,7 @@ impl Testbed {
         bed
     }
 
-    /// Starts three nodes and waits until all are voters. Also returns them, the leader first.
+    /// Starts three nodes and waits until all are voters. Also returns their indexes, leader first.
     pub fn start_cluster(settings: &[&str]) -> (Self, [usize; 3]) {
         let mut bed = Self::new(3, settings);
         let nodes = bed.start_three();
@@ -70,7 +70,7 @@ impl Testbed {
         index
     }
 
-    /// Sets the member list for the next starts of `node` to the current addresses of `members`.
+    /// Sets the member list with which `node` next starts to the current addresses of `members`.
     pub fn set_member_list(&mut self, node: usize, members: &[usize]) {
         self.nodes[node].member_list = self.addresses(members);
     }
@@ -128,7 +128,6 @@ impl Testbed {
         wait_for(&what, || self[node].endpoint().publish(data_id, content));
     }
 
-    /// Waits until each of `nodes` serves `content`.
     pub fn wait_content(&self, nodes: &[usize], data_id: &str, content: &str) {
         for &node in nodes {
             wait_for(&format!("node {node} to serve {data_id}"), || {
@@ -191,7 +190,6 @@ pub fn wait_for<T, E: std::fmt::Display>(
     }
 }
 
-/// Polls until `condition` holds. Panics after [`DEADLINE`].
 #[track_caller]
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
     wait_for(what, || condition().then_some(()).ok_or("the condition is false"));

@@ -14,13 +14,13 @@ use std::rc::Rc;
 /// Maximum number of lists in [`ListCache`]: enough for the changes in progress at the same time.
 const RECENT_LISTS_MAX: usize = 128;
 
-/// A received instance list, with only the fields that the checks need.
+/// A received instance list, with only the fields that are needed to verify it.
 pub(in crate::scenario) struct InstanceList {
     /// The service's number, parsed from its name.
     service: usize,
     fingerprint: u64,
     last_ref_time: i64,
-    /// Address and sequence number of each host.
+    /// The IPv4 address and sequence number of each host.
     hosts: Vec<(u32, u64)>,
 }
 
@@ -49,7 +49,7 @@ struct Host<'a> {
     metadata: Metadata<'a>,
 }
 
-/// The only metadata entry of [`feed::instance`] that the checks need.
+/// The one metadata entry of a [`feed::instance`] that is needed to verify instance lists.
 #[derive(Deserialize)]
 struct Metadata<'a> {
     #[serde(borrow)]
@@ -62,14 +62,14 @@ const _: () = assert!(matches!(SEQUENCE_KEY.as_bytes(), b"seq"));
 /// ID, so decoding each list only once keeps the generator faster than the server.
 #[derive(Default)]
 pub(in crate::scenario) struct ListCache {
-    /// A sampled hash of each entry of `recent`, so that a lookup reads only a few cache lines.
+    /// A sampled hash of each cached list, so that a lookup reads only a few cache lines.
     samples: Vec<u64>,
     recent: Vec<(Vec<u8>, usize, Rc<InstanceList>)>,
     next: usize,
 }
 
 impl ListCache {
-    /// Decodes the instance list in `body`, or returns the cached one if the bytes are equal.
+    /// Decodes the instance list in `body`, or returns the cached list of an identical body.
     pub(in crate::scenario) fn get_or_decode(&mut self, body: &[u8]) -> Option<Rc<InstanceList>> {
         let (before, after) = push::split_around_request_id(body);
         let sample = sampled_hash(before, after);
@@ -133,7 +133,6 @@ impl InstanceList {
         self.hosts.iter().map(|(ip, _)| ip.wrapping_sub(instance_ip(0)) as usize)
     }
 
-    /// Whether the list is for this service and has `hosts` hosts.
     pub(super) fn is_complete(&self, service: usize, hosts: usize) -> bool {
         self.service == service && self.hosts.len() == hosts
     }
@@ -150,14 +149,13 @@ struct PendingChange {
     instance: usize,
     sequence: u64,
     started_ns: u64,
-    /// The fingerprint of the list before the change.
+    /// The fingerprint of the instance list before the change.
     before: u64,
-    /// One flag per subscriber of the service, set once it has received the change.
+    /// One flag per subscriber of the service, set once that subscriber has received the change.
     received: Vec<bool>,
     remaining: usize,
 }
 
-/// The delivery of a change to one subscriber.
 pub(in crate::scenario) struct ListDelivery {
     pub(in crate::scenario) started_ns: u64,
     pub(in crate::scenario) was_last: bool,
@@ -171,17 +169,17 @@ pub(in crate::scenario) enum ListSource {
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(in crate::scenario) struct ListErrors {
-    /// Lists with a lower revision than one that the same client received before.
+    /// The number of lists whose revision is lower than one that the client already received.
     pub(in crate::scenario) out_of_order: u64,
-    /// Lists with a new revision that lack a change the client had received.
+    /// The number of lists that had a new revision but lacked a change the client had received.
     pub(in crate::scenario) stale: u64,
-    /// Pushes of a list that was already pushed to the same client.
+    /// The number of pushes that repeated a list already pushed to the same client.
     pub(in crate::scenario) duplicate: u64,
-    /// Lists of services to which the client does not subscribe.
+    /// The number of received lists for services to which the client does not subscribe.
     pub(in crate::scenario) unexpected: u64,
-    /// Empty lists sent to clients whose previous list had hosts.
+    /// The number of empty lists sent to clients whose previous list had hosts.
     pub(in crate::scenario) emptied: u64,
-    /// Incomplete lists sent to clients whose previous list was complete.
+    /// The number of incomplete lists sent to clients whose previous list was complete.
     pub(in crate::scenario) shrunk: u64,
     /// Counted after [`ListOracle::expect_complete_lists`]: lists that lack an instance
     /// (`incomplete`) and lists that are wrong in any other way (`surplus`).
@@ -192,18 +190,18 @@ pub(in crate::scenario) struct ListErrors {
 /// The sequence number of an instance that was never registered.
 const UNREGISTERED: u32 = u32::MAX;
 
-/// The expected lists, and the last one that each client received.
+/// Tracks each service's expected instance list and the last list that each client received.
 pub(in crate::scenario) struct ListOracle {
     topology: Topology,
-    /// The last received list, per client and subscription.
+    /// The last received instance list, per client and subscription.
     seen: Vec<SeenList>,
-    /// For each entry of `seen`, whether that list arrived in a push.
+    /// For each client and subscription, whether the last received list arrived in a push.
     pushed: Vec<bool>,
     /// Per service, the sum of the fingerprints of its registered hosts.
     lists: Vec<u64>,
     sequences: Vec<u32>,
     pending: HashMap<usize, PendingChange>,
-    /// Set while only the generator's changes modify the lists, so an unexpected list is stale.
+    /// True while only the load generator changes the lists, so any unexpected list is stale.
     steady: bool,
     /// The instances that were missing from any list since [`Self::expect_complete_lists`].
     missing: Option<HashSet<usize>>,
@@ -225,7 +223,7 @@ impl ListOracle {
         }
     }
 
-    /// Adds an instance to its service's expected list, unless it was registered before.
+    /// Adds an instance to its service's expected list, unless the instance is already registered.
     pub(super) fn on_registered(&mut self, instance: usize) {
         if self.sequences[instance] == UNREGISTERED {
             self.sequences[instance] = 0;
@@ -234,7 +232,6 @@ impl ListOracle {
         }
     }
 
-    /// Whether some subscribers of this service have not received its last change yet.
     pub(super) fn is_pending(&self, service: usize) -> bool {
         self.pending.contains_key(&service)
     }
@@ -263,8 +260,7 @@ impl ListOracle {
         self.pending.insert(service, pending);
     }
 
-    /// Enables or disables steady mode, in which any unexpected list counts as stale. Enable it
-    /// only while all clients have the correct lists.
+    /// Sets steady mode, where any unexpected list is stale. All clients must have correct lists.
     pub(in crate::scenario) fn set_steady(&mut self, steady: bool) {
         self.steady = steady;
     }
@@ -274,12 +270,11 @@ impl ListOracle {
         self.missing = Some(HashSet::new());
     }
 
-    /// Counts the instances that were missing from any list since [`Self::expect_complete_lists`].
     pub(in crate::scenario) fn missing_instances(&self) -> u64 {
         self.missing.as_ref().map_or(0, |missing| missing.len() as u64)
     }
 
-    /// Counts a wrong list as incomplete or surplus, if complete lists are expected.
+    /// If complete lists are expected, counts a wrong list as incomplete or as having extras.
     fn record_missing(&mut self, list: &InstanceList) {
         let Some(missing) = &mut self.missing else { return };
         let listed: HashSet<usize> = list.instance_numbers().collect();
@@ -291,14 +286,14 @@ impl ListOracle {
         missing.extend(absent);
     }
 
-    /// Clears a disconnected client's push history, so that its next push is not a duplicate.
+    /// Clears a disconnected client's push history, so its next push does not count as a duplicate.
     pub(super) fn forget_pushes(&mut self, client: usize) {
         for at in 0..self.topology.subscriptions_per_client() {
             self.pushed[self.topology.instance_index(client, at)] = false;
         }
     }
 
-    /// Checks a received list. Returns a delivery if it is the first to contain the pending change.
+    /// Checks a client's list. Returns a delivery when a list first shows the pending change.
     pub(in crate::scenario) fn check(
         &mut self,
         client: usize,
@@ -322,7 +317,7 @@ impl ListOracle {
         };
         let received = &mut pending.received[rank];
         let has_change = list.hosts.contains(&(instance_ip(pending.instance), pending.sequence));
-        // In the steady state, the list must be the one from just before or after this change.
+        // In steady mode, the list must match the state just before or after this change.
         let is_before = !*received && list.fingerprint == pending.before;
         let is_stale =
             if self.steady { !is_current && !is_before } else { *received && !has_change };
@@ -339,7 +334,6 @@ impl ListOracle {
         Some(ListDelivery { started_ns, was_last })
     }
 
-    /// Compares a list with the client's previous one, counts anomalies, and stores it.
     fn compare_with_previous(&mut self, index: usize, list: &InstanceList, source: ListSource) {
         let Self { seen, pushed, errors, lists, .. } = self;
         let (last, pushed) = (&mut seen[index], &mut pushed[index]);
@@ -357,13 +351,12 @@ impl ListOracle {
         last.last_ref_time = list.last_ref_time;
     }
 
-    /// Whether a queried list is the expected one, or a change of it is in progress.
+    /// Whether a queried list is as expected. Always true while its service has a pending change.
     pub(super) fn is_expected(&self, actual: &InstanceList) -> bool {
         let list = self.lists.get(actual.service);
         list == Some(&actual.fingerprint) || self.is_pending(actual.service)
     }
 
-    /// Counts the subscriptions of connected clients whose last list is not the expected one.
     pub(in crate::scenario) fn count_stale(
         &self,
         mut is_connected: impl FnMut(u32) -> bool,
@@ -388,7 +381,7 @@ fn instance_ip(instance: usize) -> u32 {
     10 << 24 | (instance as u32 & 0xff_ffff)
 }
 
-/// Hashes a host to 64 bits (the finaliser of splitmix64).
+/// Hashes a host to 64 bits with the splitmix64 finalizer.
 fn fingerprint(ip: u32, sequence: u64) -> u64 {
     let mut z = u64::from(ip) << 32 ^ sequence.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     z = (z ^ z >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,4 +1,4 @@
-//! The outgoing queue and connection state for one node.
+//! The outgoing message queue and connection state for one peer node.
 
 use super::polling::PollCursor;
 use crate::distro::item::RunId;
@@ -14,47 +14,47 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub run: RunId,
-    /// The node has run long enough to have the instances of all its clients.
+    /// Whether the peer has run long enough for all its clients to have registered their instances.
     pub is_settled: bool,
-    /// The node has finished starting.
+    /// Whether the peer has finished starting and serves requests.
     pub serves: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ConnectionState {
-    /// The node is unreachable, or was not contacted yet. The next attempt is at this time.
+    /// The peer is unreachable or not contacted yet. The next attempt is at `until_ms`.
     Down {
         until_ms: u64,
     },
     Handshaking,
     Idle,
-    /// A message awaits its response.
+    /// A message was sent to the peer and awaits its response.
     Sending,
 }
 
 #[derive(Debug)]
 pub struct Feed {
-    /// Unique id of this feed within this node's run.
+    /// An ID of this feed that is unique until this node restarts.
     pub number: u32,
     state: ConnectionState,
     queue: Queue,
-    /// The slots whose digests are in the message in flight.
+    /// The slots whose digests were sent in the message that awaits a response.
     compared_slots: Option<DigestSlots>,
     /// The peer's identity; `None` while it is unreachable.
     pub identity: Option<PeerIdentity>,
-    /// The peer run (incarnation) that has received this node's retained publications.
+    /// The peer's run (incarnation) that was sent the initial state: the retained publications.
     pub retained_sent_to: Option<RunId>,
     pub is_repairing: bool,
     repair_rate: RepairRate,
     pub waiting_jobs: Vec<u32>,
-    /// Number of slots that differed at the last comparison, by the slot range of the digests.
+    /// The number of slots whose digests differed at the last comparison, for each slot range.
     mismatched: BTreeMap<(u16, u16), usize>,
-    /// True if all slots have matched at least once since the retained publications were sent.
+    /// True once all slot digests have matched the peer's since it was sent the initial state.
     pub was_synced: bool,
-    /// The peer run that has announced its shutdown; cleared when a later run connects.
+    /// The peer's run (incarnation) that announced its shutdown; cleared when a later run connects.
     pub shut_down: Option<RunId>,
     pub next_relay_request_ms: u64,
-    /// Whether the peer has accepted core links since the last handshake.
+    /// Whether the peer has accepted core-to-core connections since the last handshake.
     pub has_core_links: bool,
     pub next_heartbeat_ms: u64,
     pub poll: PollCursor,
@@ -82,7 +82,6 @@ impl Feed {
         }
     }
 
-    /// Whether a handshake is due. If so, marks it as in progress.
     pub fn start_handshake_if_due(&mut self, now_ms: u64) -> bool {
         let is_due = matches!(self.state, ConnectionState::Down { until_ms } if until_ms <= now_ms);
         if is_due {
@@ -114,15 +113,15 @@ impl Feed {
             && self.retained_sent_to == self.identity.map(|identity| identity.run)
     }
 
-    /// Queues changes. They are dropped until the peer has the initial state, and the queue is
-    /// cleared on overflow. The next digest comparison repairs both.
+    /// Queues changes for the peer. Changes are dropped until the peer has the initial state, and
+    /// the queue is cleared on overflow. The next digest comparison repairs both losses.
     pub fn queue_changes(&mut self, changes: QueueEntry) {
         if self.has_sent_retained() {
             self.queue(changes);
         }
     }
 
-    /// Like [`Feed::queue_changes`], but also before the retained publications have been sent.
+    /// Queues an entry for the peer, even if the peer has not been sent the initial state yet.
     pub fn queue(&mut self, batch: QueueEntry) {
         if self.is_down() {
             return;
@@ -133,7 +132,7 @@ impl Feed {
         }
     }
 
-    /// Takes the next message, unless one is in flight or the node is down.
+    /// Takes the next message for the peer, unless a message is in flight or the peer is down.
     pub fn next(&mut self) -> Option<Bytes> {
         if self.state != ConnectionState::Idle {
             return None;
@@ -156,7 +155,7 @@ impl Feed {
     }
 
     /// Records a digest comparison, and returns whether to repair the differing slots. Digests
-    /// older than the last repair are ignored, or each of them would trigger another repair.
+    /// older than the last repair are ignored, because each would trigger another repair.
     pub fn on_compared(&mut self, response: &SyncResponse) -> bool {
         let Some(compared) = self.compared_slots.take().filter(|_| response.has_compared) else {
             return false;
@@ -182,7 +181,7 @@ impl Feed {
         self.mismatched.iter().all(is_contiguous_and_equal) && u32::from(end) == SLOTS
     }
 
-    /// Number of slots that differed at the last comparison; `None` if the node is unreachable.
+    /// The number of slots whose digests last differed from the peer's; `None` if the peer is down.
     pub fn mismatched_count(&self) -> Option<usize> {
         (!self.is_down()).then(|| self.mismatched.values().sum())
     }

@@ -32,7 +32,7 @@ struct HeldPoll {
     tag: Option<Box<str>>,
     ticket: u32,
     first_entry: u32,
-    /// End of the hold time, in ms. Wraps around.
+    /// When the long poll's hold time ends, in milliseconds. The value wraps around.
     deadline: u32,
     /// Tick of the poll's current entry in the timer wheel.
     timer: Tick,
@@ -46,19 +46,19 @@ impl HeldPoll {
     }
 }
 
-/// One config of a held poll, with the MD5 of the client's copy.
+/// One config of a held long poll, with the MD5 of the client's copy.
 #[derive(Debug)]
 struct PollEntry {
     md5: Option<Md5>,
     poll: u32,
     config: u32,
-    /// Index in [`PolledConfig::entries`].
+    /// The index of this entry in [`PolledConfig::entries`].
     position: u32,
     next: u32,
     with_tenant: bool,
-    /// True if the client's copy may be newer than the tables, so no change is reported.
+    /// True if the client's config may be newer than this node's, so no change is reported.
     is_unverified: bool,
-    /// True if the client's copy matched the tables when the poll arrived.
+    /// True if the client's copy of the config was up to date when the poll arrived.
     was_current: bool,
 }
 
@@ -69,11 +69,10 @@ const _: () = assert!(Slab::<PollEntry>::ENTRY_BYTES <= 48, "a million of them a
 struct PolledConfig {
     key: ConfigKey,
     entries: Vec<u32>,
-    /// True while the config is in [`Polls::check_queue`].
     is_queued: bool,
     /// True if the config changed again while its polls were being checked.
     needs_recheck: bool,
-    /// The `entries` below this index have not been checked since the last change.
+    /// The poll entries below this index have not been checked since the config last changed.
     cursor: u32,
 }
 
@@ -84,7 +83,7 @@ pub struct Polls {
     configs: Slab<PolledConfig>,
     by_key: RecordIndex,
     by_ticket: RecordIndex,
-    /// Configs whose polls are being checked, round-robin. May contain indexes of removed configs.
+    /// A round-robin queue of configs whose polls need a check. It may include removed configs.
     check_queue: VecDeque<u32>,
     pub(crate) receipts: PollReceipts,
     pub(crate) ledger: Ledger,
@@ -120,7 +119,6 @@ impl Polls {
         self.held.len() < POLLS_PER_CORE_MAX && self.entries.len() + keys <= POLL_KEYS_PER_CORE_MAX
     }
 
-    /// Stores a poll that waits for changes, and returns its index.
     fn insert(&mut self, ticket: u32, poll: Poll, deadline: u64) -> u32 {
         let Poll { items, client_ip, tag, hold_ms: _ } = poll;
         let held = HeldPoll {
@@ -179,7 +177,7 @@ impl Polls {
         config
     }
 
-    /// Removes a poll. Returns the ticket of its HTTP call.
+    /// Removes a long poll and returns the ticket that identifies its HTTP call.
     fn remove_poll(&mut self, poll: u32, is_completed: bool, tables: &Tables) -> Option<u32> {
         let held = self.held.remove(poll)?;
         self.by_ticket.remove(&held.ticket, poll);
@@ -213,7 +211,7 @@ impl Polls {
         }
     }
 
-    /// Schedules a check of the polls of a changed config. The tables already have the new state.
+    /// Schedules a check of a changed config's polls. The tables must already hold the new content.
     pub(crate) fn on_config_changed(&mut self, key: &ConfigKey) {
         let Some(config) = self.find_config(key) else { return };
         let polled = &mut self.configs[config];
@@ -226,7 +224,7 @@ impl Polls {
         }
     }
 
-    /// One beyond the highest index of a polled config.
+    /// The exclusive upper bound of the indexes of polled configs.
     pub(crate) fn config_index_end(&self) -> u32 {
         self.configs.index_bound()
     }
@@ -239,7 +237,7 @@ impl Polls {
         self.find_config(key).map_or(0, |config| self.configs[config].entries.len())
     }
 
-    /// Counts, per recent change of a config, the clients that were notified and polled again.
+    /// For each recent change of a config, counts the notified clients that have polled again.
     pub(crate) fn read_receipts(
         &self,
         key: &ConfigKey,
@@ -277,7 +275,6 @@ impl Polls {
         }
     }
 
-    /// The config's next poll entry to check; `None` once all have been checked.
     fn next_entry_to_check(&mut self, config: u32) -> Option<u32> {
         let polled = self.configs.get_mut(config)?;
         if !polled.is_queued {
@@ -295,7 +292,7 @@ impl Polls {
         Some(polled.entries[polled.cursor as usize])
     }
 
-    /// Returns the changed config if the variant served to the client differs from its copy.
+    /// Returns the config as changed if the content served to this client differs from its copy.
     fn detect_change(&self, link: u32, candidates: &[Arc<Entry>]) -> Option<ChangedConfig> {
         let link = &self.entries[link];
         let labels = self.held[link.poll].labels();

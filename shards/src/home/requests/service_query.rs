@@ -1,4 +1,4 @@
-//! `ServiceQueryRequest`: the instances of a service.
+//! Handles `ServiceQueryRequest`, which lists the instances of a service.
 
 use super::{Outcome, UnaryCall, UnaryRequest};
 use crate::auth::request::service_permission;
@@ -37,7 +37,7 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
     }
 }
 
-/// Validates the query. A blank name is allowed, and yields an empty service.
+/// Validates the query. A blank service name is allowed, and yields an empty service.
 pub fn validate(
     request: &ServiceQueryRequest<'_>,
     rules: &NamingSettings,

@@ -1,4 +1,4 @@
-//! Connects the subscriptions of polling clients to their services, and sends their datagrams.
+//! Attaches polling clients' subscriptions to their services, and sends their UDP pushes.
 
 use crate::auth::private;
 use crate::auth::resource::for_service;
@@ -24,7 +24,7 @@ impl Pollers {
         filter: &Filter,
         poller: Poller,
     ) {
-        // Over budget, the client gets no UDP pushes and relies on polling.
+        // Over the memory budget, the client gets no UDP pushes and relies on polling.
         if cx.env.tables.budget().admit_watches(0, 1).is_err() {
             return;
         }
@@ -49,7 +49,7 @@ impl Pollers {
         cx.services.remove_if_idle(id);
     }
 
-    /// Sends a bounded batch of datagrams. Returns true if rebuilding a large list was throttled.
+    /// Sends a bounded batch of UDP pushes. Returns true if rebuilding a large list was throttled.
     pub fn send_datagrams(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) -> bool {
         if !cx.env.is_push_enabled() {
             return false;
@@ -63,7 +63,7 @@ impl Pollers {
             }
         }
         let tables = &cx.env.tables;
-        // Subscriptions to one service are adjacent and mostly share a filter, so reuse the list.
+        // Reuse the last list: a service's subscriptions are adjacent and often share a filter.
         let mut last: Option<(_, Box<str>, u64, Bytes)> = None;
         for _ in 0..DATAGRAMS_PER_TURN_MAX {
             let Some(ready) = self.next_ready() else { return false };
@@ -106,8 +106,7 @@ impl Pollers {
     }
 }
 
-/// Returns true if a polling client may read the service. Checked for each datagram, since
-/// permissions can change between two polls.
+/// Whether a polling client may read the service. Checked per datagram, as permissions can change.
 fn may_read(tables: &Tables, user: Option<&Subject>, service: &Service) -> bool {
     let Some(user) = user else { return true };
     tables.identities().load().authorize(user, Action::Read, &for_service(&service.key)).is_ok()

@@ -12,7 +12,7 @@ use crate::sim::cluster::world::World;
 use crate::sim::server::Input;
 use std::collections::BTreeSet;
 
-/// Time after the faults end by which nodes stop listing instances from their last runs.
+/// Time after the last fault by which nodes must stop listing instances from before their restart.
 const SETTLE_MS: u64 = 16_000;
 
 /// Time after the faults end by which all nodes must be up and have converged.
@@ -25,16 +25,16 @@ const FIRST_FAULT_MS: u64 = 4_000;
 /// Time for a change to reach all watchers without faults; less than the digest interval.
 const PROPAGATION_MS: u64 = 1_000;
 
-/// How long a stopping node waits for its clients, ms.
+/// How long a stopping node waits for its clients to disconnect, in ms.
 const DRAIN_MS: u64 = 3_500;
 
-/// How long a client may take to notice that its host has vanished, ms.
+/// How long a client may take to notice that its server's machine has vanished, in ms.
 const DETECTION_MS_MAX: u64 = 6_000;
 
 /// Time after a fault within which nodes compare digests and repair differences.
 const REPAIR_MS: u64 = 10_000;
 
-/// A node's `instances` file may lack the changes of this many milliseconds.
+/// A node's `instances` file may lack the changes made in this many milliseconds before a crash.
 const UNSAVED_MS: u64 = 1_500;
 
 impl World {
@@ -119,7 +119,7 @@ impl World {
             }
             Fault::Redirect => self.redirect_clients(host),
             Fault::Stop => self.stop_node(host),
-            // An ongoing stall is left unchanged, or later events would overtake deferred ones.
+            // Do not alter an ongoing stall, or new events could overtake the deferred ones.
             Fault::Stall { .. } if now_ms < self.hosts[host].stalled_until_ms => {}
             Fault::Stall { ms } => {
                 duration_ms = ms;
@@ -164,7 +164,8 @@ impl World {
         self.summary.crashes += 1;
         self.hosts[host].stalled_until_ms = now_ms;
         let (run, at) = (node.run, NodeRun { host, incarnation: node.run.incarnation });
-        // Unreplicated registrations are lost. Repeat them, or heartbeats keep older ones alive.
+        // The crash loses unreplicated registrations, so their clients must register again.
+        // Otherwise their heartbeats would keep older registrations alive.
         let lost =
             self.http_clients.iter_mut().filter(|http_client| now_ms < http_client.replicated_ms);
         lost.for_each(|http_client| http_client.is_registered = false);
@@ -224,7 +225,7 @@ impl World {
         self.clock.push(self.clock.now_ms + down_ms, Event::Start { host });
     }
 
-    /// Ends all faults, and adds a client to each node that watches all services.
+    /// Ends all faults. On each node, adds a client that watches all services.
     fn end_faults(&mut self) {
         self.log(|_| "heals".to_owned());
         let now_ms = self.clock.now_ms;

@@ -1,4 +1,4 @@
-//! A node whose cores run in random order behind slow, tiny queues, and its SDK-like clients.
+//! A simulated node and its clients. Its cores run in random order, linked by slow, tiny queues.
 
 use crate::config::table::Tables;
 use crate::durable::answer::CommandReply;
@@ -26,11 +26,11 @@ pub struct Node {
     pub now_ms: u64,
     pub shards: Vec<Shard>,
     pub state: ReplicatedState,
-    /// Responses and pushes that their clients have not read.
+    /// The responses and pushes that the simulated clients have not read yet.
     pub received: VecDeque<(ConnKey, Body)>,
     pub results: BTreeMap<u32, CallResult>,
     net: SimulatedQueues,
-    /// The messages from the Raft group to the Raft core.
+    /// The Raft group's messages that are waiting for delivery to the core that runs Raft.
     applied: VecDeque<Message<'static>>,
     last_id: u32,
 }
@@ -112,7 +112,7 @@ impl Node {
         self.apply_effects(core, effects);
     }
 
-    /// Runs one loop iteration on some cores. As in the server, a core without work sleeps.
+    /// Runs one event-loop iteration on random cores. As in the server, an idle core sleeps.
     pub fn step(&mut self) {
         let is_busy = self.net.in_flight() > 0
             || !self.applied.is_empty()

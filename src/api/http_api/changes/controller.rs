@@ -20,11 +20,11 @@ use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Maximum rollouts that are observed at the same time.
+/// The maximum number of rollouts whose health is evaluated concurrently.
 const CONCURRENCY: usize = 16;
 
 impl Api {
-    /// Drives all rollouts while `leader_term` returns the term in which this node is the leader.
+    /// Drives all rollouts while this node is the leader, which is while `leader_term` is `Some`.
     pub fn drive_rollouts(self, leader_term: Box<dyn Fn() -> Option<u64>>) -> BoxedLocal<()> {
         Box::pin(async move {
             let mut gates = BTreeMap::new();
@@ -52,7 +52,7 @@ async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<RolloutGate>)
     let mut gate = gate.unwrap_or_else(|| RolloutGate::new(change, now_ms));
     let Some((step, text)) = gate.next_step(change, &observed, now_ms) else { return gate };
     let mut result = submit(api, change, step, text).await;
-    // Pause the rollout if the write was rejected, since a quota or memory limit would recur.
+    // Pause the rollout if the write was rejected: a quota or memory error would only recur.
     if let Err(error) = &result
         && (error.reason == ErrorKind::Invalid
             || matches!(error.cause, Some(UnavailableCause::Write(CommitError::Rejected(_)))))

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A client address, its number of listeners, and how many of them have the new content.
 type AddressRow = (String, u32, u32);
 
-/// This node's listeners of a change's staged configs, as a list of [`AddressRow`]s.
+/// Returns this node's listeners of a change's staged configs, as [`ListenerCountRow`]s.
 pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Value, CallError> {
     let stored = api.tables.changes().get(namespace, id).cloned();
     let stored = stored.ok_or_else(|| CallError::busy("this node does not have the change"))?;
@@ -29,7 +29,7 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
             let releases: Vec<_> = entries.iter().flat_map(|entry| entry.gray_releases()).collect();
             let mut count = |ip, md5: String| {
                 let md5 = Md5::parse(&md5);
-                // A gray release outranks the rollout, so its clients never receive the change.
+                // A gray release takes precedence, so its clients never get the rollout's content.
                 let has_release = releases.iter().any(|gray| Some(gray.variant.md5) == md5);
                 let counts = addresses.entry(ip).or_default();
                 if !has_release || [item.base, item.md5].contains(&md5) {
@@ -64,8 +64,8 @@ pub async fn observe_cluster_listeners(api: &Api, change: &Change) -> Observatio
     observed
 }
 
-/// Counts the healthy, enabled instances of the plan's services by address, in every namespace that
-/// reads the change's configs.
+/// Counts the healthy, enabled instances, by address, of the services that the rollout plan names.
+/// Covers every namespace that reads the change's configs.
 pub async fn count_healthy_instances(
     api: &Api,
     change: &Change,

@@ -1,4 +1,4 @@
-//! Atomic batch writes of configs, and the baselines that they record.
+//! Atomic batch writes of configs, and the baselines (last applied versions) that they record.
 
 use super::reader::ReadAccess;
 use super::{
@@ -131,7 +131,7 @@ pub(super) async fn apply_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
 async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = namespace(input);
     if input.body.is_empty() {
-        // With an empty body, authorize the resource in the parameters, as other routes do.
+        // Without a body, authorize the config named in the query, as other routes do.
         authorize(api, input, [&input.string("groupName"), &input.string("dataId")]).await?;
     }
     let dry_run = match input.form.get("dryRun") {
@@ -170,7 +170,6 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(success_response(input.version))
 }
 
-/// Checks the write permission on one config, as the route of a single write does.
 async fn authorize(
     api: &Api,
     input: &Input<'_>,
@@ -198,8 +197,8 @@ async fn authorize(
     })
 }
 
-/// Returns the baselines of a namespace's readable configs and the apply log of one source, or why
-/// the store does not support them.
+/// Returns the baselines (last applied versions) of a namespace's readable configs and the apply
+/// log of one source. If the store does not support baselines, returns the reason.
 pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
     api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;

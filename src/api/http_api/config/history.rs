@@ -22,7 +22,7 @@ use nacre_transport::http1::{StatusCode, reply};
 use serde_json::Value;
 use std::collections::HashSet;
 
-/// Rows read at a time to find the change that followed an update.
+/// History rows read per page while searching for the change that followed an update.
 const SCAN_PAGE_SIZE: usize = 500;
 
 /// Maximum rows scanned per request for recent changes, including rows hidden from the user.
@@ -39,7 +39,7 @@ pub async fn get_history_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
 }
 
-/// One page of a config's history, newest first, without contents.
+/// Returns one page of a config's history, newest first, without the contents.
 pub async fn list_history(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
     let (number, size) = page_params(input)?;
@@ -68,7 +68,7 @@ pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult 
     };
     let (reader, mut seen) = (ReadAccess::new(api, input), HashSet::new());
     let mut is_listed = |row: &HistoryRow| {
-        // An external database also returns deletions of configs that were later recreated.
+        // Check existence: an external database also lists deleted configs that were recreated.
         let exists = || api.tables.get(row.key.name()).is_some_and(|it| it.formal.is_some());
         row.class().is_user()
             && reader.may_read_config(&row.key)
@@ -103,7 +103,7 @@ pub async fn get_row(api: &Api, input: &Input<'_>) -> HandlerResult {
     row_response(input, query_history(api, input, StateQuery::Row { key, number }).await?, number)
 }
 
-/// One change, with the state before and after it (`ConfigHistoryInfoDetail`).
+/// Returns one config change, with the state before and after it (`ConfigHistoryInfoDetail`).
 pub async fn get_change_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
     let number = id_param(input, "nid")?;
@@ -121,8 +121,8 @@ pub async fn get_change_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(render::change_document(input, &row, before, after).into_reply(input.deadline)?)
 }
 
-/// Returns the config's state after an update. A history row stores the state before its change, so
-/// the result comes from the variant's next row, or from the current config.
+/// Returns a config's state after an update. A history row stores the state before its change, so
+/// the result comes from the next row of the same gray or formal version, or the current config.
 async fn state_after_update(
     api: &Api,
     key: &ConfigKey,
@@ -166,7 +166,7 @@ fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult 
         StateReply::Row(Some(row)) => {
             Ok(render::history_document(input, *row)?.into_reply(input.deadline)?)
         }
-        // A row of another config gives the same response as a missing one.
+        // A history row that belongs to another config is reported as missing.
         StateReply::Row(None) if input.version == Version::V1 => {
             Ok(reply::json(StatusCode::OK, ""))
         }
@@ -191,9 +191,8 @@ fn id_param(input: &Input<'_>, name: &str) -> Result<u64, HandlerError> {
     Ok(number.map_err(|_| CallError::invalid(format!("For input string: \"{text}\"")))?)
 }
 
-/// Queries the history of a config on behalf of the caller. Only administrators can read the
-/// history of an AI registry projection: a row outlives its resource and does not record whether it
-/// was private.
+/// Queries a config's history on behalf of the caller. For a config that publishes an AI resource,
+/// only administrators may do so: history outlives the resource and omits whether it was private.
 pub async fn query_history(
     api: &Api,
     input: &Input<'_>,

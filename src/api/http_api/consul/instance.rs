@@ -1,5 +1,5 @@
-//! How a Consul registration is stored: as a persistent instance with reserved metadata, in a
-//! cluster whose health check is the registration's.
+//! How a Consul registration is stored: as a persistent instance with reserved metadata, in a Nacos
+//! cluster that is configured with the registration's health check.
 
 use crate::http_api::Api;
 use nacre_shards::key::{DEFAULT_GROUP, SLOTS, ServiceKey};
@@ -18,11 +18,11 @@ pub const ID_KEY: &str = "consul.id";
 pub const TAGS_KEY: &str = "consul.tags";
 /// Metadata key for the [`owner_id`] of the user who registered the instance.
 pub const OWNER_KEY: &str = "consul.owner";
-/// Metadata key for the registration time in Unix ms. It gives a repeated registration a new
-/// revision, which restarts the removal timeout and invalidates earlier probe results.
+/// Metadata key for the registration time in Unix ms. The time gives a repeated registration a new
+/// revision, which restarts the removal timeout and invalidates earlier health check results.
 pub const REGISTERED_KEY: &str = "consul.registered";
 
-/// Slots that a scan reads before it lets the core do other work.
+/// The number of service slots that a scan reads before it yields to other work on the core.
 const SLOTS_PER_STEP: u32 = 64;
 
 /// A 48-bit hash that is the same on every node and in every release.
@@ -34,7 +34,7 @@ pub fn truncate_digest(sha256: &[u8]) -> u64 {
     sha256[..6].iter().fold(0, |sum, byte| sum << 8 | u64::from(*byte))
 }
 
-/// An opaque user ID. The name is hashed, because every reader of the service sees the metadata.
+/// Returns an opaque ID for a user. It is a hash, because any reader of the service can see it.
 pub fn owner_id(user: &str) -> String {
     format!("{:012x}", digest(user.as_bytes()))
 }
@@ -43,7 +43,6 @@ pub fn is_consul_instance(host: &Host) -> bool {
     host.cluster().starts_with(CLUSTER_PREFIX) && host.metadata().contains("\"consul.id\":")
 }
 
-/// Whether an instance that was registered through the Consul API has this value in its metadata.
 pub fn has_consul_metadata(host: &Host, key: &str, value: &str) -> bool {
     // The substring test avoids parsing most metadata. Valid IDs and owners need no JSON escaping.
     is_consul_instance(host)
@@ -71,7 +70,7 @@ pub fn service_name(key: &ServiceKey) -> RawName {
     RawName { namespace, group, service: key.service().into() }
 }
 
-/// Consul has no groups, so a service outside the default group is `GROUP@@NAME`.
+/// The service's name in Consul. Consul has no groups, so a non-default one gives `GROUP@@NAME`.
 pub fn consul_name(key: &ServiceKey) -> &str {
     if key.group() == DEFAULT_GROUP { key.service() } else { key.grouped() }
 }

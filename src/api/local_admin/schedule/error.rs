@@ -12,7 +12,7 @@ pub struct FileError {
 }
 
 impl FileError {
-    /// Returns a closure for `map_err`. `action` is a verb such as "create".
+    /// Returns a `map_err` closure that wraps an I/O error. `action` is a verb such as "create".
     pub fn wrapper(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self { action, path, source }
@@ -23,7 +23,6 @@ impl FileError {
 pub enum BackupError {
     #[error(transparent)]
     File(#[from] FileError),
-    /// Copying or verifying the state failed.
     #[error("{}", .0.text)]
     Copy(CommandError),
     #[error(

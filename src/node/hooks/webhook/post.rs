@@ -7,7 +7,7 @@ use nacre_transport::outbound::http::{self, Agent, RequestError};
 use nacre_transport::outbound::{Endpoint, TrustRoots, UrlError};
 use std::time::Duration;
 
-/// Timeout of connecting, and of each read and write.
+/// The timeout for connecting, and for each read and write.
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout of the TLS handshake, the request and the response together.
@@ -33,7 +33,7 @@ pub enum AddressError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct WebhookAddress {
     endpoint: Endpoint,
-    /// The trust roots; `None` for plain HTTP.
+    /// The TLS trust roots; `None` for plain HTTP.
     trust: Option<TrustRoots>,
 }
 
@@ -66,7 +66,7 @@ impl WebhookAddress {
         Ok(Self { endpoint, trust })
     }
 
-    /// The host and port, for logs. The path may contain a token.
+    /// Returns the host and port for logs. The path is omitted because it may contain a token.
     pub fn authority(&self) -> String {
         self.endpoint.authority()
     }
@@ -88,8 +88,7 @@ impl WebhookClient {
             Ok(result) => result,
             Err(panicked) => {
                 *self = Self::new(&self.address);
-                // `Failed` limits the retries, so that an event that always panics is eventually
-                // dropped.
+                // `Failed` limits the retries, so an event that always panics is finally dropped.
                 return Outcome::Failed(panicked.to_string());
             }
         };
@@ -111,7 +110,7 @@ impl WebhookClient {
         }
         let response = request.header("connection", "close").send(event.body.as_bytes())?;
         let status = response.status().as_u16();
-        // Ignore errors in the body: the status alone decides the outcome.
+        // Ignore errors while reading the body: the status alone decides the outcome.
         let _ = http::read_body(response, RESPONSE_BYTES_MAX);
         Ok(status)
     }

@@ -22,7 +22,7 @@ use std::thread::Thread;
 const EVENTS_MAX: usize = 65_536;
 const BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// The queue uses at most the heap limit divided by this, to protect small nodes.
+/// The queue may use at most `heap limit / HEAP_LIMIT_DIVISOR` bytes, to protect small nodes.
 const HEAP_LIMIT_DIVISOR: u64 = 16;
 
 /// The file that stores undelivered events across a restart.
@@ -41,7 +41,7 @@ pub struct Queue {
     pub failed: SharedCounter,
 }
 
-/// Undelivered events of the previous run, oldest first.
+/// The webhook events that the previous run did not deliver, oldest first.
 pub type Backlog = VecDeque<Event>;
 
 impl Queue {
@@ -105,7 +105,7 @@ impl Queue {
         let _ = self.thread.set(thread);
     }
 
-    /// Stops the sender thread after its current attempt.
+    /// Stops the sender thread after its current delivery attempt.
     pub fn stop(&self) {
         self.stopping.store(true, Ordering::Release);
         if let Some(thread) = self.thread.get() {
@@ -125,7 +125,7 @@ impl MetricSource for Queue {
 }
 
 /// Loads the undelivered events of the previous run. The file remains until they are sent, so after
-/// a crash some may arrive twice, with the same id.
+/// a crash some events may be delivered twice, with the same ID.
 pub fn load_backlog(data: &Path, cipher: &SmallFileCipher) -> Backlog {
     let read = fs::read(data.join(BACKLOG_FILE)).and_then(|bytes| cipher.open(BACKLOG_FILE, bytes));
     let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {

@@ -42,7 +42,7 @@ pub struct HostInfo {
     pub memory_available: u64,
 }
 
-/// Bit number of the capability (`capabilities(7)`).
+/// The bit number of `CAP_IPC_LOCK` in a capability mask (`capabilities(7)`).
 const CAP_IPC_LOCK: u32 = 14;
 
 impl HostInfo {
@@ -94,12 +94,11 @@ fn read_or_empty(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
-/// The first word after a label at the start of a line.
 fn field_after_label<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next())
 }
 
-/// Parses a hard limit from `/proc/self/limits`. A node raises its soft limit at startup.
+/// Parses a hard limit from `/proc/self/limits`. A node raises its soft limit to it at startup.
 fn hard_limit(limits: &str, label: &str) -> u64 {
     let rest = limits.lines().find_map(|line| line.strip_prefix(label));
     match rest.and_then(|rest| rest.split_whitespace().nth(1)) {
@@ -124,7 +123,6 @@ fn count_numbered_entries(dir: &str, prefix: &str) -> u64 {
     entries.filter(|entry| entry.file_name().to_str().is_some_and(is_numbered)).count() as u64
 }
 
-/// Lists physical network interfaces, without loopback and virtual ones.
 fn read_nics() -> Vec<(String, u64)> {
     let mut nics = Vec::new();
     for entry in fs::read_dir("/sys/class/net").into_iter().flatten().flatten() {

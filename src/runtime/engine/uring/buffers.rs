@@ -25,7 +25,7 @@ pub(super) struct ReceiveBuffers {
 }
 
 impl ReceiveBuffers {
-    /// Reserves address space; pages become resident when the kernel first writes to them.
+    /// Reserves address space for the buffers. A page becomes resident when the kernel fills it.
     pub fn new(count: u16, buffer_bytes: u32) -> io::Result<Self> {
         assert!(count.is_power_of_two() && buffer_bytes > 0);
         let buffers_at =
@@ -69,7 +69,7 @@ impl ReceiveBuffers {
         unsafe { std::slice::from_raw_parts(self.buffer_address(buffer), length) }
     }
 
-    /// Returns a buffer to the descriptor ring. Visible to the kernel after [`Self::publish`].
+    /// Returns a buffer to the descriptor ring. The kernel sees it after [`Self::publish`].
     pub fn recycle(&mut self, buffer: u16) {
         let at = usize::from(self.tail & (self.count - 1));
         let address = self.buffer_address(buffer) as u64;
@@ -85,7 +85,7 @@ impl ReceiveBuffers {
         self.tail = self.tail.wrapping_add(1);
     }
 
-    /// Makes the returned buffers visible to the kernel.
+    /// Makes the recycled buffers visible to the kernel.
     pub fn publish(&mut self) {
         // SAFETY: the region starts with an initialised descriptor ring.
         let tail = unsafe { BufRingEntry::tail(self.region.as_ptr().cast()) };

@@ -14,9 +14,9 @@ use std::io;
 /// A node's membership as of its last applied entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum JoinStatus {
-    /// The node is a voter, recorded with its current address.
+    /// The node is a voter, and the membership records its current address.
     Member,
-    /// The node is a voter, recorded with another address.
+    /// The node is a voter, but the membership records it under another address.
     Moved,
     /// The node is not a voter yet, or is waiting for other nodes to form the cluster.
     Unknown,
@@ -44,9 +44,8 @@ pub enum JoinError {
 pub struct AdminError(String);
 
 impl<M: Machine> Group<M> {
-    /// Sends a join request to the leader, which is this node or one of `others`. Each request is
-    /// one step towards being a voter at the current address. Members repeat it to detect their
-    /// removal.
+    /// Sends a join request to the leader: this node or one of `others`. Each request moves this
+    /// node a step closer to voting at its current address. Members resend it to detect removal.
     pub async fn request_join(&self, others: &[(u64, String)]) -> Result<(), JoinError> {
         let inner = &self.0;
         let address = inner.settings.address.clone();
@@ -72,7 +71,7 @@ impl<M: Machine> Group<M> {
         Err(JoinError::Retryable(reason))
     }
 
-    /// Records that this node is a voter. From now on, a newer membership without it is a removal.
+    /// Records that this node is a voter, so a later membership without it means it was removed.
     pub fn mark_joined(&self) -> io::Result<()> {
         self.0.is_joining.set(false);
         self.0.has_forming_marker.set(false);
@@ -85,7 +84,7 @@ impl<M: Machine> Group<M> {
         self.0.is_joining.get()
     }
 
-    /// Whether this node is the first member of a new cluster and waits for others to join.
+    /// Whether this node is the first member of a new cluster and is waiting for others to join.
     pub fn is_forming(&self) -> bool {
         self.0.is_forming()
     }
@@ -132,8 +131,8 @@ impl<M: Machine> Group<M> {
         )))
     }
 
-    /// Removes the member with this address or id, and cancels an invitation of that address. Fails
-    /// if there is no leader, no such member, or no quorum without it.
+    /// Removes the member with this address or ID, and cancels any invitation of that address.
+    /// Fails if there is no leader or no such member, or if the other members would lack a quorum.
     pub async fn remove_member(&self, member: &str) -> Result<(), AdminError> {
         if self.0.admission.invitations().contains_key(member) {
             self.0.call_voters(|| Request::Revoke { address: member.to_owned() }).await;
@@ -144,8 +143,8 @@ impl<M: Machine> Group<M> {
         self.0.call_leader(|| Request::Remove { address: member.to_owned() }).await
     }
 
-    /// Transfers leadership to the voter at `address`, and waits until it is the leader. Fails if
-    /// there is no leader, no such member, or it cannot take over.
+    /// Transfers leadership to the voter at `address`, and waits until that voter leads. Fails if
+    /// there is no leader or no such member, or if the voter cannot take over.
     pub async fn transfer_leadership(&self, address: &str) -> Result<(), AdminError> {
         let status = self.status();
         let voter = status.members.iter().find(|(_, at, is_voter)| at == address && *is_voter);
@@ -164,8 +163,8 @@ impl<M: Machine> Inner<M> {
         self.has_forming_marker.get() && self.settings.initial_voters > 1 && !has_others()
     }
 
-    /// Whether this node was removed, given the log id of a committed membership that lacks it.
-    /// Older leaders send no id; then only this node's own applied membership counts.
+    /// Whether this node was removed, given the log ID of a committed membership that lacks it.
+    /// Older leaders send no ID, in which case only this node's applied membership is checked.
     fn is_removed(&self, log_id: Option<LogId>) -> bool {
         let Some(raft) = self.raft.borrow().clone() else { return false };
         let effective = Self::effective_membership(&raft);
@@ -212,7 +211,7 @@ impl<M: Machine> Inner<M> {
             if let Some((node, peer)) = raft.and_then(|raft| self.live_leader(&raft)) {
                 match self.call(node, peer.address(), request()).await {
                     Ok(Response::Done) => return Ok(()),
-                    // Releases of cluster version 1 reject an unknown request with this text.
+                    // Servers of cluster version 1 reject unknown request kinds with this text.
                     Ok(Response::Failed(reason)) if reason.contains("request of unknown kind") => {
                         return Err(AdminError(
                             "the leader's version does not support this".into(),

@@ -36,10 +36,9 @@ const APPLIED_KEY: &str = "applied";
 const MEMBERSHIP_KEY: &str = "membership";
 const TOTALS_KEY: &str = "totals";
 
-/// Bytes before the value of a stored record: the checksum.
+/// The size of the checksum that precedes the value of a stored record.
 const RECORD_HEAD_BYTES: usize = 4;
 
-/// The last applied entry, the membership and the record totals of a checkpoint.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CheckpointMeta {
     pub applied: Option<LogId>,
@@ -106,11 +105,11 @@ impl StateFile {
         Ok((identity, head))
     }
 
-    /// Closes the file and opens it again, after the disk was full.
+    /// Reopens the state file to recover after the disk was full.
     pub fn reopen(&mut self) -> Result<CheckpointMeta, StoreError> {
         self.install = None;
         self.readers.clear();
-        // Ignore the result: an error here would repeat one that was already reported.
+        // Ignore errors: they would only repeat the disk error that was already reported.
         let _ = self.file.close();
         if !self.file.exists()? {
             return Err(StoreError::Corrupt(
@@ -155,7 +154,7 @@ impl StateFile {
     }
 
     /// Reads one batch of records from the tables that are loaded at startup. Takes the cursor and
-    /// totals that the previous call returned, and returns the new ones. After the last batch, the
+    /// totals from the previous call, and returns their updated values. After the last batch, the
     /// totals must match those of the checkpoint.
     pub fn load_batch(
         &mut self,
@@ -256,7 +255,7 @@ impl WorkerState for StateFile {
     }
 }
 
-/// A record that was read. Key and value share the memory of their chunk.
+/// A record read from the state file. Its key and value point into the same chunk of memory.
 #[derive(Debug)]
 struct RawRecord {
     /// The table id, followed by the record's key.
@@ -279,7 +278,6 @@ pub struct VerifiedRecord<'a> {
     pub value: &'a [u8],
 }
 
-/// Splits a stored record into table, checksum and value, and verifies the checksum.
 pub fn verify_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<VerifiedRecord<'a>, DecodeError> {
     let (table_id, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
     let table_id = table(*table_id).ok_or_else(|| DecodeError::RecordTable(escape_key(key)))?;
@@ -299,7 +297,6 @@ fn escape_key(key: &[u8]) -> String {
 /// Records loaded at startup, the cursor to continue with, and the totals so far.
 pub type RecordBatch = (Vec<Record>, Option<RecordCursor>, Totals);
 
-/// Implements [`StateFile::load_batch`] for any read transaction.
 pub fn read_batch(
     txn: &ReadTransaction,
     cursor: Option<RecordCursor>,
@@ -322,7 +319,6 @@ enum TableSet {
     Loaded,
 }
 
-/// Reads records after a cursor until they fill a chunk.
 fn read_rows(
     txn: &ReadTransaction,
     cursor: Option<RecordCursor>,
@@ -332,7 +328,7 @@ fn read_rows(
     const DISK_ONLY_START: &[u8] = &[Table::DISK_ONLY as u8];
     const DISK_ONLY_END: &[u8] = &[Table::DISK_ONLY as u8 + 1];
     let table = txn.open_table(RECORDS)?;
-    // One allocation per chunk, instead of two per record that another thread must free.
+    // Allocate once per chunk, not twice per record, since another thread must free the memory.
     let mut chunk: Vec<u8> = Vec::with_capacity(CHUNK_BYTES + CHUNK_BYTES / 16);
     let mut layouts: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
@@ -371,8 +367,7 @@ fn last_key<'a>(chunk: &'a [u8], (key_bytes, _, value_bytes): &(usize, u32, usiz
     &chunk[at..at + key_bytes]
 }
 
-/// Compares the totals of a checkpoint with those of the records that were read. The error names
-/// the first table that differs.
+/// Checks a checkpoint's totals against the records read. An error names the first differing table.
 pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError> {
     let table_ids = expected.0.keys().chain(found.0.keys());
     for table_id in table_ids {
@@ -392,7 +387,6 @@ pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError
     Ok(())
 }
 
-/// Writes or removes one record and updates the totals.
 fn write_record(
     table: &mut redb::Table<'_, &'static [u8], &'static [u8]>,
     totals: &mut Totals,

@@ -39,7 +39,7 @@ fn failed_fsync_rejects_writes_until_restart() {
 }
 
 /// Asserts that acknowledged writes survive this sequence: `fail` makes an fsync fail, the node is
-/// killed and restarted on the same files, and then loses power.
+/// killed and restarted on the same files, and then the node loses power.
 fn assert_writes_survive_fsync_failure(
     seed: u64,
     fail: impl AsyncFnOnce(&SimFiles, &Group<TestMachine>),
@@ -166,8 +166,8 @@ fn full_disk_is_read_only_until_space_is_freed() {
     });
 }
 
-/// Makes the disk run full at each successive write during startup. Either opening fails with a
-/// disk-full error, or all data is readable and writes are accepted once there is space.
+/// Fills the disk at each successive write of startup. Opening must either fail with a disk-full
+/// error, or leave all data readable and accept writes once space is freed.
 #[test]
 fn startup_on_full_disk_serves_reads() {
     let files = SimFiles::default();
@@ -279,7 +279,7 @@ fn slow_disk_rejects_proposals_beyond_queue_limit() {
                 rejected.set(rejected.get() + u32::from(result == Err(ProposeError::Full)));
             });
         }
-        // Nothing has been awaited, so the rejections were immediate.
+        // No future has been awaited yet, so these proposals were rejected synchronously.
         let rejected = rejected.get();
         assert!(rejected >= 30, "{rejected}");
         assert!(group.status().counters.queue_bytes <= 64 << 20);

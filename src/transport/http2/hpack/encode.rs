@@ -1,35 +1,34 @@
 //! Encodes response header blocks: two presets that every call uses, and literal blocks.
 //!
-//! The peer's dynamic table holds at most the fields of two [`Preset`]s, in a known order. So the
-//! encoder's state is one byte, and each block is a copy of prepared bytes. As in Nacos, headers
-//! and trailers take 70 and 15 bytes on the first call, and 4 and 1 on later ones.
+//! The peer's dynamic table holds at most the fields of two [`HeaderPreset`]s, in a known order. So
+//! the encoder's state is one byte, and each block is a copy of prepared bytes. As in Nacos,
+//! headers and trailers take 70 and 15 bytes on the first call, and 4 and 1 on later ones.
 
 use super::{integer, static_table};
 
-/// The first index of the dynamic table.
 const DYNAMIC_BASE: usize = static_table::LEN + 1;
-/// The initial table size of both ends (RFC 9113, 6.5.2).
+/// The initial HPACK dynamic table size on both ends of a connection (RFC 9113, 6.5.2).
 const TABLE_BYTES_INITIAL: u32 = 4_096;
 
 #[derive(Debug, Clone, Copy)]
 pub enum HeaderBlock<'a> {
     OkHeaders,
     OkTrailers,
-    /// An encoded block that neither uses nor changes the dynamic table.
+    /// A pre-encoded header block that neither uses nor changes the HPACK dynamic table.
     Plain(&'a [u8]),
 }
 
 /// A predefined header block, in each of its HPACK encodings.
 pub struct Preset {
-    /// Encoding that does not use the dynamic table.
+    /// The HPACK encoding that does not use the dynamic table.
     plain: Vec<u8>,
-    /// Encoding for the first use, which adds the fields to the dynamic table.
+    /// The block to send on first use, which adds its fields to the HPACK dynamic table.
     first: Vec<u8>,
     /// Indexed encoding, valid while this preset's fields are the newest table entries.
     newest: Vec<u8>,
-    /// Indexed encoding, valid once the other preset's fields were added after this one's.
+    /// The indexed encoding to use once the other preset's fields have entered the table later.
     older: Vec<u8>,
-    /// The size of the fields in the peer's table.
+    /// The total size of this preset's fields in the peer's HPACK dynamic table.
     table_bytes: u32,
 }
 
@@ -47,7 +46,6 @@ impl Presets {
     }
 }
 
-/// How many of `fields` need an entry in the dynamic table.
 fn count_dynamic(fields: &[(&str, &str)]) -> usize {
     fields.iter().filter(|field| static_index(field).is_none()).count()
 }
@@ -87,7 +85,7 @@ impl Preset {
     }
 }
 
-/// The index of the first static entry with this name; 0 if there is none.
+/// The index of the first HPACK static table entry with this name; 0 if there is none.
 fn name_index(name: &[u8]) -> usize {
     static_table::ENTRIES.iter().position(|entry| entry.0.as_bytes() == name).map_or(0, |at| at + 1)
 }
@@ -112,17 +110,16 @@ fn write_literal_with_prefix(
     write_string(out, value);
 }
 
-/// Appends a field without adding it to the table (RFC 7541, 6.2.2).
+/// Appends a header field without adding it to the HPACK dynamic table (RFC 7541, 6.2.2).
 pub fn write_literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     write_literal_with_prefix(out, name, value, 4, 0x00);
 }
 
-/// Appends a field and adds it to the table (RFC 7541, 6.2.1).
+/// Appends a header field and adds it to the HPACK dynamic table (RFC 7541, 6.2.1).
 pub fn write_indexed_literal(out: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     write_literal_with_prefix(out, name, value, 6, 0x40);
 }
 
-/// Appends `:status`, by index if the static table has it.
 pub fn write_status(out: &mut Vec<u8>, code: &str) {
     match static_index(&(":status", code)) {
         Some(index) => integer::write(out, index, 7, 0x80),
@@ -133,18 +130,18 @@ pub fn write_status(out: &mut Vec<u8>, code: &str) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerTable {
     Empty,
-    /// The table holds the headers preset.
+    /// The peer's HPACK table holds only the preset of response headers.
     Head,
     Both,
-    /// The table is too small for the presets, so only plain encodings are used.
+    /// The peer's HPACK table is too small for the preset headers, so none are indexed.
     TooSmall,
 }
 
-/// A connection's HPACK encoder. Its six bytes of state track the presets in the peer's table.
+/// A connection's HPACK encoder. It only tracks which preset headers the peer's table holds.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder {
     peer_table: PeerTable,
-    /// A reduced table size that the next block must announce first (RFC 7541, 4.2).
+    /// A reduced table size that the next header block must announce first (RFC 7541, 4.2).
     pending_size_update: Option<u16>,
 }
 
@@ -155,7 +152,7 @@ impl Default for Encoder {
 }
 
 impl Encoder {
-    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE. At most the initial size is ever used.
+    /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE. The table never exceeds its initial size.
     pub fn set_peer_table_size(&mut self, bytes: u32, presets: &Presets) {
         let needed = presets.head.table_bytes + presets.trailers.table_bytes;
         if bytes < needed {

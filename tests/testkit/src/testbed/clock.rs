@@ -7,7 +7,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 pub struct Clock {
-    /// File with the clock offset in seconds. If it does not exist, the library is not loaded.
+    /// File with the clock offset in seconds. If it is absent, the shim library is not preloaded.
     control: PathBuf,
 }
 
@@ -24,14 +24,13 @@ impl Clock {
         }
     }
 
-    /// Loads the library at the node's next start, so that its clock can be shifted at run time.
+    /// Preloads the clock shim at the node's next start, so its clock can be shifted at run time.
     pub fn enable(&self) {
         if !self.control.exists() {
             self.shift(0);
         }
     }
 
-    /// Sets the offset from the true time.
     pub fn shift(&self, seconds: i64) {
         let draft = self.control.with_extension("new");
         fs::write(&draft, seconds.to_string()).expect("write the clock shift");

@@ -1,4 +1,4 @@
-//! Compares long polls with the tables, and completes them.
+//! Compares long polls with this node's current configs, and completes the polls.
 
 use crate::config::gray::Labels;
 use crate::config::md5::Md5;
@@ -18,7 +18,7 @@ use crate::validate::read::check_ready;
 use crate::wheel::{Tick, Timer, Wheel};
 
 impl ConfigListeners {
-    /// Completes a poll immediately if a config has changed, else holds it.
+    /// Completes a long poll immediately if one of its configs has changed; otherwise holds it.
     pub(crate) fn on_long_poll(
         &mut self,
         cx: &mut Context,
@@ -136,7 +136,7 @@ impl Polls {
             .collect()
     }
 
-    /// Marks the configs of a poll as unverified if the client's copy differs from the tables.
+    /// Marks a poll's configs as unverified wherever the client's MD5 differs from this node's.
     fn mark_unverified(&mut self, poll: u32, is_urgent: bool, tables: &Tables) {
         self.held[poll].is_urgent = is_urgent;
         for link in self.entry_indexes(poll) {
@@ -147,7 +147,7 @@ impl Polls {
         }
     }
 
-    /// Called once this node's configs are verified as current. Responds if an MD5 still differs.
+    /// Call once this node's configs are known to be current. Completes the poll if an MD5 differs.
     pub(crate) fn mark_verified(&mut self, poll: u32, tables: &Tables, turn: &mut Turn<'_>) {
         let Some(is_urgent) = self.held.get(poll).map(|held| held.is_urgent) else { return };
         for link in self.entry_indexes(poll) {
@@ -159,7 +159,7 @@ impl Polls {
         }
     }
 
-    /// Completes polls whose configs changed, at most [`POLLS_PER_TURN_MAX`].
+    /// Completes up to [`POLLS_PER_TURN_MAX`] polls whose configs have changed.
     pub(crate) fn complete_changed(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
         let (mut left, mut visits) = (POLLS_PER_TURN_MAX, VISITS_PER_TURN_MAX);
         while left > 0
@@ -187,7 +187,7 @@ impl Polls {
         }
     }
 
-    /// On shutdown, completes all polls without changes, so that clients poll another server.
+    /// On shutdown, completes all polls as unchanged, so that their clients poll another server.
     pub(crate) fn complete_all(&mut self, tables: &Tables, turn: &mut Turn<'_>) {
         let all: Vec<u32> = self.held.iter().map(|(poll, _)| poll).collect();
         for poll in all {
