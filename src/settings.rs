@@ -54,10 +54,10 @@ pub use xds::XdsSettings;
 /// The gRPC port minus the HTTP port. Clients compute it themselves (`http-api.md` 1.1).
 pub const GRPC_PORT_OFFSET: u16 = 1_000;
 
-/// Largest number of cores. The queues between cores grow with its square: 128 cores need 128 MiB.
+/// The maximum number of cores. Inter-core queues grow quadratically: 128 cores need 128 MiB.
 pub const CORES_MAX: usize = 128;
 
-/// Largest number of addresses. Each one needs a listener on every core.
+/// The maximum number of listen addresses. Each one needs a listener on every core.
 pub const ADDRESSES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
@@ -93,13 +93,13 @@ pub struct Settings {
     pub transport: TransportSettings,
     pub naming: NamingSettings,
     pub http_api: HttpApiSettings,
-    /// The console's own port; `None` if it has none.
+    /// The console's dedicated port; `None` if it is served only on the HTTP port.
     pub console: Option<ConsoleSettings>,
     pub auth: AuthSettings,
     pub config: ConfigSettings,
     pub plugins: PluginSettings,
     pub database: Option<DatabaseSettings>,
-    /// `None` if the node runs alone.
+    /// The cluster settings; `None` if the node runs standalone.
     pub cluster: Option<ClusterSettings>,
     pub consistency: ConsistencySettings,
     pub memory: MemorySettings,
@@ -123,11 +123,11 @@ pub struct Settings {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EngineSettings {
-    /// The configured engine; `None` is "auto".
+    /// The configured I/O engine; `None` means `auto`.
     pub configured: Option<Kind>,
-    /// The engine in use, chosen by the host checks at startup.
+    /// The I/O engine in use, chosen by the host checks at startup.
     pub kind: Kind,
-    /// The reason why "auto" did not choose io_uring.
+    /// The reason why the `auto` I/O engine setting did not choose io_uring.
     pub fallback_reason: Option<String>,
 }
 
@@ -144,9 +144,9 @@ pub struct TransportSettings {
     pub keep_alive_time_ms: u32,
     pub keep_alive_timeout_ms: u32,
     pub reflection: bool,
-    /// Maximum connections of the whole node.
+    /// The maximum number of connections on this node, across all cores.
     pub connections_max: u32,
-    /// After this time without traffic the server checks whether the client is alive.
+    /// After this much idle time, the server checks whether the client is still alive.
     pub idle_ms: u32,
 }
 
@@ -156,20 +156,20 @@ pub struct HttpApiSettings {
     pub client: bool,
     pub admin: bool,
     pub console: bool,
-    /// Whether Prometheus may discover instances.
+    /// Whether the Prometheus service discovery endpoint is enabled.
     pub discovery: bool,
     pub consul: bool,
     pub consul_remove_after_s: u64,
     pub pages: bool,
-    /// Host names that browsers may use in addition to `localhost`.
+    /// Host names, besides `localhost`, under which browsers may reach this server.
     pub hosts: Vec<String>,
-    /// Proxies whose forwarded addresses are trusted.
+    /// Proxies whose forwarded client addresses are trusted.
     pub trusted_proxies: Vec<IpAddr>,
     /// Maximum HTTP connections per core.
     pub connections_max: u32,
 }
 
-/// The console's own port, on the hosts of the HTTP port.
+/// The console's dedicated port, which is opened on the same addresses as the HTTP port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConsoleSettings {
     pub addresses: Vec<SocketAddr>,
@@ -196,18 +196,17 @@ pub struct NamingSettings {
     pub fuzzy_matches_max: u32,
     pub expire_instance: bool,
     pub client_expired_ms: u32,
-    /// The share of a service's instances that may be removed immediately when a member is lost.
+    /// The percentage of a service's instances that may be removed immediately when a node is lost.
     pub sudden_loss_percent: u32,
     pub redirect_grace_ms: u32,
-    /// Loopback addresses that health checks may reach even if the server does not listen on one.
+    /// Loopback addresses that health checks may probe even if the server is not bound to loopback.
     pub probe_targets: Vec<Network>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConfigSettings {
     pub content_chars_max: usize,
-    /// The maximum configs per cluster, configs per namespace, and bytes per content; `None` if
-    /// quotas are not enforced.
+    /// Maximum configs per cluster, configs per namespace and bytes per config; `None` if disabled.
     pub quotas: Option<[u32; 3]>,
     pub grays_max: u32,
     pub retention_days: u32,
@@ -332,7 +331,7 @@ pub fn file_error(path: &Path, reason: &str) -> SettingError {
     }
 }
 
-/// Reads typed values and collects the errors.
+/// Reads typed setting values, and collects their errors and warnings.
 struct Reader<'a> {
     layers: &'a SettingLayers,
     errors: Vec<SettingError>,

@@ -46,7 +46,6 @@ fn report(text: &str) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }
 
-/// Runs one seed and reports its outcome. Returns `false` if it failed.
 fn run_seed(seed: u64, operations: usize) -> bool {
     let plan = Plan::generate(seed, operations);
     let old_binary = std::env::var_os("NACRE_OLD_BIN").map(PathBuf::from);

@@ -1,6 +1,5 @@
-//! Tests of the distributed artifacts: the Debian package on an isolated machine, the container
-//! image, the Compose files, the Helm chart, a full release, man pages and completions. See
-//! `packages/README.md`.
+//! Tests the Debian package (on an isolated machine), container image, Compose files, Helm chart,
+//! full release, man pages and shell completions. See `packages/README.md`.
 
 mod quick_start;
 

@@ -1,4 +1,4 @@
-//! Shows progress: a bar with rate and remaining time on a terminal, otherwise plain lines.
+//! Shows progress: on a terminal as a bar with rate and remaining time, otherwise as plain lines.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -9,7 +9,6 @@ const LOG_INTERVAL_NS: u64 = 5_000_000_000;
 
 const BAR_COLUMNS: u64 = 30;
 
-/// The progress of work with a known number of steps, shown on standard error.
 #[derive(Debug)]
 pub struct ProgressBar {
     label: &'static str,

@@ -29,7 +29,7 @@ impl<'a> FromJsonObject<'a> for HealthParams {
 }
 
 impl HealthParams {
-    /// Parses the switch's JSON value. Returns `None` for JSON null.
+    /// Parses the JSON value of a Nacos health check switch. Returns `None` for JSON null.
     pub fn parse(text: &str) -> Result<Option<Self>, ParseError> {
         form::parse(text.as_bytes())
     }

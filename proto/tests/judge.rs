@@ -16,7 +16,7 @@ use prost::Message;
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// Panics if prost accepts the bytes and [`PayloadView`] rejects them or reads something else.
+/// Panics if prost accepts the bytes but [`PayloadView`] rejects them or decodes other values.
 pub fn assert_matches_prost(bytes: &[u8]) {
     let Ok(owned) = Payload::decode(bytes) else { return };
     // prost accepts a header entry (field 7) of any wire type as a length-delimited one; Java and
@@ -38,7 +38,6 @@ pub fn assert_same_payload(bytes: &[u8], owned: &Payload) {
     assert_eq!(headers, metadata.headers);
 }
 
-/// Panics unless the request's fields equal the values in the JSON `tree`.
 pub fn assert_same_request(request: &Request<'_>, tree: &Value) {
     assert!(tree.is_object(), "{tree}");
     match request {

@@ -89,7 +89,6 @@ proptest! {
     }
 }
 
-/// A JSON tree with keys and values that occur in requests.
 fn arb_json_tree() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![
         Just(Value::Null),

@@ -174,7 +174,6 @@ impl HomeState {
         }
     }
 
-    /// Handles a response or change from an owner or directory core, which may be this core.
     pub fn on_core_reply(&mut self, from: Core, core_reply: CoreReply, turn: &mut Turn<'_>) {
         if core_reply.is_response() {
             self.cx.env.queues.on_reply(from);
@@ -239,7 +238,7 @@ impl HomeState {
         }
     }
 
-    /// Sends queued requests and at most `pushes` pushes.
+    /// Sends the queued requests to owner cores, and at most `pushes` pushes to clients.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
         self.cx.env.queues.flush(turn);
         self.cx.conns.continue_withdrawals(&mut self.cx.env, turn);
@@ -285,7 +284,6 @@ impl HomeState {
         }
     }
 
-    /// The usage ledgers of this core's subscriptions, listeners and long polls.
     pub(crate) fn ledgers(&mut self) -> [&mut Ledger; 3] {
         let [listeners, polls] = self.listeners.ledgers();
         [self.subscriptions.ledger(), listeners, polls]
@@ -331,7 +329,6 @@ impl HomeState {
         }
     }
 
-    /// Returns true if [`HomeState::drain`] has work to do.
     pub fn has_work(&self) -> bool {
         match self.cx.env.phase {
             _ if self.cx.conns.has_withdrawals() => true,
@@ -344,7 +341,6 @@ impl HomeState {
         }
     }
 
-    /// Queries the config clients at an address for their metrics.
     pub(crate) fn query_clients(
         &mut self,
         from: Core,
@@ -379,7 +375,6 @@ impl HomeState {
         self.cx.conns.remove(conn);
     }
 
-    /// Closes a connection and withdraws its publications and subscriptions.
     pub(crate) fn close(&mut self, Close(conn, reason): Close, turn: &mut Turn<'_>) {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;
@@ -413,7 +408,7 @@ impl HomeState {
         }
     }
 
-    /// Rechecks withheld pushes and hidden names if users, roles, permissions or scopes changed.
+    /// After a user, role, permission or scope change, rechecks withheld pushes and hidden names.
     pub(crate) fn recheck_permissions(&mut self) {
         if !self.cx.conns.detect_permission_change(&mut self.cx.env) {
             return;

@@ -23,7 +23,7 @@ pub struct ConnKey {
 }
 
 impl ConnKey {
-    /// Creates the key of an HTTP API call, which has no connection, with the reserved slot.
+    /// Creates the key for an HTTP API call. It has no connection, so it uses a reserved slot.
     pub const fn from_ticket(home: Home, ticket: u32) -> Self {
         Self { home, slot: u32::MAX, generation: ticket }
     }
@@ -39,7 +39,7 @@ impl ConnKey {
 /// A client that publishes instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ClientKey {
-    /// A gRPC client. The fields of its [`ConnKey`] are inlined to keep this enum the same size.
+    /// A gRPC client. The fields of its [`ConnKey`] are inlined so that this enum does not grow.
     Connection { home: Home, slot: u32, generation: u32 },
     /// An HTTP client that keeps its instance alive by heartbeats. The fields are those of its
     /// [`Registration`](crate::distro::registration::Registration).
@@ -99,7 +99,7 @@ impl NameError {
 /// (namespace, group, service): the identity of a service. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceKey {
-    /// `namespace@@group@@service`, the form fuzzy watch and logs use.
+    /// The key as `namespace@@group@@service`, the form that fuzzy watch and logs use.
     text: Arc<str>,
     namespace_bytes: u32,
     group_bytes: u32,
@@ -112,7 +112,7 @@ impl ServiceKey {
         fits.then(|| Self::from_valid(namespace, group, service)).ok_or(NameError)
     }
 
-    /// Joins parts that request validation or a decoder has already checked.
+    /// Builds a key from parts that request validation or a decoder has already checked.
     pub(crate) fn from_valid(namespace: &str, group: &str, service: &str) -> Self {
         let mut text = String::with_capacity(namespace.len() + group.len() + service.len() + 4);
         text.push_str(namespace);
@@ -127,7 +127,6 @@ impl ServiceKey {
         }
     }
 
-    /// `namespace@@group@@service`.
     pub fn text(&self) -> &str {
         &self.text
     }
@@ -168,7 +167,7 @@ impl fmt::Debug for ServiceKey {
 pub struct ConfigName<'a> {
     pub data_id: &'a str,
     pub group: &'a str,
-    /// Never blank: the default namespace is stored as `public`.
+    /// The namespace. Never blank: the default namespace is stored as `public`.
     pub namespace: &'a str,
 }
 
@@ -200,12 +199,11 @@ pub struct ConfigKey {
 }
 
 impl ConfigKey {
-    /// Joins the parts. Fails if the name is not [valid](ConfigName::is_valid).
     pub fn new(name: ConfigName<'_>) -> Result<Self, NameError> {
         name.is_valid().then(|| Self::from_valid(name)).ok_or(NameError)
     }
 
-    /// Joins parts that request validation or a decoder has already checked.
+    /// Builds a key from parts that request validation or a decoder has already checked.
     pub(crate) fn from_valid(name: ConfigName<'_>) -> Self {
         let ConfigName { data_id, group, namespace } = name;
         let mut text = String::with_capacity(data_id.len() + group.len() + namespace.len() + 2);
@@ -246,11 +244,10 @@ impl fmt::Debug for ConfigKey {
     }
 }
 
-/// Number of slots. Slots are the unit of ownership between cores, and of comparison between nodes.
-/// Must never change.
+/// Number of slots, the unit of core ownership and of comparison between nodes. Must never change.
 pub const SLOTS: u32 = 4096;
 
-/// The slot of a service: FNV-1a of its text, folded. Must be the same on every node and version.
+/// The slot of a service: the folded FNV-1a hash of `text`. Must match on every node and version.
 pub fn slot_of(text: &str) -> u32 {
     slot_of_hash(hash_parts([text]))
 }
@@ -260,7 +257,6 @@ pub fn slot_and_hash(service: &ServiceKey) -> (u32, u64) {
     (slot_of_hash(hash), hash)
 }
 
-/// Spreads a number over 64 bits (SplitMix64).
 pub(crate) fn splitmix64(mut number: u64) -> u64 {
     number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
     number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

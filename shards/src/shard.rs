@@ -56,7 +56,7 @@ pub struct Shard {
     notifier: CoreNotifier,
     link_notifier: LinkNotifier,
     local_requests: VecDeque<CoreRequest>,
-    /// The time of the last drain, if its changes found a queue full.
+    /// The time of the last [`Shard::drain`], if it found another core's change queue full.
     blocked_at: Option<u64>,
     next_owner_tick_ms: u64,
     stalled_ms: u64,
@@ -107,13 +107,11 @@ impl Shard {
         self
     }
 
-    /// Sets the start time of this event-loop iteration, for the latency in
-    /// [`Self::take_delivery`].
+    /// Sets this event-loop iteration's start time, from which push latency is measured.
     pub fn set_loop_start_us(&mut self, turn_us: u64) {
         self.home.cx.latency.turn_us = turn_us as u32;
     }
 
-    /// Takes the push delivery that the last message acknowledged, if any.
     pub fn take_delivery(&mut self) -> Option<AckedPush> {
         self.home.cx.latency.delivery.take()
     }
@@ -237,7 +235,6 @@ impl Shard {
         self.owner.is_in_minority()
     }
 
-    /// Returns true if the last [`Shard::tick`] left due timers for the next one.
     pub fn has_overdue_timers(&self, now: Now) -> bool {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
         self.home.has_overdue_timers(run_time_ms) || self.owner.has_due_timers(now)
@@ -251,7 +248,7 @@ impl Shard {
         self.clients_may_have_left |= gap_ms >= FAILOVER_STALL_MS;
     }
 
-    /// The next tick time at which [`Shard::tick`] or [`Shard::drain`] has work.
+    /// The next monotonic time at which [`Shard::tick`] or [`Shard::drain`] has work.
     pub fn next_wake_ms(&self) -> Option<u64> {
         let home =
             self.home.cx.env.wheel.next_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
@@ -260,7 +257,6 @@ impl Shard {
         [home, blocked, timers, Some(self.next_owner_tick_ms)].into_iter().flatten().min()
     }
 
-    /// Returns true if [`Shard::drain`] has work now, without further input.
     pub fn has_work(&self) -> bool {
         self.home.has_work()
             || self.link_notifier.has_work()
@@ -293,7 +289,7 @@ impl Shard {
         self.home.cx.conns.get(conn).map(|connection| connection.peer_ip())
     }
 
-    /// Returns true if the connection has completed its setup.
+    /// Returns true if the connection has completed its ConnectionSetup.
     pub fn is_registered(&self, conn: ConnKey) -> bool {
         let stage = self.home.cx.conns.get(conn).map(|connection| connection.stage);
         stage == Some(crate::home::conns::connection::Stage::Registered)
@@ -307,14 +303,13 @@ impl Shard {
         collect_metrics(&self.home, &self.owner)
     }
 
-    /// The number of (service, interested home core) pairs on the owner side.
+    /// The number of home cores that subscribe to each service, summed over this core's services.
     #[cfg(any(test, feature = "sim"))]
     pub fn subscribed_core_count(&self) -> usize {
         self.owner.subscribed_core_count()
     }
 
-    /// Sends the service, name and config changes that fit into the queues to other cores.
-    /// Local delivery is unlimited.
+    /// Sends service, name and config changes, as far as the other cores' queues have capacity.
     fn drain_owner(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
         let local = usize::from(self.core.0);
         self.credit.replies.clear();
@@ -471,7 +466,7 @@ fn collect_metrics(home: &HomeState, owner: &OwnerState) -> ShardMetrics {
     }
 }
 
-/// Replies to an inspection query; `None` if the owner side does so later.
+/// Replies to an inspection query. Returns `None` if the owner side will reply later.
 fn handle_inspection(
     home: &HomeState,
     owner: &mut OwnerState,
@@ -490,7 +485,6 @@ fn handle_inspection(
     }
 }
 
-/// Replies to an inspection query, from the side that has the data.
 fn inspect(
     home: &HomeState,
     owner: &OwnerState,

@@ -19,7 +19,7 @@ pub struct Context {
     pub cache_lock: Mutex<()>,
     /// Whether the application should be serving: false until the child starts, and while stopping.
     pub is_active: watch::Sender<bool>,
-    /// True once the startup wait for a server has ended, so that cached data may be used.
+    /// True once the wait for a server at startup has ended, after which cached data may be used.
     pub may_fall_back: watch::Sender<bool>,
     /// The registration state of each service, indexed like `Settings::services`.
     pub registrations: Vec<Registration>,
@@ -30,9 +30,9 @@ pub struct Context {
 
 #[derive(Default)]
 pub struct Registration {
-    /// True if the instance should be registered; `None` until a health check threshold is reached.
+    /// Whether the instance should be registered; `None` until the health check has a verdict.
     pub desired: watch::Sender<Option<bool>>,
-    /// The state that a server has acknowledged; `None` at startup and while a change is in flight.
+    /// The registration state that a server acknowledged; `None` at startup and during a change.
     pub confirmed_state: watch::Sender<Option<bool>>,
     /// The time at which a server last acknowledged the lease.
     pub renewed_at: Cell<Option<Instant>>,

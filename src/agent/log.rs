@@ -1,5 +1,5 @@
-//! Writes the log on a thread of its own. The child shares standard error, so a stalled reader
-//! would otherwise block lease renewals at the next log line.
+//! Writes the log on a dedicated thread. The child process shares standard error, and if its reader
+//! stalls, logging on the main thread would block lease renewals.
 
 use crate::limits::LOG_LINES_MAX;
 use std::io::{self, Write};
@@ -42,7 +42,7 @@ pub fn start() -> io::Result<()> {
     std::thread::Builder::new().name("log".to_owned()).spawn(move || {
         for job in jobs {
             match job {
-                // There is nowhere to report a failure.
+                // Ignore a write error, because there is nowhere to report it.
                 Job::Line(line) => drop(io::stderr().write_all(&line)),
                 Job::Flush(done) => drop(done),
             }
@@ -52,7 +52,7 @@ pub fn start() -> io::Result<()> {
     Ok(())
 }
 
-/// Waits for the queued lines, unless standard error is stalled.
+/// Waits until the queued log lines are written, unless standard error is stalled.
 pub fn flush() {
     let (done, written) = sync_channel(0);
     if QUEUE.get().is_some_and(|queue| queue.try_send(Job::Flush(done)).is_ok()) {

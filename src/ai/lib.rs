@@ -57,7 +57,7 @@ pub fn install(settings: &Settings) {
     }
 }
 
-/// The routes that [`install`] adds to the main port.
+/// The HTTP routes that [`install`] adds to the main port.
 pub fn http_routes() -> Vec<nacre_api::http_api::route::Route> {
     route::build_route_tables(routes()).0
 }

@@ -1,4 +1,4 @@
-//! Filters of admin lists, and searches of clients. Both scan the records of one namespace.
+//! Filters for admin lists, and searches for clients. Both scan the AI records of one namespace.
 
 use crate::Verb::Get;
 use crate::agentspec::AgentSpec;
@@ -71,8 +71,8 @@ pub fn client_description(record: &Record) -> &str {
     published.and_then(Value::as_str).unwrap_or(&record.description)
 }
 
-/// Searches the visible, enabled records that have an online version. A match has all `tagsAll`,
-/// and every word of the parameter `query_name` in its name, description or tags.
+/// Searches the visible, enabled records that have an online version. A record matches if it has
+/// every tag in `tagsAll`, and its name, description or tags contain every word of the query.
 pub async fn search_online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Vec<Record>> {
     let (query, tags) = (query_param(cx, query_name)?, cx.params("tagsAll"));
     if tags.len() > TAGS_MAX {
@@ -133,7 +133,7 @@ fn result_item(kind: &str, record: &Record) -> Value {
     })
 }
 
-/// Searches all types, ordered by type and name. The cursor is the last `type/name` returned.
+/// Searches all AI resource types, sorted by type and name. The cursor is the last `type/name`.
 async fn search_resources(cx: &Context) -> Result<Response> {
     if cx.param("capabilitiesAny").is_some() {
         return Err(Error::unsupported("capabilitiesAny is not supported in resource searches"));

@@ -1,6 +1,5 @@
-//! Routes for raw access to the registry's configs, used by `nacre import` and `nacre bridge`. They
-//! bypass scopes and validation, so they are for administrators only. Parameters and responses
-//! match the config API.
+//! Raw access to the AI registry's configs, for `nacre import` and `nacre bridge`. The routes
+//! mirror the config API but bypass scopes and validation, so they are for administrators only.
 
 use crate::Verb::{Delete, Get, Post};
 use crate::record::Record;

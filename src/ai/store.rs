@@ -110,8 +110,8 @@ async fn catch_up(session: &Session) -> Result<()> {
 }
 
 impl Store {
-    /// Validates the namespace of a request on its core. A write, or a linearizable read, then
-    /// waits until the tables are current. Returns the constructor of the request's store.
+    /// Validates a request's namespace on the request's core. For a write or a linearizable read,
+    /// also waits until the tables are current. Returns a closure that builds the request's store.
     pub async fn begin(
         session: &Session,
         namespace: &str,
@@ -163,7 +163,7 @@ impl Store {
         self.read(namespace, key, |formal| formal.modified_ms)
     }
 
-    /// The entry of a config. It can be sent to another thread without copying the content.
+    /// Looks up a config. The entry can be sent to another thread without copying the content.
     pub fn entry(&self, namespace: &str, key: &Key) -> Option<Arc<Entry>> {
         let name = ConfigName { data_id: &key.data_id, group: &key.group, namespace };
         name.is_valid().then(|| self.tables.get_any(name))?
@@ -185,8 +185,8 @@ impl Store {
         self.read(namespace, key, parse_variant_json).transpose()
     }
 
-    /// The fields of a JSON config that describe a resource in Nacos' layout. Cached, because every
-    /// read needs them.
+    /// Returns the summary fields (name, version and so on) of an AI resource's JSON config in
+    /// Nacos' layout. The result is cached, because every read needs it.
     pub fn outline(&self, namespace: &str, key: &Key) -> Result<Option<Value>> {
         const MEMBERS: &[&str] = &[
             "name",
@@ -272,7 +272,7 @@ impl Store {
             let message = format!("{name} exceeds the config size limit of {bytes_max} bytes");
             return Err(Error::too_large(message));
         }
-        // Validate with only the first non-blank character, to avoid copying the content.
+        // Pass only the first non-blank character to validation, to avoid copying the content.
         let sample = file.content.trim_start().chars().take(1).collect();
         let request = publish_request(namespace, file, sample);
         let now = self.now();
@@ -284,7 +284,7 @@ impl Store {
         }
     }
 
-    /// Writes a config by CAS. Fails with a conflict if the precondition does not hold.
+    /// Writes a config by compare-and-set. Fails with a conflict if the precondition is false.
     pub async fn put(
         &self,
         namespace: &str,

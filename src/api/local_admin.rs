@@ -1,6 +1,5 @@
-//! The administration commands of the `nacre` tool. They query a running node through a socket in
-//! its data directory, and a stopped one through its files. Both give the same response, as far as
-//! the files contain the data.
+//! The administration commands of `nacre`. They query a running node through a socket in its data
+//! directory, and a stopped node through its files, with the same results where the files suffice.
 
 mod audit;
 pub mod backup;

@@ -38,7 +38,7 @@ pub struct OidcSettings {
     /// The issuer URL, without a trailing slash.
     pub issuer: String,
     pub client_id: String,
-    /// Empty for a client without a secret.
+    /// The OAuth client secret; empty for a public client.
     pub client_secret: Password,
     /// The scopes that the console's login requests.
     pub scope: String,
@@ -48,19 +48,18 @@ pub struct OidcSettings {
     pub audiences: Vec<String>,
     pub algorithms: Vec<Algorithm>,
     pub name_claim: String,
-    /// The claim with the roles. If empty, the common claims are read.
+    /// The token claim that lists the user's roles. If empty, commonly used claims are tried.
     pub roles_claim: String,
-    /// The role that is mapped to administrator; empty for none.
+    /// The provider's role that grants administrator access; empty for none.
     pub admin_role: String,
     pub skew_s: u64,
     /// How long the provider's keys are cached before they are fetched again.
     pub keys_ttl_s: u64,
     pub local_users: bool,
-    /// `None` if the issuer uses plain HTTP.
+    /// The trust roots for the provider's TLS certificate; `None` if the issuer uses plain HTTP.
     pub trust: Option<TrustRoots>,
 }
 
-/// The provider's settings and metadata, shared by all cores.
 #[derive(Debug)]
 pub struct OidcProvider {
     pub settings: OidcSettings,
@@ -72,7 +71,7 @@ pub struct OidcProvider {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenError {
     Denied(Denial),
-    /// The token names an unknown key, so the provider's keys must be fetched again.
+    /// The token is signed with an unknown key, so the provider's keys must be fetched again.
     UnknownKey,
 }
 
@@ -88,8 +87,7 @@ impl OidcProvider {
         self.metadata.load_full()
     }
 
-    /// Verifies a bearer token issued by the provider. Takes about 50 µs for RS256, 100 µs for
-    /// ES256.
+    /// Verifies a bearer token from the provider. Takes about 50 µs for RS256, 100 µs for ES256.
     pub fn verify(&self, token: &str, now: Now) -> Result<Claims, TokenError> {
         let metadata = self.metadata.load();
         let Some(metadata) = metadata.as_ref() else {

@@ -23,7 +23,7 @@ pub struct ClientCache {
     last_reload: Option<(u64, Result<Client, ApiError>)>,
     /// The client, with the settings that it was built from.
     client: Option<(Value, Client)>,
-    /// The output of the `exec` plugin, with its configuration.
+    /// The `exec` plugin's configuration, and the credential that the plugin returned for it.
     credential: Option<(Value, Credential)>,
 }
 
@@ -130,7 +130,7 @@ fn build_client(mut config: Config) -> Result<Client, ApiError> {
     let user_agent = HeaderValue::from_static(concat!("nacre/", env!("CARGO_PKG_VERSION")));
     config.headers.push((USER_AGENT, user_agent));
     Client::try_from(config).map_err(|error| match error {
-        // The parser's error quotes its input, which contains the private key.
+        // Hide the parser's error: it quotes its input, which contains the private key.
         kube::Error::RustlsTls(RustlsTlsError::InvalidIdentityPem(_)) => ApiError::other(
             "invalid client certificate or key: malformed PEM; check the line breaks".to_owned(),
         ),
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn malformed_key_error_does_not_leak_the_key() {
-        // Base64 of a BEGIN marker with text on the same line.
+        // Base64 of a malformed PEM key, whose BEGIN marker has text on the same line.
         let pem = "LS0tLS1CRUdJTiBQUklWQVRFIEtFWS0tLS0tQUIK";
         let mut config = Config::new("https://127.0.0.1:1".parse().unwrap());
         config.root_cert = Some(Vec::new());

@@ -30,7 +30,7 @@ const CONTROLLER_MARK: &str = "synced_by_nacos_controller";
 const CONTROLLER_WEIGHT: f64 = 100.0;
 
 /// The error for instances left by `nacos-controller`. They are not removed, because a controller
-/// in another Kubernetes cluster may maintain them.
+/// in another Kubernetes cluster may still maintain them.
 const CONTROLLER_CONFLICT: &str = "nacos-controller has registered instances that are not endpoints of \
                              this Service; if their pods are gone, deregister the instances with \
                              the metadata synced_by_nacos_controller";
@@ -58,7 +58,7 @@ fn is_from_controller(host: &Host, mark: ImportMarker<'_>) -> bool {
         && [DISCOVERY_MARK, SETTINGS_MARK].into_iter().all(|key| pairs.get(key).is_none())
 }
 
-/// The next step for an imported service. `mark` identifies its instances.
+/// The next sync step for an imported service. `mark` identifies the imported instances.
 pub fn import_step(
     desired: &DesiredService,
     mark: ImportMarker<'_>,
@@ -74,7 +74,7 @@ pub fn import_step(
         let address = (stored.host.ip().to_owned(), stored.host.port());
         is_from_controller(&stored.host, mark) && !instances.contains_key(&address)
     });
-    // With the default weight, the controller's instances would get nearly all requests.
+    // Match `nacos-controller`'s weight, or its leftover instances would get nearly all requests.
     let weight = if has_leftovers { CONTROLLER_WEIGHT } else { 1.0 };
     let mut calls = Vec::new();
     // New instances are registered first, so that no list shrinks more than necessary.
@@ -82,7 +82,7 @@ pub fn import_step(
         let is_same = match existing(ip, *port) {
             // Adopt the controller's instance, because it is an endpoint of this Service.
             Some(stored) if is_from_controller(&stored.host, mark) => false,
-            // An instance from another source is left unchanged.
+            // Leave an instance unchanged if it was not imported from this source.
             Some(stored) => {
                 !has_import_marker(&stored.host, mark)
                     || is_up_to_date(&stored.host, instance, weight)

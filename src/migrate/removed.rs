@@ -11,8 +11,8 @@ use super::state::StateDirectory;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-/// Whether the source and the target have each item. Items are read individually, because a paged
-/// list can skip a row. `accounts` has the users, roles and permissions of both.
+/// Checks whether each item exists on the source and on the target. Items are read one by one,
+/// because a paged list can skip a row. `accounts` has both servers' users, roles and permissions.
 pub fn check_presence(
     sides: [&Server; 2],
     accounts: Option<&[BTreeSet<Item>; 2]>,
@@ -35,7 +35,7 @@ fn read_item(side: &Server, item: &Item) -> Result<Value, HttpError> {
     })
 }
 
-/// Deletes items on the target, after logging their values. Returns what was rejected.
+/// Deletes items on the target after logging their values. Returns a message per rejected item.
 pub fn delete(
     target: &Server,
     items: &[Item],

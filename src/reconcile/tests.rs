@@ -13,7 +13,7 @@ pub const SEEDS: u64 = 20_000;
 pub const EVENTS: usize = 60;
 pub const SIDES: [Replica; 2] = [Replica::Local, Replica::Remote];
 
-/// One state of a side, including history that the reconciler cannot see.
+/// One version of the item on a replica, with history that the reconciler cannot see.
 #[derive(Debug, Clone, Default)]
 struct ItemState {
     content: Option<u32>,
@@ -24,7 +24,7 @@ struct ItemState {
     ancestors: BTreeSet<u32>,
 }
 
-/// The states of a side, oldest first.
+/// The history of the item on one replica, oldest state first.
 #[derive(Debug)]
 struct Store(Vec<ItemState>);
 
@@ -101,7 +101,7 @@ impl Simulation {
         states[(states.len() - 1).saturating_sub(lag)].clone()
     }
 
-    /// Runs one reconciliation pass. With `winner`, reads are current and a user picks that side.
+    /// Runs one reconciliation pass. If `winner` is set, reads never lag and that replica wins.
     fn reconcile(&mut self, winner: Option<Replica>) -> Decision {
         let states = [0, 1].map(|at| self.read(at, winner.is_none()));
         let [local, remote] =
@@ -183,7 +183,7 @@ impl Simulation {
     }
 }
 
-/// Prints the seed if the run fails.
+/// Prints the simulation seed if it is dropped during a panic.
 pub struct SeedReporter(pub u64);
 
 impl Drop for SeedReporter {

@@ -3,12 +3,11 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-/// Control characters, Unicode line separators and bidirectional overrides.
+/// Whether a character is a control character, Unicode line separator or bidirectional override.
 fn is_unsafe(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Escapes text that must stay on one line.
 pub fn line(text: &str) -> Cow<'_, str> {
     escape(text, is_unsafe, |character, out| out.extend(character.escape_default()))
 }

@@ -8,10 +8,10 @@ use nacre_auth::password::Password;
 use nacre_proto::list;
 use nacre_transport::outbound::Endpoint;
 
-/// The path suffix of the redirect URI.
+/// The path suffix of the OIDC redirect URI.
 const CALLBACK: &str = "/v1/auth/oidc/callback";
 
-/// The allowed signature algorithms. No symmetric ones, because any verifier could also sign.
+/// The allowed signature algorithms. Symmetric ones are excluded: any verifier could forge tokens.
 const ALGORITHMS: [(&str, Algorithm); 9] = [
     ("RS256", Algorithm::RS256),
     ("RS384", Algorithm::RS384),
@@ -66,7 +66,6 @@ fn split_list(text: &str) -> Vec<String> {
     list::entries(text).map(str::to_owned).collect()
 }
 
-/// Reads an absolute HTTP(S) URL, which must also satisfy `is_valid`.
 fn read_url(
     reader: &mut Reader<'_>,
     key: &Key,

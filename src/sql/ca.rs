@@ -1,4 +1,4 @@
-//! The CAs that verify a database's certificate.
+//! Loads the CA certificates that verify a database's certificate.
 
 use super::session::SqlError;
 use super::target::{DatabaseTarget, Encryption};

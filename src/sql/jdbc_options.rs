@@ -6,19 +6,19 @@ use std::path::PathBuf;
 
 #[derive(Debug, Default)]
 pub struct JdbcOptions {
-    /// `sslMode` or `sslmode`.
+    /// The URL parameter `sslMode` (MySQL) or `sslmode` (PostgreSQL).
     mode: Option<Encryption>,
-    /// `useSSL` or `ssl`.
+    /// The URL parameter `useSSL` (MySQL) or `ssl` (PostgreSQL).
     use_tls: Option<bool>,
-    /// `requireSSL`.
+    /// The URL parameter `requireSSL`.
     is_required: bool,
-    /// `verifyServerCertificate`, or whether the `sslfactory` verifies certificates.
+    /// MySQL's `verifyServerCertificate`, or whether PostgreSQL's `sslfactory` verifies the server.
     is_verified: Option<bool>,
     pub ca_file: Option<PathBuf>,
 }
 
 impl JdbcOptions {
-    /// Applies a parameter. Returns false if it is not about TLS.
+    /// Applies a JDBC URL parameter. Returns false if it is not a TLS parameter.
     pub fn set(&mut self, platform: Platform, name: &str, value: &str) -> Result<bool, UrlError> {
         let flag = || match &*value.to_ascii_lowercase() {
             "true" | "yes" => Ok(true),
@@ -45,7 +45,7 @@ impl JdbcOptions {
             (Platform::MySql, "verifyservercertificate") => self.is_verified = Some(flag()?),
             (Platform::MySql, "trustcertificatekeystoreurl" | "serversslcert") => {
                 let path = value.strip_prefix("file:").unwrap_or(value);
-                // The URL may also be written as `file:///path`.
+                // The CA file may also be given as a `file:///path` URL.
                 let path = path.strip_prefix("//").unwrap_or(path);
                 self.ca_file = Some(path.into()).filter(|_| !path.is_empty());
             }
@@ -70,7 +70,7 @@ impl JdbcOptions {
         Ok(true)
     }
 
-    /// The TLS mode that the parameters select. If TLS is requested, plaintext is never used.
+    /// The TLS mode that the URL parameters select. Requested TLS never falls back to plaintext.
     pub fn encryption(&self, platform: Platform) -> Encryption {
         if let Some(mode) = self.mode {
             return mode;

@@ -27,8 +27,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-/// How long a restarted member waits for a quorum before it serves reads without one. Behind a
-/// partition it waits for the retention time, because the quorum can serve its clients better.
+/// How long a restarted member waits for a quorum before it serves reads without one. A partitioned
+/// member waits for the retention time instead, because clients are better served by the quorum.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a restarted member waits for a responding member to connect: twice the time for which
@@ -37,10 +37,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Intervals of join requests before and after the node has become a voter.
+/// The intervals between join requests: (before the node is a voter, afterwards).
 const JOIN_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(2));
 
-/// Startup logs what it is waiting for only after this delay.
+/// Startup logs what it is waiting for only once it has waited this long.
 const FIRST_WARNING_DELAY: Duration = Duration::from_secs(5);
 
 /// Reports what startup is waiting for, in `nacre status` and periodically in the log.
@@ -70,7 +70,6 @@ impl Drop for StartupProgress<'_> {
     }
 }
 
-/// Awaits `step`. Returns `None` if a stop is requested first.
 pub async fn run_unless_stopped<T>(stop: &Stop, step: impl Future<Output = T>) -> Option<T> {
     let stopped = async {
         while stop.phase() == StopPhase::Running {
@@ -172,8 +171,8 @@ async fn step_down_on_shutdown(node: Rc<Node>, group: Group<Replica>) {
     }
 }
 
-/// Fails if a listed node has a newer cluster history. A single voter elects itself, so it must
-/// pass this check before it exchanges Raft messages.
+/// Fails if a configured peer has a newer cluster history. A sole voter would elect itself, so it
+/// must pass this check before it exchanges Raft messages.
 async fn check_history_conflict(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -191,7 +190,7 @@ async fn check_history_conflict(node: &Node, group: &Group<Replica>) -> Result<(
     }
 }
 
-/// Repeats the join request. Stops the node if it is removed, a duplicate, or outdated.
+/// Keeps re-sending the join request. Stops the node if it is removed, a duplicate, or outdated.
 async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
@@ -204,7 +203,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
             None => group.request_join(&others.collect::<Vec<_>>()).await.err(),
         };
         node.join_error.replace(error.clone());
-        // During startup, `catch_up` returns these errors.
+        // Ignore these errors during startup, where `catch_up` returns them.
         let failure = match (error, cluster.history_conflict()) {
             _ if !node.is_member.get() => None,
             (Some(JoinError::Removed), _) => {
@@ -264,8 +263,8 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
     }
 }
 
-/// Returns why this voter may not serve yet, if at all. `target` is the commit index at the time
-/// when the node first saw a leader.
+/// Returns the reason why this voter may not serve clients yet, or `None` if it may. `target` is
+/// the commit index at the time when the node first saw a leader.
 fn not_ready_reason(
     node: &Node,
     cluster: &ClusterSurvey<'_>,
@@ -304,8 +303,8 @@ fn not_ready_reason(
 async fn await_instances(node: &Node) -> InstanceSync {
     let (started_at, mut progress) = (now(), StartupProgress::new(node));
     let instances = loop {
-        // After a restart of all nodes, the instances of the last run are not replicated. A node
-        // without its own copy waits until their clients have registered with the others.
+        // After all nodes restart, the previous run's instances are not replicated. A node that has
+        // not saved them waits until their clients have re-registered with the other nodes.
         let observations = node.prober.observations();
         let mut hellos = observations.values().filter_map(|seen| seen.hello());
         let is_early = !node.awaits_clients.get()

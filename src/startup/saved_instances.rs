@@ -38,16 +38,15 @@ const SNAPSHOT_PAUSE_FACTOR: u32 = 50;
 /// Maximum snapshot size. Publications that do not fit are omitted.
 const SNAPSHOT_BYTES_MAX: u64 = 256 << 20;
 
-/// The changes appended after a snapshot may reach this size or the snapshot's, if that is larger.
+/// Changes appended to a snapshot may grow to this size or to the snapshot's, whichever is larger.
 const APPENDED_BYTES_MIN: u64 = 256 << 10;
 
-/// Publications that a core loads per request.
+/// The number of saved publications that a core loads per request.
 const LOAD_BATCH: usize = 2_048;
 
 /// Delay before retrying a request to a core whose queue was full.
 const RETRY_DELAY: Duration = Duration::from_millis(2);
 
-/// Loads and saves the instances file. Cheap to clone.
 #[derive(Clone)]
 pub struct SavedInstances {
     path: PathBuf,
@@ -113,7 +112,6 @@ impl SavedInstances {
         true
     }
 
-    /// Removes the instances of the previous run.
     pub async fn purge_all(&self) {
         self.purge(PurgeScope::All).await;
     }
@@ -121,7 +119,7 @@ impl SavedInstances {
     /// Removes the restored instances once their clients have had time to register again.
     async fn expire_restored(self) {
         let (started_at, mut departure) = (now(), Departure::LAST_RUN);
-        // Sweep immediately, to count the instances before most of their clients can reconnect.
+        // Sweep without delay, to count the restored instances before most clients can reconnect.
         let mut delay = Duration::ZERO;
         loop {
             sleep(std::mem::replace(&mut delay, EXPIRY_POLL)).await;
@@ -167,8 +165,8 @@ impl SavedInstances {
         left
     }
 
-    /// Writes the file for as long as the node runs. If `has_restored`, also expires the restored
-    /// instances, independently of how long the writes take.
+    /// Keeps the instances file up to date until the node stops. If `has_restored`, also expires
+    /// the restored instances in a separate task, so that slow writes cannot delay the expiry.
     pub async fn run(self, has_restored: bool, stop: Stop) {
         if has_restored {
             spawn(self.clone().expire_restored()).detach();
@@ -176,12 +174,12 @@ impl SavedInstances {
         self.run_save_loop(&stop).await;
     }
 
-    /// Appends the changes every [`WRITE_INTERVAL`] and on a stop request. Writes a snapshot
-    /// instead when the appended changes outgrow the last one, or some are missing from the file.
+    /// Appends changes to the file every [`WRITE_INTERVAL`] and at shutdown. Writes a new snapshot
+    /// instead if the appended changes outgrow the last snapshot, or if changes were lost.
     async fn run_save_loop(&self, stop: &Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.delay_shutdown()), false);
         let mut stop_requested = pin!(stop.wait(usize::from(self.map.cores) - 1));
-        // Bytes that may be appended before the next snapshot.
+        // The number of bytes that may still be appended before a new snapshot is needed.
         let mut capacity = 0u64;
         let mut snapshot_at = now();
         loop {
@@ -244,8 +242,8 @@ impl SavedInstances {
         Ok(Some(written))
     }
 
-    /// Replaces the file with all current publications, including those of other nodes, because all
-    /// nodes may restart together. Returns the file size.
+    /// Replaces the file with all current registrations. Those of other nodes are included, because
+    /// all nodes may restart together. Returns the file size.
     async fn replace_with_snapshot(&self) -> io::Result<u64> {
         let (path, part) = (self.path.clone(), self.path.with_extension("part"));
         let written = self.write_snapshot(&part).await;
@@ -263,7 +261,7 @@ impl SavedInstances {
         let mut written = 0;
         for core in (0..self.map.cores).map(Core) {
             let mut next = Some(0);
-            // Always request the first page, because that restarts the recording of changes.
+            // Request the first page even at the size limit: that restarts change recording.
             while let Some(from) = next
                 && let Reply::Slots { items, next: rest } =
                     self.call(core, Request::Published { from }).await

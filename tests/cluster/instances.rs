@@ -32,7 +32,7 @@ fn registration_and_disconnect_propagate_to_all_nodes() {
     expect_push(&[]);
 }
 
-/// The clients of a killed node register again elsewhere. Until then their instances stay listed.
+/// A killed node's clients re-register on other nodes. Until then their instances stay listed.
 #[test]
 fn killing_and_restarting_a_node_pushes_no_empty_list() {
     let mut nodes = Nodes::start(3);

@@ -6,10 +6,10 @@ use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for};
 use std::time::{Duration, Instant};
 
 const ALL: [usize; 3] = [0, 1, 2];
-/// The default of `maxContent`.
+/// The default of Nacos' `maxContent` setting, the maximum size of a config.
 const CONFIG_BYTES_MAX: usize = 10 << 20;
 
-/// Content that compression cannot shrink by more than a quarter.
+/// Generates config content that compression cannot shrink by more than a quarter.
 fn content(seed: u64, bytes: usize) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut random = Random::new(seed);

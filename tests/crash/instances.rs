@@ -1,6 +1,5 @@
-//! Uses persistent instances and their administrator-set metadata as a key-value store for the
-//! crash tests. A key is a service name, and its value is a number in the metadata of that
-//! service's only instance.
+//! Uses persistent instances as a key-value store for the crash tests. A key is a service name, and
+//! its value is a number in the (registered or administrator-set) metadata of its only instance.
 
 use crate::crash::configs::{FAILED, FULL, Outcome, STOPPING, UNKNOWN};
 use nacre_client::{Client, ClientError};
@@ -8,9 +7,9 @@ use nacre_testkit::http;
 use serde_json::json;
 use std::net::SocketAddr;
 
-/// Prefix of keys whose value is set by registering the instance.
+/// Prefix of the test keys whose value is written by registering the instance.
 pub const INSTANCE: &str = "instance";
-/// Prefix of keys whose value an administrator sets as metadata, over HTTP.
+/// Prefix of the test keys whose value is written as administrator-set metadata, over HTTP.
 pub const METADATA: &str = "metadata";
 
 const GROUP: &str = "CRASH";
@@ -56,7 +55,7 @@ fn write_outcome(done: bool, message: &str) -> Outcome {
     }
 }
 
-/// Returns the number stored under a key, or `Err` if there is no response.
+/// Returns the number stored in the instance metadata of service `key`; `Err` if the call fails.
 ///
 /// # Panics
 /// If there is more than one instance, or one without a number.

@@ -1,11 +1,11 @@
-//! Revocation, isolation between groups and well-known passwords with users in the database.
+//! Tests token revocation, group isolation and well-known passwords for users stored in a database.
 
 use crate::database::support::until;
 use nacre_testkit::auth_checks::revocation::{self, Sessions, is_accepted, is_revoked, metric};
 use nacre_testkit::auth_checks::{AuthNode, PASSWORD, matrix, unbound_token};
 use nacre_testkit::database::DatabaseServer;
 
-/// The hash of `nacos` in Nacos' schema.
+/// The bcrypt hash of the default password `nacos`, as published in Nacos' SQL schema.
 const PUBLISHED_HASH: &str = "$2a$10$EuWPZHzz32dJN7jexM34MOeYirDdFAZm2kuWj7VEOJhhZkDrxfvUu";
 
 pub fn tokens_and_streams_are_revoked(engine: &mut DatabaseServer) {

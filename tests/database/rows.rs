@@ -1,4 +1,4 @@
-//! The rows are the source of truth: startup, SQL edits, invalid rows and restores.
+//! Tests that database rows are the source of truth: startup, SQL edits, invalid rows and restores.
 
 use crate::database::nacos;
 use crate::database::support::*;
@@ -47,7 +47,7 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut DatabaseServ
     node.terminate();
     assert_eq!(engine.dump(), before);
 
-    // Polling does not change the tables either.
+    // Polling the database must not modify its tables.
     let tables = ["config_info", "config_info_gray", "config_tags_relation", "his_config_info"];
     let rows = || tables.map(|table| engine.sql(&format!("SELECT * FROM {table}")));
     let before = rows();
@@ -94,7 +94,7 @@ pub fn a_restored_row_survives_a_restart(engine: &mut DatabaseServer) {
     node.terminate();
     node.start_again();
     assert_eq!(read_config(&node, "c").as_deref(), Some("restored"));
-    // Removing a duplicate row must not delete the config, despite an old deletion in history.
+    // Removing a duplicate row must not delete the config, even if history has an old deletion.
     nacos::delete_config(engine, "", "c");
     for _ in 0..2 {
         wait_for_poll(engine, &node);
@@ -135,7 +135,7 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut DatabaseServ
     }
     assert_eq!(engine.sql("SELECT DISTINCT content FROM config_info"), ["new"]);
 
-    // Many edits are read in batches.
+    // A bulk SQL update of many configs is read in batches.
     nacos::add_beta(engine, "public", "c2", "gray", "127.0.0.1");
     wait_for_content(&node, "c2", Some("gray"));
     engine.sql("UPDATE config_info SET content = data_id");
@@ -147,7 +147,7 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut DatabaseServ
     let details = "/nacos/v1/cs/configs?show=all&dataId=c0&group=g";
     until("the type is served", || call(&node, "GET", details, "").json()["type"] == "yaml");
 
-    // Conflicting edits of a config's two rows are reported; a publish keeps both in history.
+    // Conflicting edits to a config's duplicate rows are reported; a publish saves both to history.
     engine.sql("UPDATE config_info SET content = CONCAT('in-', tenant_id) WHERE data_id = 'c1'");
     until("the conflict is reported", || status(&node).contains("conflicting rows"));
     publish_ok(&node, "c1", "resolved");

@@ -39,7 +39,7 @@ fn random_bytes(random: &mut SeededRng, bound: usize) -> Vec<u8> {
     (0..random.below(bound)).map(|_| random.next() as u8).collect()
 }
 
-/// A random frame that is valid in most cases.
+/// Generates a random HTTP/2 frame, which is valid in most cases.
 fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
     let stream = match random.below(8) {
         0 => 0,

@@ -10,7 +10,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use super::support::{RecordingService, grpc_message, test_limits};
 
-/// A seeded random number generator, so that failures can be replayed.
 pub struct SeededRng(pub u64);
 
 impl SeededRng {

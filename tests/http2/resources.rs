@@ -1,11 +1,11 @@
-//! Memory of an idle connection.
+//! Tests how much memory an idle HTTP/2 connection uses.
 
 use super::support::{END_HEADERS, HEADERS, RecordingService, final_data_frame, frame};
 use nacre_transport::grpc::{CallKind, Codec, Connection, Message};
 use nacre_transport::http2::hpack::encode;
 
-/// The memory limit (struct and heap) of an idle connection with an open stream. A Java client's
-/// takes 320 bytes; a Go client's has seven more `grpc-timeout` entries in its HPACK table.
+/// The memory limit (struct and heap) of an idle connection with an open stream. A Java client
+/// needs 320 bytes; a Go client adds seven `grpc-timeout` entries to the HPACK table.
 const IDLE_BYTES_MAX: usize = 352;
 /// Maximum memory of a long-lived Go client's connection, with an HPACK table full of timeouts.
 const IDLE_FULL_TABLE_BYTES_MAX: usize = 800;
@@ -14,7 +14,7 @@ fn from_hex(hex: &str) -> Vec<u8> {
     (0..hex.len() / 2).map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap()).collect()
 }
 
-/// Replays the client's side of a capture, echoing each message as a response or a push.
+/// Replays the client frames of a packet capture, echoing each message as a response or a push.
 fn replay_client_frames(capture: &str, codec: &mut Codec) -> Connection {
     let mut connection = Connection::new(0);
     let (mut out, mut service) = (Vec::new(), RecordingService::default());
@@ -77,7 +77,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
     wire.connection.shrink();
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");
-    // Refer to the oldest entry in the table: 77 entries of 12 + 9 + 32 bytes fit into 4,096.
+    // Refer to the oldest HPACK table entry: 77 entries of 12 + 9 + 32 bytes fit into 4,096 bytes.
     let mut block = super::support::header_block(&super::support::request_fields("/unary"));
     block.push(0x80 | 127);
     block.push(61 + 77 - 127);

@@ -10,7 +10,7 @@ fn opt_levels<'a>(manifest: &'a str, profile: &str) -> Vec<(&'a str, &'a str)> {
     table.filter_map(|line| line.split_once(".opt-level = ")).collect()
 }
 
-/// `dist` inherits the lowered optimization levels of `release`, so it must reset each of them.
+/// The `dist` profile inherits the lowered optimization levels of `release`, so it must reset them.
 #[test]
 fn dist_fully_optimizes_every_package() {
     let manifest = fs::read_to_string(repo_root().join("Cargo.toml")).expect("Cargo.toml");

@@ -1,5 +1,4 @@
-//! Tests Dapr's name resolver and configuration store (`dapr.md`), driven by the commands in
-//! `dapr/main.go`.
+//! Tests Dapr's name resolver and configuration store (`dapr.md`) through `dapr/main.go`.
 
 use crate::tools::has_tool;
 use nacre_testkit::http::mock::StatusServer;
@@ -138,11 +137,11 @@ fn the_redis_configuration_store_reads_and_subscribes_through_the_agent() {
     until("all configs", || store.call("get") == Ok(json!({"color": "blue", "size": "large"})));
     assert_eq!(store.call("get color missing"), Ok(json!({"color": "blue"})));
 
-    // Without keys, the component subscribes to a pattern.
+    // If `subscribe` is given no keys, the Dapr component subscribes to a key pattern.
     for (command, key) in [("subscribe color", "color"), ("subscribe", "size")] {
         store.call(command).unwrap();
         let mut update = || store.call("updates").unwrap()[key].take();
-        // Dapr returns before its subscription is active.
+        // Dapr's subscribe call returns before the subscription is active.
         let mut version = 0;
         until("the subscription is active", || {
             version += 1;

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Caller {
     Anonymous,
-    /// Has all permissions, but on another namespace.
+    /// A user with all permissions, but only on another namespace.
     OtherNamespace,
     ReadOnly,
     ReadWrite,
@@ -44,7 +44,6 @@ fn caller_tokens(auth: &AuthServer) -> [(Caller, String); 5] {
     })
 }
 
-/// Whether a caller may read or write something in namespace `dev`.
 fn is_allowed(caller: Caller, writes: bool) -> bool {
     match caller {
         Caller::Anonymous | Caller::OtherNamespace => false,
@@ -123,7 +122,6 @@ fn every_grpc_request_checks_its_permission() {
     assert_eq!(health["resultCode"], 200, "{health}");
 }
 
-/// Whether a route needs no login, such as health, state and the server list.
 fn is_public(path: &str) -> bool {
     const OPEN: [&str; 17] = [
         "/metrics",
@@ -181,7 +179,7 @@ fn is_outside_namespaces(path: &str) -> bool {
         || EXACT_PATHS.contains(&path)
 }
 
-/// Routes that the console needs for every user, regardless of permissions.
+/// Whether a route is open to every logged-in user, because the console needs it.
 fn needs_only_login(path: &str) -> bool {
     const CONSOLE_PATHS: [&str; 12] = [
         "core/namespace/list",
@@ -201,7 +199,6 @@ fn needs_only_login(path: &str) -> bool {
     path.strip_prefix("/v3/console/").is_some_and(|path| CONSOLE_PATHS.contains(&path))
 }
 
-/// Whether a caller must be allowed, derived from the permission that the route declares.
 fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
     let is_own_password = ["/v1/auth", "/v1/auth/users", "/v3/auth/user"].contains(&row.path);
     if is_public(row.path) || caller == Caller::Administrator {
@@ -213,12 +210,12 @@ fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
     if is_own_password && method == "PUT" || needs_only_login(row.path) {
         return true;
     }
-    // The service is in the path, and in a namespace on which these users have no permission.
+    // The path names a service in a namespace on which these users have no permission.
     if row.path.contains("/statuses/") {
         return false;
     }
     match row.access {
-        // Nacos requires no login here; nacre requires one, but no permission.
+        // Nacos requires no login for these routes; nacre requires a login, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
         _ if is_outside_namespaces(row.path) => false,
         Some((Action::Read, _)) => is_allowed(caller, false),
@@ -226,7 +223,6 @@ fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
     }
 }
 
-/// Whether the request was denied for a missing login or permission, with Nacos' message.
 fn is_denied(response: &Response) -> bool {
     response.status == 403 && response.text_lossy().contains("Code: 40")
 }
@@ -236,7 +232,7 @@ const QUERY: &str = "namespaceId=dev&tenant=dev&targetNamespaceId=dev&group=G&gr
 
 const LOGIN_PARAMS: &str = "&username=nacos&password=first-secret";
 
-/// A short poll of one config: each polled config is authorized separately.
+/// The parameters of a config poll. They name a config, because each one is authorized separately.
 const POLL_PARAMS: &str = "&Listening-Configs=d%02G%02x%02dev%01";
 
 #[test]

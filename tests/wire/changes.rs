@@ -45,7 +45,7 @@ fn get_config(node: &AuthNode) -> Value {
     node.admin_ok("GET", CONFIG).data()
 }
 
-/// Sends the requests with which a route could write config `a`, and returns the responses.
+/// Tries every way in which a route could write the config `a`, and returns the responses.
 fn attempt_writes(node: &AuthNode, method: &str, path: &str, archive: &[u8]) -> String {
     let id = get_config(node)["id"].to_string().replace('"', "");
     let query = format!(
@@ -75,7 +75,7 @@ fn attempt_writes(node: &AuthNode, method: &str, path: &str, archive: &[u8]) -> 
 
 #[test]
 fn every_write_path_enforces_the_approval_policy() {
-    /// Path fragments of the config write routes that do not modify a config directly.
+    /// Path fragments of routes that need config write permission but do not modify a config.
     const OTHER_WRITES: [&str; 6] =
         ["/cs/change", "/cs/policy", "/capacity", "/ops/", "/listener", "/review"];
     let node = AuthNode::start(&[]);

@@ -44,7 +44,6 @@ fn remove(client: &Client, data_id: &str, tag: Option<&str>) -> Value {
     call_json(client, "ConfigRemoveRequest", body)
 }
 
-/// Listens with the md5 that the client has; returns the configs that have changed.
 fn listen(client: &Client, data_id: &str, tenant: Value, md5: &str) -> Value {
     let context = json!({"dataId": data_id, "group": "G", "tenant": tenant, "md5": md5});
     let body = json!({"listen": true, "configListenContexts": [context]});
@@ -141,7 +140,7 @@ fn an_unacknowledged_notification_is_resent() {
     assert!(listener.next_push(QUIET).is_err());
 }
 
-/// The tenants `""` and `public` name the same namespace. The config is created after the listen.
+/// The tenants `""` and `public` name the same namespace. Clients listen before the config exists.
 #[test]
 fn default_tenant_is_echoed_in_the_form_that_each_client_sent() {
     let server = shared_server();

@@ -87,7 +87,7 @@ fn rate_limit_holds_across_all_cores() {
         metric(&server, passed) > 0.0
     });
     let measure_utilization = || {
-        // Wait for the next period, so that earlier requests have been counted.
+        // Wait for a new rate limit period, so that earlier requests do not count in it.
         until("a new second", || wall_clock().subsec_millis() < 100);
         let (first_second, started_at) = (wall_clock().as_secs(), Instant::now());
         let before = metric(&server, passed);
@@ -141,7 +141,6 @@ fn connection_over_the_rule_limit_is_closed() {
 
 const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 
-/// A rule set over HTTP is validated, stored as a rule file, and takes effect immediately.
 #[test]
 fn rate_limit_rules_are_read_and_changed_over_http() {
     let (mut server, rules) = start_with_rules();

@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 pub struct ToolOutput {
     pub exit: i32,
-    /// stdout, then stderr.
+    /// The command's stdout, followed by its stderr.
     pub text: String,
     stdout: Vec<u8>,
 }
@@ -42,7 +42,6 @@ pub fn data_dir(server: &Server) -> PathBuf {
     server.home().join("data")
 }
 
-/// Runs a `nacre` subcommand on a data directory, with `input` as its stdin.
 pub fn run_tool_with(data: &Path, arguments: &[&str], input: &str) -> ToolOutput {
     let mut command = Command::new(binary());
     command.env_clear().args(arguments).arg("--data").arg(data);

@@ -140,7 +140,6 @@ fn set_weight(http: SocketAddr, service: usize, weight: u32) -> Result<()> {
     if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(response)) }
 }
 
-/// CPU time of all threads of the server, in ns.
 fn cpu_ns(pid: &str) -> Result<u64> {
     let mut sum = 0;
     for task in fs::read_dir(format!("/proc/{pid}/task"))? {
@@ -178,7 +177,7 @@ fn main() -> Result<()> {
             streams.push(stream);
         }
         let each = resident_bytes(pid)?.saturating_sub(before) / (wanted - had) as u64;
-        // The initial responses of a stream must not count as a change.
+        // Drain the stream's initial responses, so that they are not measured as a change.
         while streams[wanted - 1].receive_and_ack(IDLE_TIME).is_ok() {}
         let (started, cpu) = (now(), cpu_ns(pid)?);
         let (mut slowest, mut behind) = (Duration::ZERO, Duration::ZERO);

@@ -48,7 +48,7 @@ impl Session {
         Ok(())
     }
 
-    /// Handles all complete frames and returns their size in bytes.
+    /// Handles all complete frames in `bytes`. Returns the number of bytes consumed.
     fn handle_frames(
         &mut self,
         bytes: &[u8],
@@ -180,7 +180,6 @@ impl Session {
         Ok(())
     }
 
-    /// Sends a WINDOW_UPDATE once half of the receive window is consumed.
     fn replenish_window(&mut self, head: &Header, script: &mut Shared) {
         let len = head.len as u32;
         self.recv_consumed += len;

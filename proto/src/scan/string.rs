@@ -6,7 +6,6 @@ use crate::json::find_escape;
 use std::borrow::Cow;
 
 impl<'a> Scanner<'a> {
-    /// Reads a string, starting at its opening quote.
     #[inline(always)]
     pub(super) fn read_string(&mut self) -> Result<Cow<'a, str>, ParseError> {
         let start = self.offset + 1;
@@ -23,7 +22,6 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Slow path: copies the string and decodes its escape sequences.
     #[cold]
     fn read_escaped_string(&mut self, start: usize) -> Result<String, ParseError> {
         let bytes = self.text.as_bytes();
@@ -48,7 +46,6 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Reads one escape, starting at the backslash.
     fn read_escape_sequence(&mut self) -> Result<char, ParseError> {
         let Some(letter) = self.text.as_bytes().get(self.offset + 1) else {
             return Err(self.error(TRUNCATED));

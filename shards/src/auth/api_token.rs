@@ -19,7 +19,7 @@ pub type ApiTokens = BTreeMap<String, ApiToken>;
 encoded! {
     pub struct ApiToken {
         pub role: String,
-        /// The SHA-256 of the token string. The token has 256 random bits, so needs no slow hash.
+        /// The SHA-256 of the token string. With 256 random bits, the token needs no slow hash.
         pub hash: [u8; 32],
         pub created_by: String,
         pub created_ms: u64,

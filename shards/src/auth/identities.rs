@@ -31,7 +31,7 @@ impl fmt::Debug for Secret<'_> {
 pub struct User {
     /// The password's bcrypt hash, or a non-bcrypt placeholder if there is no local password.
     pub hash: PasswordHash,
-    /// Sorted, without duplicates.
+    /// The user's roles, sorted and without duplicates.
     pub roles: Vec<Arc<str>>,
 }
 
@@ -100,13 +100,13 @@ pub struct Identities {
     epoch: u64,
     pub(crate) users: BTreeMap<Arc<str>, Arc<User>>,
     pub(crate) permissions: BTreeMap<Arc<str>, Arc<Vec<Permission>>>,
-    /// The index of each role's permissions. Empty in the Raft core's working copy.
+    /// A lookup index of each role's permissions. Empty in the Raft core's working copy.
     indexes: BTreeMap<Arc<str>, Arc<RoleIndex>>,
     /// The key that signs tokens if none is configured. Generated once for the whole cluster.
     pub(crate) signing_key: Option<SigningKey>,
     /// The private AI resources. Empty in the Raft core's working copy.
     private: Arc<PrivateConfigs>,
-    /// Set only in the table that the cores read; empty in the Raft core's working copy.
+    /// The API tokens. Set only in the table that the cores read, not in the Raft core's copy.
     api_tokens: Arc<ApiTokens>,
 }
 
@@ -176,7 +176,6 @@ impl Identities {
         self.users.values().any(|user| user.has_role(role))
     }
 
-    /// Users in the order of their names.
     pub fn users(&self) -> impl Iterator<Item = (&str, &User)> {
         self.users.iter().map(|(name, user)| (&**name, &**user))
     }
@@ -234,7 +233,6 @@ impl Identities {
         UserPermissions { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
     }
 
-    /// Whether a config or service belongs to a private AI resource.
     pub fn is_private(&self, resource: &Resource<'_>) -> bool {
         self.private.is_hidden_from(resource, None)
     }
@@ -246,8 +244,7 @@ impl Identities {
             .filter(|_| !self.is_administrator(subject))
     }
 
-    /// Like [`Self::hidden_items`], by the name of an authenticated user. The name is empty while
-    /// authentication is off.
+    /// Like [`Self::hidden_items`], but takes a user name, which is empty if authentication is off.
     pub fn hidden_items_by_user_name(&self, user: &str, namespace: &str) -> Option<HiddenItems> {
         if user.is_empty() { None } else { self.hidden_items(&user.into(), namespace) }
     }
@@ -276,7 +273,7 @@ fn fingerprint(user: Option<&Arc<User>>) -> Fingerprint {
     user.map_or(Fingerprint::ABSENT, |user| user.hash.fingerprint())
 }
 
-/// The permissions of one user. Invalid once the table has a newer epoch.
+/// A snapshot of one user's permissions. Stale once the identity table has a newer epoch.
 #[derive(Debug, Clone)]
 pub struct UserPermissions {
     epoch: u64,
@@ -342,7 +339,7 @@ fn decide<'a>(
     if roles.any(|role| role.allows(action, resource)) { Ok(()) } else { Err(Denial::Forbidden) }
 }
 
-/// The table that all cores read. Written by the Raft core.
+/// The table of users, roles and permissions that all cores read. Written by the Raft core.
 #[derive(Debug, Default)]
 pub struct SharedIdentities(ArcSwap<Identities>);
 
@@ -356,7 +353,7 @@ impl SharedIdentities {
         self.0.load_full()
     }
 
-    /// Replaces the table that the cores read, and increments its epoch.
+    /// Replaces the identity table that all cores read, and increments its epoch.
     pub(crate) fn store(&self, identities: &Identities) {
         let current = self.load_full();
         let (epoch, private) = (current.epoch + 1, current.private.clone());

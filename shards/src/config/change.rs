@@ -14,7 +14,7 @@ use crate::config::md5::Md5;
 use crate::key::ConfigName;
 use plan::{Baseline, Plan};
 
-/// The SHA-256 of a change's writes, the contents that they replace, and its rollout plan.
+/// The SHA-256 of a config change's writes, the contents that they replace, and its rollout plan.
 pub type Digest = [u8; 32];
 
 named! {
@@ -43,7 +43,6 @@ impl ChangeState {
 }
 
 named! {
-    /// An action that a user takes on an existing change.
     pub enum ChangeAction {
         Approve = (1, "approve"),
         Publish = (2, "publish"),
@@ -91,7 +90,7 @@ named! {
 }
 
 encoded! {
-    /// The authenticated caller. `user` is empty for the server, and while authentication is off.
+    /// The authenticated caller. `user` is empty for the server itself or with authentication off.
     #[derive(Default)]
     pub struct Actor {
         pub user: String,
@@ -104,7 +103,7 @@ encoded! {
 
 encoded! {
     pub struct ChangeEvent {
-        /// The revision that was returned by the command that caused this event.
+        /// The revision returned by the command that caused this event.
         pub revision: u64,
         pub at_ms: u64,
         pub user: String,
@@ -146,9 +145,9 @@ impl ChangeItem {
 encoded! {
     #[derive(Default)]
     pub struct RolloutProgress {
-        /// The current stage, from 1; 0 before the first.
+        /// The current rollout stage, counted from 1; 0 before the first stage starts.
         pub stage: u32,
-        /// Addresses whose [position](plan::position) is below this receive the new content.
+        /// Client IPs whose [position](plan::position) is below this value receive the new content.
         pub threshold: u64,
         pub baseline: Baseline,
         pub pause_reason: Option<Reason>,
@@ -206,7 +205,6 @@ impl Change {
         self.plan.as_ref().map_or(&[], |plan| &plan.stages)
     }
 
-    /// Whether the current stage serves the new content to this address.
     pub fn selects(&self, ip: &str) -> bool {
         plan::position(self.id, ip) < self.progress.threshold
     }

@@ -1,16 +1,14 @@
-//! The string attributes of a config, besides its content and MD5. Queries rarely need them, so
-//! they are packed into one allocation.
+//! A config's string attributes (not content or MD5), packed together as they are rarely read.
 
 use crate::codec::{DecodeError, Reader, Writer};
 
 /// The type of a config that was published without a type, or with one unknown to Nacos.
 pub const DEFAULT_TYPE: &str = "text";
 
-/// The values of Nacos' `ConfigType`.
+/// The config type names that Nacos accepts (its `ConfigType` enum).
 const TYPES: [&str; 8] =
     ["properties", "xml", "json", DEFAULT_TYPE, "html", "yaml", "toml", "unset"];
 
-/// Returns the requested config type if Nacos knows it, otherwise `text`.
 pub fn config_type(requested: Option<&str>) -> &str {
     requested.filter(|requested| TYPES.contains(requested)).unwrap_or(DEFAULT_TYPE)
 }
@@ -22,7 +20,7 @@ pub struct Details<'a> {
     pub config_type: &'a str,
     pub encrypted_data_key: &'a str,
     pub app_name: &'a str,
-    /// `config_tags`, separated by commas.
+    /// Nacos' `config_tags` attribute: a comma-separated list of tags.
     pub tags: &'a str,
     /// Nacos' `desc` attribute.
     pub description: &'a str,
@@ -50,8 +48,7 @@ impl<'a> Details<'a> {
         ]
     }
 
-    /// Three-way merge: each user-editable attribute that `self` has not changed from `base` is
-    /// taken from `current`.
+    /// Takes from `current` each user-editable attribute that `self` has not changed from `base`.
     pub fn merge(self, base: Self, current: Self) -> Self {
         let pick = |field: fn(Self) -> &'a str| {
             field(if field(self) == field(base) { current } else { self })
@@ -104,7 +101,7 @@ impl PackedDetails {
         Self(writer.finish().into_boxed_slice())
     }
 
-    /// Decodes only the first two fields, `config_type` and `encrypted_data_key`, for responses.
+    /// Decodes only `config_type` and `encrypted_data_key`, the fields that query responses need.
     pub fn response_fields(&self) -> (&str, &str) {
         let mut reader = Reader::new(&self.0);
         let mut text = || reader.text().expect("only what was written is kept");

@@ -19,21 +19,21 @@ pub struct ProbeRequest {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProbeOutcome {
-    /// The connection was accepted, the response had status 200, or the command succeeded.
+    /// The probe succeeded: it connected, got HTTP status 200, or ran its database command.
     Passed,
-    /// No connection or no response in time.
+    /// The probe could not connect, or got no response, before its timeout.
     TimedOut,
-    /// The status was 503 or 302.
+    /// The HTTP probe got status 503 or 302.
     Busy,
-    /// The response had another status.
+    /// The HTTP probe got a status other than 200, 302 or 503.
     BadStatus,
     /// The database rejected the login or the command.
     DatabaseError,
-    /// The probe queried `read_only`, and the database is read-only.
+    /// The probe queried the `read_only` variable, and the database is read-only.
     ReadOnly,
     Refused,
     Failed,
-    /// The peer has no gRPC health service, so the instance's health is unknown.
+    /// The instance does not implement the gRPC health service, so its health is unknown.
     Unimplemented,
     /// This node could not send the probe, so the instance's health is unknown.
     NotSent,
@@ -53,10 +53,10 @@ pub enum SkipReason {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct CheckCounters {
     pub checked: usize,
-    /// Instances that are not checked, by [`SkipReason`].
+    /// The number of instances that are not probed, indexed by [`SkipReason`].
     pub unchecked: [usize; 3],
     pub in_flight: usize,
-    /// Due instances that are waiting for a free probe slot.
+    /// The number of instances whose check is due but waits for a free probe slot.
     pub waiting: usize,
     /// TCP probes started. The next three fields count HTTP, gRPC and MySQL probes.
     pub tcp_probes: u64,
@@ -66,7 +66,7 @@ pub struct CheckCounters {
     pub passed: u64,
     pub failed: u64,
     pub unsent: u64,
-    /// Checks postponed because their host had reached its probe limit.
+    /// The number of checks postponed because their host had reached its probe limit.
     pub postponed: u64,
     pub became_healthy: u64,
     pub became_unhealthy: u64,

@@ -12,7 +12,7 @@ use crate::naming::version;
 use crate::time::Now;
 use std::collections::{HashMap, VecDeque};
 
-/// The owner core's side of Distro. Exists only in a cluster.
+/// An owner core's state for Distro replication of ephemeral instances. Exists only in a cluster.
 #[derive(Debug)]
 pub struct DistroExchange {
     core: Core,
@@ -50,7 +50,6 @@ impl DistroExchange {
         }
     }
 
-    /// Returns a new version for a publication that a local client has changed.
     pub fn next_version(&mut self) -> u32 {
         self.version = version::next_counter(self.version);
         self.version
@@ -75,7 +74,7 @@ impl DistroExchange {
         self.update_digests(service, client, before, after);
     }
 
-    /// Updates the digests without queueing the change; a digest comparison then repairs the peers.
+    /// Updates the digests without queueing the change. Peers catch up when they compare digests.
     pub fn update_digests(
         &mut self,
         service: &ServiceKey,
@@ -104,7 +103,7 @@ impl DistroExchange {
 
     /// Sends the peers a tombstone for all registrations of an address up to `end`.
     pub fn send_tombstone(&mut self, service: &ServiceKey, ip: &str, port: i32, end: Registration) {
-        // If the tombstone is dropped, peers retain the instance as if its client might have moved.
+        // Without the tombstone, peers would retain the instance as if its client had moved.
         self.send_with_priority(service, item::encode_ended(service, ip, port, end));
     }
 
@@ -120,7 +119,6 @@ impl DistroExchange {
         self.peers.entry(peer).or_insert_with(fresh).mismatched_slots(digests)
     }
 
-    /// Drops the digests of a peer whose publications were all purged.
     pub fn remove_peer(&mut self, peer: PeerId) {
         self.peers.remove(&peer);
     }
@@ -130,12 +128,11 @@ impl DistroExchange {
         now.unix_ms.max(now.tick_ms + self.clock_offset_ms)
     }
 
-    /// Records a timestamp that another node has used.
     pub fn observe_clock(&mut self, now: Now, unix_ms: u64) {
         self.clock_offset_ms = self.clock_offset_ms.max(unix_ms.saturating_sub(now.tick_ms));
     }
 
-    /// Includes the digests in the next reply.
+    /// Makes the next batch of changes include the digests, so that the peers compare them.
     pub fn request_comparison(&mut self) {
         self.is_comparison_due = true;
     }
@@ -152,7 +149,7 @@ impl DistroExchange {
         self.dirty.len() + self.encoded.len() > LINK_COALESCED_MAX
     }
 
-    /// Encodes changes, and adds the digests if they are due and no changes are left.
+    /// Encodes a batch of queued changes, plus the digests if they are due and the queue is empty.
     pub fn take_changes(
         &mut self,
         now: Now,

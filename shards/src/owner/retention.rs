@@ -24,14 +24,14 @@ use crate::owner::context::Context;
 use crate::owner::environment::Environment;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// Limit on retention deadlines. Above it, an HTTP client that its node drops is not retained, so
-/// clients that keep registering on nodes that then stop cannot exhaust memory.
+/// The maximum number of retained publications. Above it, an HTTP client that its node drops is not
+/// retained, so clients that keep registering on nodes that then stop cannot exhaust memory.
 pub(super) const HANDOVERS_MAX: usize = if cfg!(test) { 256 } else { HEARTBEATS_PER_CORE_MAX };
 
 #[derive(Debug, Default)]
 pub struct Retention {
     departed: Vec<PeerId>,
-    /// Retained publications, keyed by their deadline in running time and a sequence number.
+    /// Retained publications, keyed by deadline (in running time) and then by a sequence number.
     deadlines: BTreeMap<(u64, u32), MovingPublication>,
     sequence: u32,
     /// Publications that slow SDKs have just re-registered, each with the time until which a
@@ -64,7 +64,7 @@ impl Retention {
         self.departed.extend(is_departed.then_some(peer));
     }
 
-    /// Clears and returns the mark of a client that has just re-registered and may reconnect again.
+    /// Clears and returns the flag marking a client that has just re-registered and may reconnect.
     pub(super) fn take_resumed(&mut self, id: ServiceId, client: ClientKey) -> bool {
         self.resumed.remove(&(id, client)).is_some()
     }
@@ -73,7 +73,7 @@ impl Retention {
         !self.departed.is_empty() || service.publishers.retained_count() > 0
     }
 
-    /// Returns the clients and flags of retained publications whose instances all match.
+    /// Returns client and flags of each retained publication whose instances all pass `matches`.
     fn find_retained(
         &self,
         service: &Service,
@@ -129,8 +129,7 @@ impl Retention {
         Ok(id)
     }
 
-    /// Flags a local client's publication for retention, and starts the grace period if the client
-    /// has disconnected.
+    /// Marks a local client's publication for retention. The grace period starts at its disconnect.
     pub(super) fn retain(
         &mut self,
         cx: &mut Context<'_>,
@@ -190,8 +189,8 @@ impl Retention {
         client
     }
 
-    /// Handles a peer's removal of an instance. Without a tombstone, an HTTP client has moved, so
-    /// its instance stays listed until its new node reports it.
+    /// Handles a peer's removal of an instance. A removal without a tombstone means that an HTTP
+    /// client moved to another node, so its instance stays listed until that node reports it.
     pub(super) fn on_peer_removal(
         &mut self,
         cx: &mut Context<'_>,
@@ -221,7 +220,7 @@ impl Retention {
         cx.services.rekey_remote(id, client, moving, version);
     }
 
-    /// Removes the publications of moving clients that have not registered again in time.
+    /// Removes retained publications whose clients have not registered on another node in time.
     pub(super) fn expire_retained(&mut self, cx: &mut Context<'_>) {
         let run_time_ms = cx.run_time_ms();
         self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
@@ -335,8 +334,8 @@ impl Retention {
         !released.is_empty()
     }
 
-    /// Returns true if a publication from another node is retained and must not be listed. Also
-    /// drops any listed earlier version of it.
+    /// Returns true if a peer's publication is only retained (its client has left) and must not be
+    /// listed. Also drops any earlier version of it that is listed.
     pub(super) fn reject_stale_retained(
         &mut self,
         cx: &mut Context<'_>,

@@ -48,7 +48,7 @@ pub fn error(error: LockError) -> Body {
     typed_error(Kind::Lock, code.number(), &error.to_string())
 }
 
-/// `LockNotificationRequest`: the waiter may acquire the lock now.
+/// Builds a `LockNotificationRequest`, which tells a waiter that it may acquire the lock now.
 pub fn lock_available_push(request_id: u64, key: &LockKey, owner: &str) -> Body {
     let mut out = request_prefix(request_id);
     out.extend_from_slice(br#","lockKey":"#);

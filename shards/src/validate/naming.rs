@@ -65,7 +65,7 @@ impl<'a> RawServiceName<'a> {
         self.service.filter(|text| !is_blank(text)).unwrap_or("")
     }
 
-    /// Rejects a part that is too long for a key. Possible only with the parameter check off.
+    /// Rejects a name part too long for a key. This can happen only with parameter checking off.
     pub(crate) fn check_key_length(self) -> Result<(), GrpcRejection> {
         let parts = [
             ("namespaceId/tenant", self.namespace()),
@@ -85,7 +85,7 @@ impl<'a> RawServiceName<'a> {
         Ok(ServiceKey::from_valid(self.namespace(), self.group(), self.service()))
     }
 
-    /// Builds the key of a service to store. Rejects a blank name with Nacos' message.
+    /// Builds the key of a service that will be stored. Rejects a blank name with Nacos' message.
     pub(crate) fn required_key(self) -> Result<ServiceKey, GrpcRejection> {
         if self.service.is_none_or(is_blank) {
             return Err(GrpcRejection::typed(
@@ -111,7 +111,7 @@ pub(crate) fn check_params(
         .map_err(|error| GrpcRejection::invalid(&error.to_string()))
 }
 
-/// These limits apply even with the parameter check off, because the instance is stored.
+/// Limits an instance's IP, cluster and port even with parameter checks off, since they are stored.
 pub(crate) fn check_stored_field_limits(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let long = |text: &Option<Text<'_>>| text.as_ref().is_some_and(|t| t.len() > FIELD_BYTES_MAX);
     if long(&instance.ip) {

@@ -1,4 +1,4 @@
-//! The simulation of exports and links. `NACRE_SIM_SEED` replays one seed.
+//! Simulation tests of namespace sharing (exports and links). `NACRE_SIM_SEED` replays one seed.
 
 use crate::env_number;
 use nacre_shards::sim::sharing;

@@ -10,7 +10,7 @@ use std::time::Duration;
 const DEFAULT_PORT: u16 = 8848;
 const GRPC_PORT_OFFSET: u16 = 1000;
 
-/// Allows two failovers before an instance with the default lease becomes unhealthy.
+/// The request timeout. It allows two failovers before a default lease marks an instance unhealthy.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Environment variables that hold credentials. Commands and the child do not inherit them.
@@ -24,7 +24,7 @@ pub struct ConnectionSettings {
 }
 
 pub struct Server {
-    /// The HTTP endpoint. Its target is the context path, without a trailing slash.
+    /// The HTTP endpoint. Its request path is the context path, without a trailing slash.
     pub endpoint: Endpoint,
     pub grpc_port: u16,
     /// The trust roots; `None` if TLS is disabled.
@@ -52,7 +52,6 @@ impl Secret {
     }
 }
 
-/// Reads options from environment variables, unless a flag has already set them.
 pub fn apply_environment(options: &mut ConnectionOptions) {
     fn fill_from_env<T: From<String>>(option: &mut Option<T>, name: &str) {
         *option = option.take().or_else(|| env_var(name).map(T::from));

@@ -1,5 +1,4 @@
-//! Watches all services of a group: polls their names, watches each, and stores their instances as
-//! one list.
+//! Polls a group's service names, watches each service, and stores all instances as one list.
 
 use super::{Watch, service};
 use crate::client::Connection;
@@ -75,7 +74,7 @@ impl GroupWatch {
     }
 
     fn set_names(&self, mut names: Vec<String>) {
-        // Keep an unlisted service until its own watch reports no instances.
+        // Keep a service missing from the name list until its own watch reports no instances.
         self.members.borrow_mut().retain(|name, member| {
             names.contains(name) || store::get(&member.slot).is_some_and(|list| !list.is_empty())
         });
@@ -104,8 +103,8 @@ impl GroupWatch {
         }
     }
 
-    /// Stores the merged instance list. The first update waits for all services; later updates do
-    /// not wait for a new service, and a confirmed list includes only confirmed ones.
+    /// Stores the merged instance list of the group's services. The first update waits for all of
+    /// them. After the merged list is confirmed, services that are still unconfirmed are left out.
     fn store_merged_list(&self) {
         let (store, members) = (&self.watch.context.store, self.members.borrow());
         let slot = &store.services[&self.watch.key];

@@ -8,7 +8,7 @@ use crate::{Context, Error, Result, work};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// The defaults of A2A 0.3.
+/// The default transport and protocol version of A2A 0.3.
 const DEFAULT_TRANSPORT: &str = "JSONRPC";
 const DEFAULT_VERSION: &str = "0.3.0";
 
@@ -59,13 +59,13 @@ const CARD: JsonType = Object(&[
     ("defaultOutputModes", JsonType::STRINGS),
 ]);
 
-/// Where the addresses of a served card come from.
+/// Where the endpoint addresses of a served A2A agent card come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum RegistrationType {
-    /// The addresses in the published card.
+    /// The endpoint addresses are those in the published agent card.
     Url,
-    /// The live endpoints registered for the card's version.
+    /// The endpoint addresses are the live instances registered for the card's version.
     Service,
 }
 
@@ -81,7 +81,7 @@ impl RegistrationType {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CardContent {
-    /// Always an object.
+    /// The agent card, which is always a JSON object.
     pub card: Value,
     pub registration: RegistrationType,
 }
@@ -97,8 +97,7 @@ impl CardContent {
         if cx.param("agentName").is_some_and(|param| param != name) {
             return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
         }
-        // Filling in both A2A formats duplicates the interfaces and security schemes, so reserve
-        // extra memory.
+        // Reserve extra memory: both A2A formats repeat the interfaces and security schemes.
         let complete = move || {
             let bytes = work::estimate_tree_bytes(card.to_string().as_bytes());
             let _reservation = work::reserve(bytes.saturating_mul(2 * work::TREE_COPIES_MAX))?;
@@ -177,7 +176,7 @@ fn fill_in_interface(interface: &Value, card: &Value) -> Value {
 }
 
 fn fill_in_interfaces(card: &mut Value) -> Result<()> {
-    // These fields are copied into every interface, so their size is limited.
+    // These two fields are copied into every interface of the card, so limit their size.
     let bytes = |name| text(&card[name]).map_or(0, str::len);
     if bytes("protocolVersion").max(bytes("preferredTransport")) > INHERITED_BYTES_MAX {
         return Err(Error::invalid(format!(

@@ -50,8 +50,8 @@ pub fn attachment_header(file_name: &str) -> String {
     format!("attachment; filename=\"{ascii}\"; filename*=UTF-8''{encoded}")
 }
 
-/// Responds with 304 if the client's copy is current, otherwise with `body`. The array holds the
-/// names of the MD5 and version headers.
+/// Responds with 304 if the client already has `version`, otherwise with `body`. `md5_header` and
+/// `version_header` name the response headers that identify the version.
 pub async fn respond_if_changed(
     cx: &Context,
     version: &Version,

@@ -1,5 +1,4 @@
-//! Adds `null` for unset fields, as Nacos' HTTP API does. Clients such as nacos-mcp-router fail if
-//! a field is absent.
+//! Adds `null` for unset fields as Nacos does, because nacos-mcp-router fails on absent fields.
 
 use crate::document::{self, items_mut};
 use serde_json::Value;
@@ -23,7 +22,7 @@ pub fn add_server_nulls(server: &mut Value) {
     }
 }
 
-/// Adds the unset fields of a `McpServerDetailInfo`, except for its tools and resources.
+/// Sets the missing fields of a `McpServerDetailInfo` to `null`, except for tools and resources.
 pub fn add_detail_nulls(server: &mut Value) {
     add_server_nulls(server);
     for name in ["backendEndpoints", "frontendEndpoints"] {

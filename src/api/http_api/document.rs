@@ -14,10 +14,10 @@ use std::collections::VecDeque;
 /// chunk or is fully pre-encoded has a `Content-Length`.
 const CHUNK_BYTES: usize = 32 << 10;
 
-/// Bytes that the connection and the compressor buffer for a client that does not read.
+/// The bytes that the connection and the compressor can buffer for a client that is not reading.
 const BUFFERED_BYTES: usize = 2 * limits::HEAD_BYTES_MAX;
 
-/// The typical memory of one element of a list of JSON values.
+/// The typical memory use of one element in a list of JSON values.
 const VALUE_BYTES: usize = 640;
 
 type NextItem = Box<dyn FnMut() -> Option<Value>>;
@@ -25,16 +25,15 @@ type NextItem = Box<dyn FnMut() -> Option<Value>>;
 enum Part {
     Text(Bytes),
     Value(Value),
-    /// A long string, and the number of its bytes that were written.
+    /// A long string, and the number of its bytes that have already been encoded.
     String(String, usize),
-    /// The remaining elements of an array, and whether the next one needs a comma before it.
+    /// The remaining elements of a JSON array, and whether the next one needs a leading comma.
     Items(NextItem, bool),
-    /// The remaining members of an object, and whether the next one needs a comma before it.
+    /// The remaining members of a JSON object, and whether the next one needs a leading comma.
     Members(serde_json::map::IntoIter, bool),
 }
 
 impl Part {
-    /// The size of the encoding, if it is known in advance.
     fn length(&self) -> Option<usize> {
         if let Self::Text(text) = self { Some(text.len()) } else { None }
     }
@@ -76,7 +75,7 @@ impl Document {
         self
     }
 
-    /// Charges array elements of up to `bytes` each to the memory budget.
+    /// Reserves memory budget for encoding array elements of up to `bytes` each.
     pub fn with_largest_item(mut self, bytes: usize) -> Self {
         // Three copies: the value, its encoding, and the previous encoding that is being sent.
         self.held_bytes += 3 * bytes;
@@ -153,7 +152,7 @@ impl Document {
         out.into()
     }
 
-    /// Writes the start of a part, and requeues the remainder.
+    /// Encodes the first piece of `part` into `out`, and puts the remainder back into the queue.
     fn write_part(&mut self, part: Part, out: &mut Vec<u8>) {
         match part {
             Part::Text(mut text) if text.len() > CHUNK_BYTES => {

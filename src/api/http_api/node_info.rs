@@ -20,7 +20,7 @@ pub struct Ports {
     pub grpc: u16,
 }
 
-/// Which groups of legacy routes are enabled (`http-api.md` 1.7).
+/// Which groups of legacy HTTP routes are enabled (`http-api.md` 1.7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Switches {
     pub client: bool,
@@ -44,20 +44,19 @@ pub struct NodeInfo {
     pub transfers: TransferSlot,
     pub metrics: Arc<Metrics>,
     pub discovery: bool,
-    /// `None` if the Consul API is disabled.
+    /// The settings of the Consul API; `None` if it is disabled.
     pub consul: Option<consul::ConsulSettings>,
     pub console_enabled: bool,
     /// The allowed `Host` names, if the server has no authentication and listens only on loopback.
     pub hosts: Option<Vec<String>>,
-    /// The cached scan for services with health problems.
+    /// The cached result of the scan for services with health problems.
     pub problems: ProblemCache,
     pub push_baseline: ops::PushBaseline,
     pub config: ConfigSettings,
     pub plugins: Arc<PluginSettings>,
-    /// The rate and connection limit rules.
     pub limits: Arc<RateLimits>,
-    /// Set once the replicated log is open.
+    /// The cluster's ID. Set once the replicated log is open.
     pub cluster_id: OnceLock<ClusterId>,
-    /// The kind of the external database, such as `mysql`, if there is one.
+    /// The kind of the external database, such as `mysql`; `None` if none is used.
     pub database: Option<&'static str>,
 }

@@ -1,5 +1,4 @@
-//! Formats responses for a terminal: tables, units, times. Removes control characters, because
-//! clients choose the names.
+//! Formats tables, units and times for a terminal. Escapes control characters in client input.
 
 use serde_json::Value;
 use std::fmt::Display;
@@ -11,7 +10,6 @@ pub fn escape(text: &str) -> String {
     nacre_runtime::escape::line(text).into_owned()
 }
 
-/// Formats a value as a table cell; `-` if it is null or empty.
 pub fn cell_text(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
@@ -30,7 +28,6 @@ pub fn plural(number: impl Display, noun: &str) -> String {
     }
 }
 
-/// Pads each column to its widest cell, with two spaces between columns.
 pub fn align_columns(lines: &[Vec<String>]) -> String {
     let mut widths: Vec<usize> = Vec::new();
     for line in lines {
@@ -63,7 +60,7 @@ pub fn format_table<'a>(heads: &[(&str, &str)], rows: impl Iterator<Item = &'a V
     align_columns(&lines)
 }
 
-/// Formats a size in the largest unit in which it is at least 1.
+/// Formats a byte count in the largest unit in which it is at least 1.
 pub fn format_bytes(value: &Value) -> String {
     let Some(bytes) = value.as_u64() else { return "-".to_owned() };
     if bytes == u64::MAX {

@@ -15,7 +15,6 @@ use std::fmt::Display;
 
 const BCRYPT_HASH_LENGTH: usize = 60;
 
-/// All users with their roles, ordered by name.
 pub async fn list_users(tables: &Tables, out: &mut impl ResponseWriter) -> CommandResult {
     let all = tables.identities().load_full();
     let mut rows = Vec::new();
@@ -34,7 +33,6 @@ pub async fn list_users(tables: &Tables, out: &mut impl ResponseWriter) -> Comma
     Ok(json!({}))
 }
 
-/// Submits a user change through `propose`, and returns once it is committed.
 pub async fn apply_change<E: Display>(
     tables: &Tables,
     propose: impl AsyncFn(Bytes) -> Result<CommandReply, E>,

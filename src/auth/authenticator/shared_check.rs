@@ -1,4 +1,4 @@
-//! Concurrent checks of the same name and password on one core share one job.
+//! Concurrent checks of the same user name and password on one core share one hashing job.
 
 use super::Authenticator;
 use crate::worker::{AuthJob, JobResult, PasswordAttempt};
@@ -9,10 +9,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-/// The digest of name and password, and the stored credential that they are compared with.
+/// The digest of a user name and password, and the fingerprint of the stored credential.
 type CheckKey = (u128, Fingerprint);
 
-/// A running check. Yields its result and the client address that throttling applied to.
+/// A running password check. Yields its result and the client address used for throttling.
 type SharedCheck = BoxedLocal<(Option<JobResult>, IpAddr)>;
 
 #[derive(Default)]
@@ -31,8 +31,7 @@ impl Drop for JobGuard {
 }
 
 impl Authenticator {
-    /// Checks a password, joining an identical check in progress. Returns `None` if the password
-    /// thread's queue is full.
+    /// Checks a password, or joins an identical running check. `None` if the job queue is full.
     pub(super) async fn check_password_shared(
         &self,
         attempt: PasswordAttempt,

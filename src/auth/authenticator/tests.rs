@@ -20,8 +20,7 @@ struct Fixture {
     _inbox: worker::JobQueue,
 }
 
-/// A fixture with authentication on for clients and the admin API. Tokens are signed with the
-/// replicated key.
+/// A fixture that authenticates clients and the admin API, and signs with the replicated key.
 fn fixture() -> Fixture {
     fixture_with_oidc(None)
 }
@@ -371,8 +370,8 @@ fn policy_service_is_queried_only_for_its_namespaces() {
     assert!(!left.is_empty() && !left.contains(&Some("dev")), "{left:?}");
 }
 
-/// Starts a check of each password from its address, drops the first one, and returns the results
-/// of the others with the number of jobs that the password thread received.
+/// Checks each (password, source host) login concurrently and cancels the first. Returns the other
+/// logins' results, and the number of jobs that the password thread received.
 fn check_concurrently(
     logins: &[(&'static str, u8)],
     throttle: LoginThrottle,

@@ -30,7 +30,7 @@ struct ClientState {
     is_running: Cell<bool>,
     driver: Cell<Option<Waker>>,
     received_bytes: Rc<Cell<u64>>,
-    /// Set to a check's timeout if nothing was received for that long; closes the connection.
+    /// Set to a check's timeout if nothing arrived for that long. The connection is then closed.
     stalled_for: Cell<Option<Duration>>,
     /// After a connection failure, checks fail immediately until this time.
     backoff_until: Cell<Option<Instant>>,
@@ -39,7 +39,7 @@ struct ClientState {
 
 struct QueuedCheck {
     message: Vec<u8>,
-    /// Dropped without a value if the check fails.
+    /// Sends the decision to the caller. Dropped without a value if the check fails.
     reply: oneshot::Sender<bool>,
 }
 
@@ -57,7 +57,7 @@ impl PolicyClient {
         }))
     }
 
-    /// Whether the service allows a request. `None` if the check fails or times out.
+    /// Returns whether the policy service allows a request; `None` if the call fails or times out.
     pub async fn check(&self, message: Vec<u8>, timeout: Duration) -> Option<bool> {
         let shared = &self.0;
         if shared.backoff_until.get().is_some_and(|until| now() < until) {
@@ -67,7 +67,7 @@ impl PolicyClient {
         {
             let mut queue = shared.queue.borrow_mut();
             if queue.len() >= 2 * POLICY_CHECKS_MAX {
-                // Drop cancelled checks, which accumulate while connecting. Permits bound the rest.
+                // Drop cancelled checks, which pile up while connecting. Permits limit the rest.
                 queue.retain(|check| !check.reply.is_closed());
             }
             queue.push_back(QueuedCheck { message, reply });
@@ -86,7 +86,6 @@ impl PolicyClient {
     }
 }
 
-/// The driver task: serves checks, and reconnects as long as any are queued.
 async fn run_driver(shared: Rc<ClientState>) {
     loop {
         let session = async { future::or(shared.wait_until_stalled(), shared.serve()).await };
@@ -193,13 +192,11 @@ impl ClientState {
         .await
     }
 
-    /// The oldest queued check that its caller still waits for.
     fn next_check(&self) -> Option<QueuedCheck> {
         let mut queue = self.queue.borrow_mut();
         std::iter::from_fn(|| queue.pop_front()).find(|check| !check.reply.is_closed())
     }
 
-    /// Passes the decision to the caller, or cancels the call if the caller stops waiting.
     async fn forward_decision(
         &self,
         call: impl Future<Output = Result<Bytes, CallError>>,

@@ -18,11 +18,10 @@ const LISTEN_BATCH_MAX: usize = 3_000;
 /// Maximum configs per namespace. Each takes about 200 bytes of memory.
 const CONFIGS_MAX: u64 = 1_000_000;
 
-/// Caches the MD5 of each config of one server, by namespace, to detect changes.
 pub struct ConfigScanner<'a> {
     side: &'a Server,
     cache: BTreeMap<String, HashMap<Name, Md5>>,
-    /// Namespaces polled by listing because their listener request fails, as always on Nacos 3.2.
+    /// Namespaces that are polled by listing, because listen requests fail (always on Nacos 3.2).
     polled: BTreeSet<String>,
 }
 
@@ -39,7 +38,6 @@ impl<'a> ConfigScanner<'a> {
         self.cache.get(&name.namespace)?.get(name).copied()
     }
 
-    /// Updates the cached MD5 after the config was read or written.
     pub fn update_md5(&mut self, name: &Name, md5: Option<Md5>) {
         let Some(cache) = self.cache.get_mut(&name.namespace) else { return };
         match md5 {
@@ -48,7 +46,7 @@ impl<'a> ConfigScanner<'a> {
         };
     }
 
-    /// Lists a namespace if `is_due` or if its count differs. Returns the names that changed.
+    /// Lists a namespace if `is_due` or if its config count changed. Returns the changed configs.
     ///
     /// # Errors
     /// Fails if a request fails or the namespace has more than [`CONFIGS_MAX`] configs.

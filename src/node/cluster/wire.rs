@@ -1,4 +1,4 @@
-//! Message framing: length, call number, payload. Integers are little-endian.
+//! Framing of messages between nodes: length, call number, payload. Integers are little-endian.
 
 use super::limits::{MESSAGE_BYTES_MAX, QUEUE_BYTES_MAX};
 use super::stream::PeerStream;
@@ -34,7 +34,7 @@ impl Outbox {
         true
     }
 
-    /// Removes an unsent message. Returns whether it was queued.
+    /// Removes an unsent message. Returns false if it was not in the queue.
     pub fn cancel(&self, call: u32) -> bool {
         let mut queue = self.queue.borrow_mut();
         let Some(at) = queue.iter().position(|(queued, _)| *queued == call) else { return false };
@@ -53,7 +53,6 @@ impl Outbox {
         self.is_closed.get()
     }
 
-    /// Waits until a message is queued or the outbox is closed.
     pub async fn wait_for_message(&self) {
         poll_fn(|cx| {
             if self.is_closed.get() || !self.queue.borrow().is_empty() {
@@ -65,7 +64,6 @@ impl Outbox {
         .await;
     }
 
-    /// Sends queued messages until the connection fails.
     pub async fn send_all(&self, stream: &PeerStream) -> io::Error {
         loop {
             self.wait_for_message().await;
@@ -98,8 +96,7 @@ impl MessageReader {
         self.0
     }
 
-    /// Returns the call number and payload of the next message. Fails if the connection is closed
-    /// or broken, or the message is too long.
+    /// Reads the next (call number, payload). Fails on a lost connection or an oversized message.
     pub async fn read(&mut self, stream: &PeerStream) -> io::Result<(u32, Bytes)> {
         while self.0.len() < HEADER_BYTES {
             stream.read(&mut self.0).await?;

@@ -18,7 +18,6 @@ use std::time::Instant;
 /// Maximum size of a rule file. A typical rule has about a hundred bytes.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
-/// The rule files of one node, and their last loaded contents.
 #[derive(Debug)]
 pub struct RuleFiles {
     directory: PathBuf,

@@ -1,4 +1,4 @@
-//! Joins a directory's files, its recorded state and the server's configs.
+//! Matches up a directory's config files, its recorded sync state and the server's configs.
 
 use super::batch::{self, Baseline, Baselines, NoBaselinesReason};
 use super::directory::ConfigDirectory;
@@ -17,7 +17,7 @@ use nacre_shards::config::class::{AGENT_TAG, ConfigClass};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A config that has a file, exists on the server, or has a baseline of this source.
+/// A config that has a local file, exists on the server, or has a sync baseline for this source.
 pub struct Item {
     pub key: Key,
     pub versions: ConfigVersions,
@@ -32,7 +32,7 @@ impl Item {
         Self { key, versions, content: None, config_type: None, action: Action::Unchanged }
     }
 
-    /// Records that the file and the config both have this MD5, or do not exist.
+    /// Records that the file and the server's config both have this MD5 (`None`: neither exists).
     pub fn set_synchronized(&mut self, md5: Option<String>) {
         self.versions.record = Record { base: md5, ..Record::default() };
     }
@@ -41,23 +41,22 @@ impl Item {
 pub struct Workspace {
     /// `None` if the directory does not exist.
     pub directory: Option<ConfigDirectory>,
-    /// Sorted by name.
+    /// The configs found in the directory or on the server, sorted by name.
     pub items: Vec<Item>,
-    /// The source name; empty if there is no `--source` and the directory does not exist.
+    /// The name of the sync source; empty if there is no `--source` and no directory.
     pub source: String,
-    /// The sources that have a baseline in any group.
+    /// The names of the sync sources that have a baseline in any config group.
     pub sources: BTreeSet<String>,
-    /// Set if the server keeps no baselines, with the reason.
+    /// The reason why the server stores no sync baselines; `None` if it does.
     pub unsupported: Option<NoBaselinesReason>,
-    /// Set by [`Workspace::detect_outdated_checkout`].
     pub outdated: Option<OutdatedReason>,
     candidate: ApplyCandidate,
-    /// The source's log on the server, oldest first.
+    /// The server's log of the applies from this sync source, oldest first.
     applies: Vec<ApplyLogEntry>,
     state: SyncState,
-    /// The key into the state file: `CLUSTER_ID/NAMESPACE`.
+    /// The key of this sync target in the state file: `CLUSTER_ID/NAMESPACE`.
     target: String,
-    /// The records of the groups that are not selected.
+    /// The sync records of the config groups that the command did not select.
     other_records: BTreeMap<String, Record>,
 }
 
@@ -84,7 +83,7 @@ impl Workspace {
             (None, Some(_)) => default_source(scope, &state)?,
             (None, None) => String::new(),
         };
-        // Read baselines after configs, so that the log has every apply that the configs reflect.
+        // Read baselines last, so that the apply log covers every write seen in the configs.
         let Baselines { unsupported, items: mut baselines, applies } =
             batch::baselines(session, group, &source)?;
         let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
@@ -152,7 +151,7 @@ impl Workspace {
                 versions.server.is_some() && versions.record.base == versions.server
             });
         let revision = &self.candidate.checkout.revision;
-        // Writes in other groups do not revert an earlier apply of one group of this revision.
+        // An earlier apply of this revision to one group is not reverted by writes to other groups.
         let is_unaffected = |it: &ApplyLogEntry| {
             !it.group.is_empty()
                 && !revision.id.is_empty()
@@ -168,8 +167,8 @@ impl Workspace {
         }
     }
 
-    /// The entry that this apply adds to the source's log. An outdated directory that equals the
-    /// server, as after a squash merge, counts as current, unless its commit is known to be older.
+    /// The entry to add to the server's apply log, if any. An outdated directory whose contents
+    /// match the server (as after a squash merge) counts as current, unless its commit is older.
     pub fn log_entry(&self) -> Option<Value> {
         let ApplyCandidate { group, digest, checkout } = &self.candidate;
         let (last, revision) = (self.applies.last(), checkout.revision.to_string());
@@ -188,7 +187,7 @@ impl Workspace {
         self.state.applied = Some(self.candidate.digest.clone()).filter(|it| !it.is_empty());
     }
 
-    /// Rejects a directory used only with other clusters or namespaces (a forgotten `--namespace`).
+    /// Rejects a directory that was so far synced only with other clusters or namespaces.
     pub fn check_target(&self, remedy: &str) -> Result<(), Error> {
         if self.state.targets.is_empty() || self.state.targets.contains_key(&self.target) {
             return Ok(());

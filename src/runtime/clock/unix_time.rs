@@ -1,15 +1,15 @@
-//! Unix time for tokens, clients and records. It follows the system clock in both directions, so
-//! correcting a wrong clock corrects the node. Values that must not decrease need their own floor.
+//! Unix time for tokens, clients and records. It follows the system clock forward and backward, so
+//! fixing that clock fixes the node. Callers that need monotonic values must clamp them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A larger forward clock step is unconfirmed at first. One day exceeds any time zone error.
+/// A larger forward clock step is not trusted at first. One day exceeds any time zone error.
 pub const CLOCK_JUMP_MS: u64 = 86_400_000;
 
-/// How long a large forward step stays unconfirmed, and a backward step is reported.
+/// How long a large forward clock step stays unconfirmed, and how long a backward step is reported.
 pub const CLOCK_JUMP_CONFIRM_MS: u64 = 3_600_000;
 
-/// Smaller backward steps are ignored. Must exceed the delay from reading a clock to publishing it.
+/// Smaller backward clock steps are ignored. Must exceed the delay from clock read to publication.
 const SLACK_MS: u64 = 50;
 
 /// The current Unix time: read by all cores, written by one [`ClockTracker`].
@@ -18,13 +18,13 @@ pub struct UnixTime {
     /// The process start time in Unix ms, according to the current setting of the system clock.
     start_ms: AtomicU64,
     behind_ms: AtomicU64,
-    /// The time until which a large forward jump is unconfirmed, in ms since the start.
+    /// A large forward clock jump counts as unconfirmed until this time, in ms since process start.
     unconfirmed_until_ms: AtomicU64,
 }
 
 impl UnixTime {
-    /// `wall_ms`: the system clock at the start. `earlier_ms`: the latest time of the previous run,
-    /// 0 if unknown.
+    /// Starts at `wall_ms`, the current system time. `earlier_ms` is the latest time that the
+    /// previous run recorded, or 0 if unknown.
     pub fn new(wall_ms: u64, earlier_ms: u64) -> Self {
         let has_jumped = earlier_ms > 0 && wall_ms.saturating_sub(earlier_ms) > CLOCK_JUMP_MS;
         Self {
@@ -34,7 +34,7 @@ impl UnixTime {
         }
     }
 
-    /// The Unix time `elapsed_ms` after the start.
+    /// The Unix time in ms at `elapsed_ms` after process start.
     pub fn at(&self, elapsed_ms: u64) -> u64 {
         self.start_ms.load(Ordering::Relaxed) + elapsed_ms
     }
@@ -55,17 +55,16 @@ impl UnixTime {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClockStep {
     None,
-    /// The clock was set forwards by this many ms.
+    /// The clock was set forward by this many milliseconds.
     Forwards(u64),
-    /// The clock was set back by this many ms.
+    /// The clock was set back by this many milliseconds.
     Back(u64),
 }
 
-/// Updates a [`UnixTime`] from the system clock.
 #[derive(Debug)]
 pub struct ClockTracker {
     unix_time: &'static UnixTime,
-    /// The time before the last backward clock step. Initially the previous run's latest time.
+    /// The Unix time just before the last backward step; initially the previous run's latest time.
     latest_ms: u64,
     /// When the last backward step was detected, in ms since the start.
     stepped_ms: Option<u64>,

@@ -11,22 +11,20 @@ use super::limits::OVERLOADED_ACCEPT_INTERVAL_MS;
 pub enum AcceptRate {
     #[default]
     Full,
-    /// One batch per [`OVERLOADED_ACCEPT_INTERVAL_MS`], for an overload that may last.
+    /// Accept one batch per [`OVERLOADED_ACCEPT_INTERVAL_MS`]. For an overload that may last.
     Paced,
-    /// No accepts, for an overload that ends by itself without new connections.
+    /// Accept nothing. For an overload that ends by itself if no new connections arrive.
     Paused,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct AcceptPacer {
     pub rate: AcceptRate,
-    /// The earliest time of the next batch for each listener, so that a storm on one port does not
-    /// starve another.
+    /// The earliest time of each listener's next batch, so that one port cannot starve another.
     next_batch_ms: Vec<u64>,
 }
 
 impl AcceptPacer {
-    /// Whether a batch of accepts may start now.
     pub fn admit(&mut self, source: usize, now_ms: u64, counters: &mut Counters) -> bool {
         if source >= self.next_batch_ms.len() {
             self.next_batch_ms.resize(source + 1, 0);

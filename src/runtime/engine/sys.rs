@@ -18,7 +18,6 @@ pub fn event_fd() -> io::Result<OwnedFd> {
     owned_fd(fd)
 }
 
-/// Takes ownership of a descriptor that a system call has returned.
 pub(super) fn owned_fd(fd: RawFd) -> io::Result<OwnedFd> {
     if fd < 0 {
         return Err(io::Error::last_os_error());
@@ -27,7 +26,6 @@ pub(super) fn owned_fd(fd: RawFd) -> io::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(fd) })
 }
 
-/// Sends FIN on a connection, through a descriptor that is closed afterwards.
 pub(super) fn send_fin(fd: OwnedFd) {
     use std::os::fd::AsRawFd;
     // SAFETY: `fd` is open; shutdown takes no pointer. A failure means the peer is gone already,
@@ -35,10 +33,10 @@ pub(super) fn send_fin(fd: OwnedFd) {
     unsafe { libc::shutdown(fd.as_raw_fd(), libc::SHUT_WR) };
 }
 
-/// Restarts the kernel's search for free slots in a ring's table of sockets at the lowest one. By
-/// default it continues from the last slot that was allocated or freed.
+/// Makes the kernel's next search for a free slot in a ring's socket table start at slot 0. By
+/// default the search continues from the last slot that was allocated or freed.
 pub(super) fn reset_slot_search(ring: RawFd, slots: u32) {
-    /// Defined in `io_uring.h`; the io_uring crate does not wrap it.
+    /// The kernel's `io_uring_file_index_range` from `io_uring.h`, which the io_uring crate lacks.
     #[repr(C)]
     struct FileIndexRange {
         offset: u32,

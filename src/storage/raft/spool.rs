@@ -12,7 +12,7 @@ use std::io::{self, BufReader, Read, Seek, Write};
 use std::path::Path;
 use std::pin::Pin;
 
-/// The associated data for encrypting chunks.
+/// The associated data (AAD) with which snapshot chunks are encrypted.
 const CIPHER_LABEL: &str = "incoming.snapshot";
 
 /// Temporary file for the chunks of an incoming snapshot. The file is anonymous, so two transfers

@@ -38,7 +38,6 @@ use worker::{Job, JobResult, ResultSender, StorageThread, WorkerHandle, WorkerSt
 /// Names of all store files, including those of earlier versions.
 pub const FILES: [&str; 3] = [log_file::NAME, log_file::LEGACY_NAME, state_file::NAME];
 
-/// State shared by the storage threads and the Raft core.
 #[derive(Debug, Clone)]
 pub struct StoreContext {
     pub files: Arc<dyn StoreFiles>,
@@ -53,7 +52,7 @@ pub struct StorageThreads {
     shared: StoreContext,
     log: StorageThread<LogFile>,
     state: StorageThread<StateFile>,
-    /// The thread that reads the checkpoint while it is being opened, if there is a checkpoint.
+    /// The thread that reads the checkpoint during startup; `None` if there is no checkpoint.
     early_reader: Option<StorageThread<EarlyReader>>,
     results: Receiver<JobResult>,
     core_waker: Arc<CoreWaker>,
@@ -135,7 +134,6 @@ impl Store {
         Ok(store)
     }
 
-    /// Delivers job results until the store is closed and all jobs have finished.
     async fn deliver_results(self: Rc<Self>) {
         while !(self.closed.get() && self.in_flight.borrow().is_empty()) {
             if self.drain_results() > 0 {
@@ -229,7 +227,6 @@ impl Store {
         self.early_reader.borrow_mut().take();
     }
 
-    /// Runs a job on the state file's thread without waiting for it.
     pub fn spawn_state_job(self: &Rc<Self>, work: impl FnOnce(&mut StateFile) + Send + 'static) {
         let store = self.clone();
         executor::spawn(async move {
@@ -281,7 +278,7 @@ impl Store {
         }
     }
 
-    /// Ends the threads after their remaining jobs. Close the files first.
+    /// Stops the storage threads after their remaining jobs. The caller must close the files first.
     pub fn close(&self) {
         self.closed.set(true);
         self.log.close();

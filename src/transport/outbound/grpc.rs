@@ -46,7 +46,7 @@ pub enum CallError {
     NoStatus,
     #[error("the response is not exactly one uncompressed message")]
     InvalidMessage,
-    /// The response message cannot be decoded. Created by callers, which do the decoding.
+    /// The response message cannot be decoded. Callers create this error, since they decode.
     #[error("{0}")]
     Decode(String),
 }
@@ -68,7 +68,7 @@ pub struct ClientOptions<'a> {
     pub user_agent: &'static str,
     /// Maximum size of a unary response body or a streamed message. A larger one fails the call.
     pub response_bytes_max: usize,
-    /// The most calls that the caller has in flight; sizes the limits of `h2`.
+    /// The maximum number of calls that the caller has in flight; used to size `h2`'s limits.
     pub concurrent_calls: usize,
 }
 
@@ -158,7 +158,6 @@ impl Client {
     }
 }
 
-/// Performs the HTTP/2 handshake on a connected socket and makes one unary call.
 pub async fn call_once(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
     options: ClientOptions<'_>,
@@ -167,7 +166,7 @@ pub async fn call_once(
 ) -> Result<Bytes, CallError> {
     let (client, connection) = Client::handshake(stream, options).await?;
     let drive = async {
-        // The error can be ignored here, because the call fails with it too.
+        // A connection error can be ignored here, because it also fails the call.
         let _ = connection.await;
         future::pending().await
     };
@@ -178,7 +177,7 @@ pub async fn call_once(
 #[derive(Debug)]
 pub struct Responses {
     head: Parts,
-    /// `None` after the end of the body.
+    /// The response body; `None` once it has ended.
     stream: Option<RecvStream>,
     buffer: Vec<u8>,
     bytes_max: usize,

@@ -10,7 +10,7 @@ use nacre_testkit::testbed::firewall::{ConnectionAge, Rule};
 use serde_json::Value;
 use std::time::{Duration, Instant};
 
-/// Enables logins, but requires no token from the other clients.
+/// Enables console logins only, so that the test's SDK clients still need no token.
 pub const AUTH_SETTING: &str = "nacos.core.auth.console.enabled=true";
 const LOGIN: &str = "/nacos/v1/auth/login";
 const PASSWORD: &str = "explorer-1";
@@ -61,7 +61,6 @@ impl ExplorerRun {
         self.retry(Invariant::ReadyMeansCorrect, |_| observer.check_repaired())
     }
 
-    /// Waits until every member accepts a new token from every member.
     pub(super) fn await_tokens(&mut self) -> Outcome {
         self.retry_within(CLOCK_RECOVERY_MAX, Invariant::CorrectedClock, |run| {
             let endpoint = |node: usize| run.bed[node].endpoint();
@@ -99,7 +98,7 @@ impl ExplorerRun {
         }
     }
 
-    /// Drops a node's recorded `lastRefTime` if any clock was ahead: a wipe may then lower it.
+    /// Forgets a node's `lastRefTime` if any clock was ahead: wiping the node may then lower it.
     pub(super) fn forget_revision(&mut self, node: usize) {
         if self.was_clock_ahead {
             self.revisions.remove(&node);

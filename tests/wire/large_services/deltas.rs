@@ -200,8 +200,8 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
         }
         subscribers.iter_mut().for_each(|subscriber| subscriber.assert_converges(&server));
         if round == 2 {
-            // Resubscribe without `after_revision`, because shortly after startup the server sends
-            // an empty list only to streams without it.
+            // Resubscribe with `after_revision` unset: shortly after startup, the server withholds
+            // empty instance lists from streams that set it.
             for subscriber in &mut subscribers {
                 let request = SubscribeRequest { after_revision: 0, ..subscriber.request.clone() };
                 *subscriber = DeltaSubscriber::new(&server, request);

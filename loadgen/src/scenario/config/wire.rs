@@ -15,7 +15,6 @@ pub(in crate::scenario) fn data_id(run: &str, config: usize) -> String {
     format!("{run}-{config:0NUMBER_DIGITS$}")
 }
 
-/// Parses the config number from a name built by [`data_id`].
 pub(super) fn config_number(data_id: &str) -> Option<usize> {
     data_id.get(data_id.len().checked_sub(NUMBER_DIGITS)?..)?.parse().ok()
 }
@@ -74,7 +73,7 @@ requests! {
     }
 }
 
-/// The version of one config that a client has.
+/// One entry of a listen request: a config and the MD5 that the client has.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct ListenContext {
@@ -98,7 +97,7 @@ pub(in crate::scenario) fn publish(run: &str, config: usize, content: String) ->
     })
 }
 
-/// A query request; `notify` is set if a notification caused it.
+/// Encodes a config query. `notify` is set if a change notification triggered it.
 pub(in crate::scenario) fn encode_query(run: &str, config: usize, notify: bool) -> Vec<u8> {
     let key = Key::new(run, config);
     Shared::encode(&ConfigQueryRequest { key, notify, module: module(), ..Default::default() })
@@ -109,7 +108,6 @@ pub(super) fn remove(run: &str, config: usize) -> Vec<u8> {
     Shared::encode(&ConfigRemoveRequest { key, module: module(), ..Default::default() })
 }
 
-/// A listen request for several configs, each with the md5 that the client has.
 pub(super) fn listen(run: &str, configs: impl IntoIterator<Item = (usize, String)>) -> Vec<u8> {
     let contexts =
         configs.into_iter().map(|(at, md5)| ListenContext { key: Key::new(run, at), md5 });
@@ -147,7 +145,7 @@ mod tests {
         serde_json::from_slice(payload.body).unwrap()
     }
 
-    /// The expected JSON is from wire-samples/java-nacos-client-3.1.1.jsonl, with other names.
+    /// The expected JSON is from wire-samples/java-nacos-client-3.1.1.jsonl, with configs renamed.
     #[test]
     fn requests_match_the_java_client() {
         let key = |value: &mut Value| {

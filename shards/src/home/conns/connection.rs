@@ -10,14 +10,14 @@ use std::fmt::Write;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::num::NonZeroU64;
 
-/// The stage of a connection (`grpc-protocol.md` 6.2).
+/// The lifecycle stage of a client connection (`grpc-protocol.md` 6.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
     /// The transport is connected. Only ServerCheck is served.
     Accepted,
-    /// The client uses a service such as gRPC health, so it may stay connected without a setup.
+    /// The client uses a service such as gRPC health, so it may stay without a ConnectionSetup.
     WithoutSetup,
-    /// ConnectionSetup was accepted.
+    /// The client's ConnectionSetup request was accepted.
     Registered,
     /// Closed by the server, but the transport has not reported its end yet. Calls are rejected.
     Closing,
@@ -29,13 +29,13 @@ pub enum ExpectedResponse {
     Nothing,
     /// A response to a detection request, which checks whether the client is alive.
     Detection,
-    /// A response to the request to reconnect to another server, and then the disconnect.
+    /// A response to a reset request (reconnect to another server), followed by a disconnect.
     Reset,
     /// Like `Reset`, but the connection stays open if the client ignores the request.
     OptionalReset,
 }
 
-/// One connection. Kept small, because a node may have a million of them.
+/// The state of one client connection. Kept small, because a node may have a million of them.
 #[derive(Debug)]
 pub struct Connection {
     /// The millisecond part of the connection id, unique in the process.
@@ -45,7 +45,7 @@ pub struct Connection {
     pub requests_sent: u64,
     /// The peer's address. IPv4 is stored as IPv4-mapped IPv6.
     peer_ip: Ipv6Addr,
-    /// Publications, listeners and watches; allocated on first use.
+    /// The connection's registrations, config listeners and watches; allocated on first use.
     pub resources: Option<Box<ConnectionResources>>,
     /// `clientIp` from the setup request, if it differs from the peer's address.
     pub client_ip: Option<Box<str>>,
@@ -53,26 +53,26 @@ pub struct Connection {
     pub accepted_ms: u32,
     /// Deadline for [`Connection::expected`], in milliseconds. Wraps around.
     pub expected_by: u32,
-    /// Low bits of the number of the request whose response is expected.
+    /// The low 32 bits of the request number whose response the server expects.
     pub expected_number: u32,
     /// When the client stopped reading, if [`Connection::congested`]. Wraps around.
     pub congested_since: u32,
     pub generation: u32,
-    /// Index of the interned setup; [`END`] before the setup.
+    /// Index of the interned ConnectionSetup data; [`END`] until the client has sent it.
     pub profile: u32,
-    /// Index of the interned user; [`END`] if authentication is off.
+    /// Index of the interned authenticated user; [`END`] if authentication is off.
     pub user: u32,
-    /// The epoch of the sharing rules when the connection was accepted.
+    /// The epoch of the namespace sharing rules at the time when the connection was accepted.
     pub sharing_epoch: u32,
     pub subscriptions: SubscriptionList,
-    /// Tick of the connection's current entry in the timer wheel.
+    /// The tick at which the connection's current timer wheel entry fires.
     pub timer: Tick,
     peer_port: u16,
     pub stage: Stage,
     pub expected: ExpectedResponse,
     /// The client's unread output exceeds the limit, so nothing is pushed.
     pub congested: bool,
-    /// True if the `module` label of the setup identifies a naming client.
+    /// True if the `module` label in the ConnectionSetup request identifies a naming client.
     pub is_naming: bool,
     /// A registration or subscription had an invalid token, and a reconnect is scheduled.
     pub is_rejected: bool,
@@ -82,16 +82,16 @@ pub struct Connection {
 const _: () =
     assert!(size_of::<Connection>() <= 120, "the memory budget of a client is 1 KiB in total");
 
-/// The publications, listeners, watches and lock state of a connection that has any.
+/// The registrations, listeners, watches and lock state of a connection. Allocated on demand.
 #[derive(Debug, Default)]
 pub struct ConnectionResources {
     pub published: PublishedServices,
     pub service_fuzzy: Option<Box<ConnWatches<ServiceKey>>>,
     pub listeners: SubscriptionList,
-    /// The `Vipserver-Tag` of the latest listen request.
+    /// The `Vipserver-Tag` header of the latest config listen request.
     pub listen_tag: Option<Box<str>>,
     pub config_fuzzy: Option<Box<ConnWatches<ConfigKey>>>,
-    /// Set only for lock clients. Lower fencing tokens were granted before this connection's setup.
+    /// Set only for lock clients: fencing tokens below this were granted before the connection.
     pub first_lock_token: Option<NonZeroU64>,
 }
 
@@ -151,7 +151,7 @@ impl Connection {
         text
     }
 
-    /// The client's address from its setup, otherwise the peer's.
+    /// The IP that the client reported in its ConnectionSetup, otherwise the socket's peer IP.
     pub fn client_ip_text(&self) -> String {
         match &self.client_ip {
             Some(text) => text.to_string(),

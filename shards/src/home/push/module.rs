@@ -14,10 +14,10 @@ use crate::settings::Settings;
 use crate::wheel::Timer;
 use nacre_proto::quirks::Quirks;
 
-/// The data that a client receives because of a push.
+/// The data (instance list or config content) that a client receives because of a push.
 pub trait Payload: Sized {
-    /// True if the push itself contains the payload, so its ack confirms receipt. Otherwise the
-    /// client queries, and receipt is confirmed when the response has been written.
+    /// True if the push contains the payload, so that its ack confirms delivery. If false, the
+    /// client fetches the payload, and delivery is confirmed when that response has been written.
     const PAYLOAD_IN_PUSH: bool;
 
     /// Returns an upper bound on the size of a topic's payload.
@@ -60,7 +60,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     fn subscription_timer(index: u32) -> Timer;
 
     fn ack_timeout_ms(settings: &Settings) -> u32;
-    /// Returns true if a newer state waits for the ack of the previous push.
+    /// Whether a newer state is held back until the client acknowledges the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
 
     fn counts_against_window(_: &Self::Client) -> bool {
@@ -80,7 +80,6 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
         index: u32,
         quirks: Quirks,
     ) -> bool;
-    /// Builds the push message for one subscriber, with the request number `number`.
     fn encode(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, number: u64) -> Body;
     fn delivery_counters(counters: &mut Counters) -> &mut DeliveryCounters;
     /// Called when a push is acknowledged. May schedule a repeat of the push.

@@ -175,7 +175,7 @@ impl Fixture {
         }
     }
 
-    /// Drains the owner core. Returns the sent datagrams as (address, number, instance count).
+    /// Drains the owner's output. Returns its UDP pushes as (address, push number, instance count).
     fn drain(&mut self) -> Vec<(String, u64, usize)> {
         let mut out = Vec::new();
         self.state.drain(self.now, &mut SendCredit::unbounded(1), &mut out);
@@ -253,7 +253,7 @@ fn heartbeat_with_instance_registers_unknown_instance() {
     let call = CheckedCall::Heartbeat { service: key(), address: address(IP_A), register };
     assert_eq!(bench.call(call), CallResult::Heartbeat { interval_ms: 7_000 });
     assert_eq!(bench.listed_ips(), [IP_A]);
-    // A heartbeat does not change a known instance: Python sends them with empty metadata.
+    // A heartbeat must not modify a known instance, because the Python SDK sends empty metadata.
     let before = bench.list(None);
     let call = CheckedCall::Heartbeat {
         service: key(),
@@ -539,7 +539,7 @@ fn service_cannot_mix_ephemeral_and_persistent() {
     assert_eq!(bench.add_persistent(IP_A, true), CallResult::Done);
 }
 
-/// Ephemeral registrations are rejected from the owner's approval until the commit or a timeout.
+/// The block lasts from the owner core's approval of the registration until its commit or timeout.
 #[test]
 fn pending_persistent_registration_blocks_ephemeral_ones() {
     let mut bench = Fixture::new();
@@ -580,7 +580,6 @@ fn override_expires_after_its_instance_is_removed() {
     assert_eq!(bench.log.service_counts(), (0, 0, 0));
 }
 
-/// Simulates a restart, after which the replicated state already holds services.
 #[test]
 fn new_owner_loads_replicated_services() {
     let mut bench = Fixture::new();

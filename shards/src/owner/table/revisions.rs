@@ -13,11 +13,11 @@ use crate::owner::environment::Environment;
 use crate::time::Now;
 use std::collections::BTreeMap;
 
-/// A revision floor that is ahead of the clock advances this many times slower than the clock.
-/// Revisions then still order the changes on different nodes, and the clock catches up.
+/// A revision floor that is ahead of the clock advances at the clock's rate divided by this factor.
+/// Revisions thus still order changes across nodes, and the clock eventually catches up.
 const FLOOR_SLOWDOWN: u64 = 2;
 
-/// Time allowed, after this node stops being isolated, for removing retained instances.
+/// The time that a node gets to remove retained instances after it stops being isolated.
 const CLEANUP_MS: u64 = DISTRO_COMPARE_MS + 1_000;
 
 /// The maximum expected delay with which a peer applies a change.
@@ -38,9 +38,9 @@ fn is_isolated(env: &Environment) -> bool {
 }
 
 /// Returns true if another client publishes identical instances, so that adding or removing this
-/// publication needs no new revision. A node that loses its peers takes over HTTP clients (even
-/// before it counts as isolated) and redirects its providers; neither may push an unchanged list
-/// over a subscriber's newer one. Other cases skip the scan, which is costly.
+/// publication needs no new revision. Checked only for HTTP clients and on isolated nodes, because
+/// the scan is costly. A node that loses its peers takes over HTTP clients and redirects providers;
+/// neither may make it push an unchanged list over a subscriber's newer one.
 pub(super) fn is_redundant_publication(
     env: &Environment,
     service: &Service,
@@ -55,7 +55,7 @@ pub(super) fn is_redundant_publication(
             .any(|(client, _, other)| client != publisher && other.hosts() == publication.hosts())
 }
 
-/// The tick time of the last change of a service or of its included sources.
+/// The monotonic time of the last change to a service or to the linked sources that it includes.
 fn last_change_ms(service: &Service) -> u64 {
     let sources = service.linked.iter().flat_map(|part| part.selection.included_sources());
     let copied_ms = sources.filter_map(|it| Some(it.copy.as_ref()?.paced_until_ms));
@@ -63,14 +63,13 @@ fn last_change_ms(service: &Service) -> u64 {
 }
 
 impl ServiceTable {
-    /// Makes all further revisions higher than `revision`, which clients may have seen before a
-    /// restart or on another node.
+    /// Keeps new revisions above `revision`, which clients may know from another run or node.
     pub fn set_revision_floor(&mut self, revision: u64) {
         self.changes.floor = self.changes.floor.max(revision);
         self.services.raise_revision_floor(revision);
     }
 
-    /// The highest revision that was served.
+    /// The highest instance list revision that this core has served.
     pub fn highest_revision(&self) -> u64 {
         self.changes
             .revision
@@ -93,14 +92,14 @@ impl ServiceTable {
         }
     }
 
-    /// Raises a service's revision above any that a subscriber, connected `age_ms` ago, may have
-    /// received from another node, because clients ignore lower revisions. One bump covers all
-    /// clients connected so far, so they share the view.
+    /// Raises a service's revision above any that a subscriber (connected `age_ms` ago) may have
+    /// received from another node, because clients ignore lower revisions. One bump suffices for
+    /// all clients connected so far, so they can share one encoded instance list.
     pub fn bump_for_subscriber(&mut self, now: Now, env: &Environment, id: ServiceId, age_ms: u32) {
         let Some(until_ms) = self.may_differ_until_ms(now, env, id) else { return };
         let age_ms = u64::from(age_ms).max(now.tick_ms.saturating_sub(until_ms));
         self.advance_floor(now);
-        // The floor estimates the clock of a peer that is ahead.
+        // If the floor is ahead of the local clock, it estimates a peer's clock.
         let left_ms = match self.changes.floor {
             floor if floor > now.unix_ms => floor.saturating_sub(age_ms / FLOOR_SLOWDOWN),
             _ => now.unix_ms.saturating_sub(age_ms),
@@ -111,21 +110,21 @@ impl ServiceTable {
         }
     }
 
-    /// The last tick time at which another node may have served a different list of a service.
+    /// The last monotonic time at which another node may have served a different instance list.
     fn may_differ_until_ms(&self, now: Now, env: &Environment, id: ServiceId) -> Option<u64> {
         if env.reachability.peers_may_differ {
             return Some(now.tick_ms);
         }
         let service = self.services.peek(id).filter(|_| self.exchange().is_some())?;
-        // A node removes a source only after a delay, and only if it has served that source.
+        // A node drops a linked source service only after a delay, and only if it has served it.
         let delay_ms = service.linked.as_ref().and_then(|part| part.selection.removal_delay_ms());
         let removed_ms = delay_ms.map(|delay_ms| last_change_ms(service) + delay_ms);
-        // A node without subscribers has no record of a link that was removed.
+        // A node without subscribers does not track removed links, so use the last rule change.
         removed_ms.max(self.links.rules_changed_ms).map(|at_ms| at_ms + PEER_LAG_MS)
     }
 
-    /// Defers the revision bump and returns true if a new subscriber's list cannot be older than
-    /// this node's: the node is isolated, and the service has not changed recently.
+    /// Defers a service's revision bump if the node is isolated and the service has not changed
+    /// recently, because no new subscriber can then have an older list. Returns true if deferred.
     pub fn defer_revision(&mut self, now: Now, env: &Environment, id: ServiceId) -> bool {
         let Some(service) = self.services.get_mut(id).filter(|_| is_isolated(env)) else {
             return false;
@@ -137,7 +136,7 @@ impl ServiceTable {
         true
     }
 
-    /// Advances the floor, and assigns the deferred revisions that are due.
+    /// Advances the revision floor, and performs the deferred revision bumps that are due.
     pub fn tick_revisions(&mut self, now: Now, env: &Environment) {
         self.advance_floor(now);
         if is_isolated(env) {

@@ -29,7 +29,6 @@ fn sorted_keys(value: &Value) -> Vec<&str> {
     keys
 }
 
-/// Builds the recorded message again from the values in its body, to compare the two.
 fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
     let id = || sent["requestId"].as_str().unwrap().parse().unwrap();
     let info = || Bytes::from(serde_json::to_vec(&sent["serviceInfo"]).unwrap());

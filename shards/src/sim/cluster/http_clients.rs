@@ -14,7 +14,7 @@ const RETRY_MS: u64 = 500;
 /// Maximum delay of a heartbeat.
 const HEARTBEAT_DELAY_MS_MAX: u64 = 4_000;
 
-/// How long after it was sent an unanswered registration may still be executed.
+/// How long after being sent a registration that got no response may still be executed.
 const IN_FLIGHT_MS: u64 = 30_000;
 
 /// The cluster names that a client assigns to its instance in successive updates.
@@ -24,15 +24,15 @@ const CLUSTERS: [&str; 10] = ["DEFAULT", "c1", "c2", "c3", "c4", "c5", "c6", "c7
 pub struct HttpClient {
     pub service: ServiceKey,
     pub instance: Instance,
-    /// The host that gets all calls until one fails, as with the Python SDK.
+    /// The server that receives all calls until one fails, as with the Python SDK.
     pub preferred_host: Option<usize>,
-    /// Whether the client wants to be registered, and whether the last response says that it is.
+    /// Whether the client wants to be registered (`is_registered` is what the server last said).
     pub wants_registration: bool,
     pub is_registered: bool,
-    /// The instance that a node has confirmed.
+    /// The instance whose registration a node has confirmed.
     confirmed: Option<String>,
     call: u64,
-    /// The host of the last call, and the number of other hosts tried for that call.
+    /// The first host tried for the last call, and how many other hosts were tried after it.
     attempt: (usize, usize),
     has_response: bool,
     /// The number of times that the client has changed its instance.

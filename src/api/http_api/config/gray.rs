@@ -22,7 +22,7 @@ use std::sync::Arc;
 /// The size of `his_config_info.gray_name` in Nacos' schema, in characters.
 const DATABASE_NAME_CHARS_MAX: usize = 50;
 
-/// `config_info_gray.gray_rule` holds 65,535 bytes of JSON, including the rule's other fields.
+/// The column `config_info_gray.gray_rule` holds 65,535 bytes, including the rule's other fields.
 const DATABASE_EXPRESSION_BYTES_MAX: usize = 65_000;
 
 fn requested_entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerError> {
@@ -45,7 +45,7 @@ pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     let document = match input.version {
         Version::V3 => {
-            // nacre adds `hasBeta` and `grayNames`; Nacos' console queries each config's beta.
+            // `hasBeta` and `grayNames` are nacre's; Nacos' console queries each beta separately.
             let has_beta = entry.as_deref().is_some_and(|entry| entry.gray(BETA).is_some());
             let names = entry.as_deref().map(render::gray_names);
             let mut more = json!({ "hasBeta": has_beta, "grayNames": names });
@@ -159,7 +159,7 @@ pub async fn publish_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
 pub async fn remove_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     let entry = requested_entry(api, input)?;
     let name = gray_name(input)?;
-    // `RemoveGray` would also remove a tag variant of this name, so skip the call in that case.
+    // Skip `RemoveGray` if only a tag variant has this name, because it would remove that variant.
     let is_only_a_tag = entry.is_some_and(|entry| {
         entry.gray(name).is_none() && entry.gray(&format!("{TAG_PREFIX}{name}")).is_some()
     });

@@ -23,11 +23,10 @@ use std::collections::BTreeMap;
 
 const PAGE_SIZE_MAX: i64 = 100;
 
-/// Maximum queries to cores per request, each visiting at most 2,048 connections. At the limit, the
-/// response has a cursor to continue from.
+/// The maximum number of core queries per request; each visits at most 2,048 connections. When the
+/// limit is reached, the response includes a cursor to continue from.
 const QUERIES_MAX: usize = 64;
 
-/// Parses a page cursor: a node, and a core and connection slot on it.
 fn parse_cursor(text: &str) -> Option<(&str, (u16, u32))> {
     let mut parts = text.splitn(3, '.');
     let (core, slot) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
@@ -89,8 +88,8 @@ pub async fn list_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
     Ok(json!({ "rows": clients, "next": next, "silent": unreachable }))
 }
 
-/// Non-administrators see the clients of a namespace if they may read all its configs. Naming
-/// clients have no namespace; they are listed with their services.
+/// Whether the caller may see a client's row. A non-administrator must be able to read all configs
+/// of the client's namespace. Naming clients have no namespace and are listed with their services.
 fn may_see_client(api: &Api, input: &Input<'_>, row: &Value) -> bool {
     let tenant = row["namespaceId"].as_str().unwrap_or_default();
     if !tenant.is_empty() && !input.namespace_access.may_read_in(tenant) {
@@ -147,7 +146,7 @@ fn client_json(row: &ClientRow) -> Value {
     })
 }
 
-/// A client's publications, subscriptions and config listeners that the user may read.
+/// Returns a client's publications, subscriptions and listeners, filtered by read permission.
 pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
     let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
@@ -188,7 +187,7 @@ pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError
 /// Returns the details of a client of this node, or JSON null if there is no such client.
 pub async fn get_local_client(api: &Api, id: &str) -> Result<Value, CallError> {
     if find::parse_client_id(id).is_some() {
-        // Take a search permit, because this scans all connectionless clients.
+        // Take a search permit, because this scans all clients that have no connection.
         let _walking = api.searches.acquire()?;
         return match find::find_client(api, id, Version::V3).await {
             Ok(data) => connectionless_client_json(id, &data).await,
@@ -312,7 +311,7 @@ async fn get_listened_configs(
     Ok(all)
 }
 
-/// Enables or disables all instances of a client. Returns the changed and the denied services.
+/// Enables or disables a client's instances. Returns which services were changed and which denied.
 pub async fn set_instances_enabled(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     input.required("enabled")?;
     let enabled = input.flag("enabled")?.unwrap_or_default();

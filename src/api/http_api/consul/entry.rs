@@ -1,4 +1,4 @@
-//! An instance in the formats of Consul's API.
+//! Encodes service instances in the JSON formats of Consul's API.
 
 use super::instance::{self, ID_KEY, RESERVED_PREFIX, TAGS_KEY};
 use crate::http_api::unexpected_reply;
@@ -8,21 +8,21 @@ use nacre_shards::naming::host::Host;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The metadata key with which an instance that was registered through another API opts in to Dapr.
+/// The metadata key that enables Dapr for an instance registered through a non-Consul API.
 const DAPR_PORT: &str = "DAPR_PORT";
 
-/// The metadata key for tags that are not of the form `key=value`, separated by commas.
+/// The metadata key that holds a comma-separated list of the tags not of the form `key=value`.
 const PLAIN_TAGS_KEY: &str = "tags";
 
 type Metadata = BTreeMap<String, String>;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Format {
-    /// Consul's `ServiceEntry`.
+    /// The format of Consul's health endpoint (`ServiceEntry`).
     Health,
-    /// Consul's `CatalogService`.
+    /// The format of Consul's catalog endpoint (`CatalogService`).
     Catalog,
-    /// Consul's `HealthCheck`.
+    /// The format of Consul's checks endpoint (`HealthCheck`).
     Check,
 }
 
@@ -30,7 +30,7 @@ pub enum Format {
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum SidecarFilter {
     Optional,
-    /// Like `Required` if any instance of the service has a sidecar; otherwise no filtering.
+    /// Lists only instances with a sidecar if the service has any; otherwise lists all instances.
     Preferred,
     Required,
 }
@@ -76,7 +76,7 @@ fn deserialize_weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64,
 }
 
 impl Instance {
-    /// Parses an enabled host of a view.
+    /// Parses an enabled instance from its Nacos JSON. Returns `None` if it must not be listed.
     pub fn from_json(json: &[u8]) -> Result<Option<Self>, CallError> {
         serde_json::from_slice(json).map(Self::filter_listable).map_err(|_| unexpected_reply())
     }
@@ -118,7 +118,7 @@ impl Instance {
         tags
     }
 
-    /// Replaces the content of `out` with the row of this instance.
+    /// Replaces the content of `out` with this instance's JSON object in the given Consul format.
     pub fn encode(self, service: &ServiceKey, format: Format, out: &mut Vec<u8>) {
         let (tags, has_sidecar, name) =
             (&self.tags()[..], self.has_sidecar(), instance::consul_name(service));
@@ -173,7 +173,7 @@ pub fn write_json(out: &mut Vec<u8>, value: &impl Serialize) {
     serde_json::to_writer(out, value).expect("all keys are strings");
 }
 
-/// Consul's `Node`. It comes first in both health and catalog entries, so that both sort alike.
+/// Consul's `Node`. It is the first field of health and catalog entries, so they sort alike.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Node<'a> {

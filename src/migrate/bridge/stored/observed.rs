@@ -19,7 +19,7 @@ pub struct ObservedItem {
     pub states: [ItemState; 2],
     pub observation: Observation<Digest>,
     pub lineage_conflict: Option<nacre_reconcile::Conflict>,
-    /// The item's valid baseline, completed by [`journal::with_attributes`].
+    /// The state at the last sync, if still valid, completed by [`journal::with_attributes`].
     pub baseline: Option<Baseline<Digest>>,
     /// True for an instance on both servers whose service or cluster settings differ between them.
     pub settings_differ: bool,
@@ -52,7 +52,7 @@ impl PlannedWrite {
 }
 
 impl ObservedItem {
-    /// Reads an item from both servers. `baseline` is its valid baseline.
+    /// Reads an item from both servers. `baseline` is its state at the last sync, if still valid.
     pub fn read(
         sides: [&Server; 2],
         item: &Item,

@@ -1,5 +1,5 @@
-//! The handshake of a core link, on the Raft core. It starts like any connection between nodes; its
-//! only request names the slots, and HTTP/2 follows the response.
+//! The handshake that sets up a link between cores of two nodes; it runs on the Raft core. It is an
+//! ordinary peer connection whose only request names the slots. HTTP/2 follows the response.
 
 use super::LinkError;
 use crate::cluster::links::{Links, Service};
@@ -10,7 +10,7 @@ use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::link::SlotRange;
 use nacre_storage::raft::network::PeerChannel;
 
-/// The response to an accepted request. A rejected one closes the connection.
+/// The response to an accepted link request. A rejection closes the connection instead.
 const ACCEPTED: &[u8] = &[1];
 
 /// The call number of the link request, the only request on its connection.

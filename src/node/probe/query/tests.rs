@@ -1,4 +1,4 @@
-//! Tests against scripted servers, with input split into chunks of various sizes.
+//! Tests of the MySQL health probe against scripted servers, with input in chunks of various sizes.
 
 use super::*;
 use nacre_shards::health::probe::Probe;
@@ -48,7 +48,6 @@ fn ok_packet(number: u8) -> Vec<u8> {
     packet(number, &[0, 0, 0, 2, 0, 0, 0])
 }
 
-/// Encodes `rows` as a result set with two columns.
 fn result_set(rows: &[[&str; 2]]) -> Vec<u8> {
     let end = [END, 0, 0, 2, 0];
     let mut packets = vec![vec![2], b"\x03def".to_vec(), b"\x03def".to_vec(), end.to_vec()];
@@ -64,7 +63,7 @@ fn result_set(rows: &[[&str; 2]]) -> Vec<u8> {
         .concat()
 }
 
-/// Feeds the server's packets in order. Returns the outcome and everything the client sent.
+/// Feeds server packets to a MySQL probe. Returns its outcome and all bytes that it sent.
 fn run_session(
     query: &MysqlProbe,
     parts: &[Vec<u8>],
@@ -190,7 +189,7 @@ fn endless_result_set_is_truncated() {
     endless.truncate(endless.len() - 9);
     let parts = [greeting(CAPABILITIES, ""), ok_packet(2), endless];
     assert_eq!(run_session(&mysql_probe("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Passed));
-    // Reaching the limit before the first row fails the check.
+    // Reaching the response size limit before the first row fails the check.
     let name = packet(1, &vec![b'x'; 100_000]);
     let parts = [greeting(CAPABILITIES, ""), ok_packet(2), name];
     assert_eq!(run_session(&mysql_probe("select 1"), &parts, 1_024).0, Some(ProbeOutcome::Failed));

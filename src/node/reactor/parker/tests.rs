@@ -99,7 +99,6 @@ fn idle_core_sleeps_until_its_deadline() {
     assert!(turns < 20, "{turns} iterations in 600 idle ms");
 }
 
-/// Both cores sleep between messages, so each message needs a wake-up across cores.
 #[test]
 fn messages_wake_a_sleeping_core() {
     const MESSAGES: u64 = 5_000;
@@ -144,7 +143,6 @@ fn available_cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Tasks get CPU time both on a core that always has work and on one that sleeps whenever it can.
 #[test]
 fn tasks_run_on_busy_and_idle_cores() {
     for is_busy in [true, false] {

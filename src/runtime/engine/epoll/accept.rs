@@ -1,4 +1,4 @@
-//! Accepts pending connections, each into the most recently freed slot.
+//! Accepts pending connections, and stores each in the most recently freed socket slot.
 
 use super::{Engine, SOCKET_EVENTS, source};
 use crate::engine::limits::{ACCEPT_RETRY_MS, ACCEPTS_IN_FLIGHT};
@@ -31,13 +31,13 @@ impl Engine {
             {
                 Ok((fd, peer)) => {
                     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
-                    // A TCP connection always has a peer address.
+                    // The fallback is unused: a TCP connection always has a peer address.
                     let peer = peer.unwrap_or((Ipv6Addr::UNSPECIFIED, 0).into());
                     self.register(fd, peer, handler);
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE) if self.reserve_fd.take().is_some() => {
-                    // Use the freed descriptor to reject the client, so that it does not hang.
+                    // Use the freed descriptor to accept and close, so the client does not hang.
                     let rejected = acceptfrom_with(&listener.fd, flags);
                     self.sends.counters.rejected += u64::from(rejected.is_ok());
                     drop(rejected);
@@ -56,7 +56,6 @@ impl Engine {
         }
     }
 
-    /// Re-enables the listeners when the backoff after a failed accept has expired.
     pub(super) fn resume_accepting(&mut self) {
         if self.accept_retry_ms > 0 && self.sends.now_ms >= self.accept_retry_ms {
             self.accept_retry_ms = 0;

@@ -18,7 +18,6 @@ impl<C: Default> Connection<C> {
         *input = &[];
     }
 
-    /// Appends the missing bytes to the buffered frame, and handles it once it is complete.
     pub(super) fn complete_partial<'i>(
         &mut self,
         input: &mut &'i [u8],
@@ -56,7 +55,6 @@ impl<C: Default> Connection<C> {
     }
 }
 
-/// Moves bytes from `input` until `buffer` has `len` bytes, or the input ends.
 fn fill_buffer(buffer: &mut Vec<u8>, len: usize, input: &mut &[u8]) {
     let bytes = len.saturating_sub(buffer.len()).min(input.len());
     buffer.extend_from_slice(&input[..bytes]);

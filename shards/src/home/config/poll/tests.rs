@@ -82,13 +82,13 @@ fn change_completes_poll_once_with_only_that_config() {
     assert!(node.core.home.listeners.polls.is_empty());
     let polls = &node.core.home.listeners.polls;
     assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.entries.is_empty());
-    // A removal is a change, too.
+    // Removing a config also completes a poll.
     node.publish("a", "one");
     assert_eq!(poll(&mut node, 3, poll_request(vec![item("a", MD5_OF_ONE)])), []);
     assert_eq!(completions(&node.remove("a")), one_completion(3, "a"));
 }
 
-/// The poll arrived after the tables were swapped and before this core was notified.
+/// The poll arrives after the config tables are updated, but before this core is notified.
 #[test]
 fn poll_stays_held_if_client_already_has_the_changed_content() {
     let mut node = fixture();
@@ -266,7 +266,7 @@ fn listener_queries_include_held_polls() {
     assert_eq!(found(&node, ListenerFilter::Client("192.0.2.3".into())), expected);
 }
 
-/// Returns, per recent change, the number of clients notified and of those that polled again.
+/// For each recent config change, returns (clients notified, clients that polled again).
 fn receipt_counts(node: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
     let home = &node.core.home;
     let all = home.listeners.polls.read_receipts(

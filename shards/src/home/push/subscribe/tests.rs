@@ -58,7 +58,7 @@ fn change_before_first_push_is_repeated_only_for_stale_caching_sdks() {
             assert_eq!(pushed.iter().map(|push| push.2).collect::<Vec<_>>(), [revision]);
             assert_eq!(bench.ack(conn, pushed[0].0, true), []);
         }
-        // A second subscribe request does not cancel the repetition.
+        // A second subscribe request does not cancel the repeated push.
         bench.subscribe(conn, &service(0), true);
         only_reply(&bench.confirm_subscribe(conn, &service(0), 7));
         assert_eq!(bench.advance(480), []);
@@ -127,7 +127,7 @@ fn unsubscribe_before_the_reply_takes_effect() {
     only_reply(&bench.confirm_subscribe(conn, &service(0), 1));
     assert!(bench.home.subscriptions.records().is_empty());
 
-    // Resubscribe: the first reply activates the subscription; the second has no newer state.
+    // On resubscribing, the first reply activates the subscription and the second changes nothing.
     bench.subscribe(conn, &service(0), true);
     bench.subscribe(conn, &service(0), false);
     bench.subscribe(conn, &service(0), true);
@@ -226,8 +226,8 @@ fn query_response_suppresses_only_older_pushes() {
     assert_eq!(pushes(&bench.drain())[0].2, 4);
 }
 
-/// The query makes the pending first push unnecessary, and the second subscription's response
-/// contains the change. The push that repeats this response must still be sent.
+/// A query cancels the pending first push, and the response to the second subscribe request
+/// contains the change. The push that normally follows that response must still be sent.
 #[test]
 fn query_between_subscribes_does_not_suppress_first_push() {
     let mut bench = Fixture::new(Settings::default());

@@ -40,7 +40,7 @@ async fn service_sources(api: &Api, name: Parts<'_>) -> Result<Box<ServiceSource
     }
 }
 
-/// Lists the names that a namespace links to, sorted, each with the first source that provides it.
+/// Returns a namespace's linked services or configs, sorted, as `[name, first source]` pairs.
 fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3]; 2]> {
     let sharing = tables.sharing().load_full();
     let owned = |names: [Parts<'_>; 2]| names.map(|name| name.map(str::to_owned));

@@ -55,7 +55,6 @@ const ID_STRIDE: u64 = 10;
 
 const JOIN_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The simulated members and their network. Clones share their state.
 #[derive(Clone)]
 pub struct SimCluster(Rc<ClusterState>);
 
@@ -77,7 +76,6 @@ impl Drop for ClusterState {
 }
 
 impl SimCluster {
-    /// Starts three or five members of a new group.
     pub async fn start(disks: FsyncMode) -> Result<Self, String> {
         let count = [3, 3, 5][simulated::random().random_range(0..3)];
         let member =
@@ -115,7 +113,6 @@ impl SimCluster {
         self.0.members.borrow().len()
     }
 
-    /// The group handle of a running member, and its incarnation.
     pub fn group(&self, at: usize) -> Option<(Group<Registers>, u64)> {
         let members = self.0.members.borrow();
         members[at].group.clone().map(|group| (group, members[at].incarnation))
@@ -260,7 +257,7 @@ impl SimCluster {
                 self.kill(at);
                 self.start_later(at, down_ms);
             }
-            // Losing more than one disk at a time could lose the quorum.
+            // Replace a disk only while all members vote: losing two at once could lose the quorum.
             Fault::Replace { .. } if !self.are_all_voters() => {}
             Fault::Replace { down_ms } => {
                 self.0.summary.borrow_mut().replaced += 1;
@@ -303,7 +300,7 @@ impl SimCluster {
         }
     }
 
-    /// Ends all faults. Members that are down restart after their delays.
+    /// Heals the network and waits for crashed members to restart. Fails if one cannot start.
     pub async fn heal(&self) -> Result<(), String> {
         self.network().heal();
         sleep(Duration::from_secs(6)).await;
@@ -313,7 +310,6 @@ impl SimCluster {
         }
     }
 
-    /// Waits until all members serve the same state, and returns it.
     pub async fn wait_for_convergence(&self, time: Duration) -> Result<RegisterState, String> {
         let until = now() + time;
         loop {
