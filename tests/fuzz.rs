@@ -38,10 +38,11 @@ fn peer_message_corpus() -> Vec<Vec<u8>> {
     let host = Host::decode(&mut nacre_shards::codec::Reader::new(INSTANCE)).unwrap();
     let origin = Origin { core: 1, slot: 2, generation: 3 };
     let batch = Publication::Batch([host.clone(), host.clone()].into());
-    let put = Bytes::from(item::put(&service, origin, 9, &batch));
+    let put = Bytes::from(item::encode_put(&service, origin, 9, &batch));
     let retained =
         Control::Retained { run: RunId { node: 1, incarnation: 2 }, left_ms: 3, item: put.clone() };
-    let packed = item::pack(&vec![(7, put.clone()), (8, item::removed(&service, origin).into())]);
+    let packed =
+        item::pack(&vec![(7, put.clone()), (8, item::encode_removed(&service, origin).into())]);
     let address = InstanceAddr { ip: "10.0.0.1".into(), port: 80, cluster: "c".into() };
     let register = Some((host, HeartbeatTimes::DEFAULT));
     let hello = Hello {
@@ -58,7 +59,7 @@ fn peer_message_corpus() -> Vec<Vec<u8>> {
     let mut corpus = vec![
         put.to_vec(),
         item::encode_released(&service, "10.0.0.1", 80),
-        item::clock(1),
+        item::encode_clock(1),
         retained.to_item(1).1.to_vec(),
         message::encode(vec![packed.clone().into()], &[]).to_vec(),
         packed,

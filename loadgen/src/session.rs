@@ -43,8 +43,16 @@ const STREAM_MAX: u32 = 0x7fff_ffff;
 pub enum Event<'a> {
     Ready,
     /// A call ended with a gRPC success. The `Payload` is not checked yet.
-    Response { tag: u32, intended_ns: u64, message: &'a [u8] },
-    Failed { tag: u32, intended_ns: u64, error: SessionError },
+    Response {
+        tag: u32,
+        intended_ns: u64,
+        message: &'a [u8],
+    },
+    Failed {
+        tag: u32,
+        intended_ns: u64,
+        error: SessionError,
+    },
     /// A message on the bidirectional stream; acknowledge it with [`Session::acknowledge`].
     Push(Envelope<'a>),
 }

@@ -193,11 +193,11 @@ impl Budget {
         if exceeds(self.quotas.stored_bytes.limit(namespace), |amount| amount.stored_bytes) {
             return Err(BudgetRejection::StorageQuota);
         }
-        if growth.bytes() <= 0 {
+        if growth.total_bytes() <= 0 {
             return Ok(());
         }
         let capacity = self.cluster_capacity();
-        let used = self.used() + pending_bytes + clamp_to_u64(growth.bytes());
+        let used = self.used() + pending_bytes + clamp_to_u64(growth.total_bytes());
         let is_small = || {
             let small = Some(percent_of(capacity, SMALL_NAMESPACE_PERCENT));
             let stored: fn(Amount) -> i64 = |amount| amount.stored_bytes + amount.history_bytes;
@@ -259,7 +259,7 @@ impl Budget {
         rejection
     }
 
-    pub fn rejections(&self, rejection: BudgetRejection) -> u64 {
+    pub fn rejection_count(&self, rejection: BudgetRejection) -> u64 {
         self.rejections[rejection as usize].load(Relaxed)
     }
 

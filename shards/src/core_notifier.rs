@@ -47,7 +47,7 @@ impl CoreNotifier {
 
     /// Queues notifications of changed configs, and of changed permissions or sharing rules if
     /// `epoch` is new. The tables already contain the new state.
-    pub fn queue_configs(&mut self, changes: &Arc<[ConfigChange]>, epoch: u64) {
+    pub fn queue_config_changes(&mut self, changes: &Arc<[ConfigChange]>, epoch: u64) {
         if std::mem::replace(&mut self.epoch, epoch) == epoch && changes.is_empty() {
             return;
         }
@@ -63,7 +63,7 @@ impl CoreNotifier {
 
     /// Queues notifications for the cores that own the changed service `slots`, except `local`,
     /// which has already handled the change. The shared tables must already contain the new state.
-    pub fn queue_services(&mut self, map: CoreMap, local: Core, slots: &[u32]) {
+    pub fn queue_service_changes(&mut self, map: CoreMap, local: Core, slots: &[u32]) {
         for slot in slots {
             let core = map.core_of_slot(*slot);
             self.services_changed[usize::from(core.0)] |= core != local;
@@ -153,7 +153,10 @@ mod tests {
         ConfigChange { key: ConfigKey::from_valid(name), notifies, presence }
     }
 
-    fn drain_sizes(notifier: &mut CoreNotifier, credit: &mut [usize]) -> (Vec<(u16, usize)>, bool) {
+    fn drain_counts(
+        notifier: &mut CoreNotifier,
+        credit: &mut [usize],
+    ) -> (Vec<(u16, usize)>, bool) {
         let mut sent = Vec::new();
         let left = notifier.drain(credit, &mut sent);
         let size = |effect: &Effect| match effect {
@@ -167,45 +170,45 @@ mod tests {
     }
 
     #[test]
-    fn changes_precede_replies_and_wait_for_capacity() {
+    fn config_changes_are_sent_before_replies_if_the_queue_has_capacity() {
         let mut notifier = CoreNotifier::new(2);
         assert!(!notifier.has_pending());
-        notifier.queue_configs(&Arc::from([]), 0);
+        notifier.queue_config_changes(&Arc::from([]), 0);
         assert!(!notifier.has_pending(), "no change, no notification");
-        notifier.queue_configs(&Arc::from([]), 1);
+        notifier.queue_config_changes(&Arc::from([]), 1);
         assert_eq!(
-            drain_sizes(&mut notifier, &mut [1, 1]),
+            drain_counts(&mut notifier, &mut [1, 1]),
             (vec![(0, 0), (1, 0)], false),
             "a new epoch notifies all cores"
         );
-        notifier.queue_configs(&Arc::from([config_change("a", true, None)]), 1);
+        notifier.queue_config_changes(&Arc::from([config_change("a", true, None)]), 1);
         notifier.queue_reply(Core(1), CoreReply::Confirmed);
-        assert_eq!(drain_sizes(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
+        assert_eq!(drain_counts(&mut notifier, &mut [5, 0]), (vec![(0, 1), (1, 0)], true));
         assert!(notifier.has_pending());
         let mut room = [5, 5];
-        assert_eq!(drain_sizes(&mut notifier, &mut room), (vec![(1, 1)], false));
+        assert_eq!(drain_counts(&mut notifier, &mut room), (vec![(1, 1)], false));
         assert_eq!((room, notifier.has_pending()), ([5, 4], false));
     }
 
     #[test]
-    fn full_queue_does_not_block_notices_to_other_cores() {
+    fn full_queue_of_one_core_does_not_block_notices_to_other_cores() {
         let mut notifier = CoreNotifier::new(2);
         [0, 0, 1]
             .into_iter()
             .for_each(|core| notifier.queue_notice(Core(core), CoreReply::Confirmed));
-        assert_eq!(drain_sizes(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
-        assert_eq!(drain_sizes(&mut notifier, &mut [1, 1]), (vec![(0, 0)], false));
+        assert_eq!(drain_counts(&mut notifier, &mut [1, 1]), (vec![(0, 0), (1, 0)], true));
+        assert_eq!(drain_counts(&mut notifier, &mut [1, 1]), (vec![(0, 0)], false));
     }
 
     #[test]
-    fn backlog_is_merged_without_losing_changes() {
+    fn queued_config_change_batches_are_merged_without_losing_changes() {
         let mut notifier = CoreNotifier::new(1);
         let batch = |last| {
             let presence = if last { NameChange::Deleted } else { NameChange::Added };
             Arc::from([config_change("a", !last, Some(presence)), config_change("b", false, None)])
         };
         for at in 0..=BATCHES_MAX {
-            notifier.queue_configs(&batch(at == BATCHES_MAX), 0);
+            notifier.queue_config_changes(&batch(at == BATCHES_MAX), 0);
         }
         assert_eq!(notifier.changes[0].len(), 1);
         let merged = &notifier.changes[0][0];

@@ -24,7 +24,7 @@ mod returns;
 
 use crate::distro::item::Items;
 use crate::distro::link::{LinkReply, LinkReport, LinkRequest, SlotRange};
-use crate::distro::retention::{Conditions, Visibility};
+use crate::distro::retention::{ClusterState, Reach};
 pub use crate::key::PeerId;
 use crate::key::splitmix64;
 use bytes::Bytes;
@@ -36,30 +36,58 @@ pub enum Request {
     Changes,
     Compare,
     /// Fetch local clients' publications in `slots`, skipping the first `after` of those slots.
-    Slots { slots: Vec<u16>, after: u32 },
+    Slots {
+        slots: Vec<u16>,
+        after: u32,
+    },
     /// Fetch a page of the publications changed since the last such request, for the `instances`
     /// file. The reply is [`Reply::Done`] if changes were not recorded, so a snapshot is required.
     Edits,
     /// Fetch a snapshot page with the publications of all nodes' clients, from service position
     /// `from` on. The first page restarts the recording for [`Request::Edits`].
-    Published { from: u32 },
+    Published {
+        from: u32,
+    },
     /// Fetch the publications of another node's clients, from service position `from` on.
-    Retained { peer: PeerId, from: u32 },
-    Apply { peer: PeerId, items: Items, digests: Option<Digests> },
-    Members(Members),
+    Retained {
+        peer: PeerId,
+        from: u32,
+    },
+    Apply {
+        peer: PeerId,
+        items: Items,
+        digests: Option<DigestSpan>,
+    },
+    Members(LiveNodes),
     /// Update this core's copy of the node's assessment of cluster reachability.
     Reachability(Reachability),
     /// Fetch the conditions under which this core retains the instances of disconnected clients.
     Conditions,
-    Execute { from: u64, call: Bytes },
-    Query { to: u64, query: Bytes },
+    Execute {
+        from: u64,
+        call: Bytes,
+    },
+    Query {
+        to: u64,
+        query: Bytes,
+    },
     /// The response to a forwarded call; `None` if forwarding failed.
-    CallResponse { call: u32, response: Option<Bytes> },
+    CallResponse {
+        call: u32,
+        response: Option<Bytes>,
+    },
     /// Another node has departed or returned. While that node is gone, a client's registration
     /// replaces the node's instance with the same address.
-    Departed { peer: PeerId, is_departed: bool },
+    Departed {
+        peer: PeerId,
+        is_departed: bool,
+    },
     /// Remove another node's publications that are within `scope`, from service position `from` on.
-    Purge { peer: PeerId, from: u32, scope: PurgeScope },
+    Purge {
+        peer: PeerId,
+        from: u32,
+        scope: PurgeScope,
+    },
     Link(LinkRequest),
 }
 
@@ -87,7 +115,7 @@ pub enum Reply {
     /// Changed items, the slot digests if a comparison is due, and calls to forward to other nodes.
     Changes {
         items: Items,
-        digests: Option<Digests>,
+        digests: Option<DigestSpan>,
         calls: Vec<ForwardedCall>,
     },
     /// Reply to [`Request::Changes`] when core links are in use: link states, and calls to forward.
@@ -113,7 +141,7 @@ pub enum Reply {
         over_limit: u32,
         kept: u32,
     },
-    Conditions(Conditions),
+    Conditions(ClusterState),
     Executed {
         response: Bytes,
     },
@@ -141,7 +169,7 @@ impl ForwardedCall {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Digests {
+pub struct DigestSpan {
     pub first: u16,
     pub digests: Vec<u64>,
 }
@@ -149,16 +177,16 @@ pub struct Digests {
 /// Maximum bytes of items in one reply, unless a single item is larger.
 pub const REPLY_BYTES: usize = 256 << 10;
 
-pub type Item = (u16, Bytes);
+pub type SlotItem = (u16, Bytes);
 
 /// The reachable nodes, including this one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Members {
+pub struct LiveNodes {
     pub local: u64,
     pub nodes: Vec<u64>,
 }
 
-impl Members {
+impl LiveNodes {
     /// The node responsible for an HTTP client; `None` if it is this node. With rendezvous hashing,
     /// a joining or leaving node moves only the clients that it gains or loses.
     pub fn remote_owner(&self, ip: &str, port: i32) -> Option<u64> {
@@ -173,7 +201,7 @@ impl Members {
 pub struct Reachability {
     /// True once this node has fetched the other nodes' instances at startup.
     pub has_started: bool,
-    pub conditions: Conditions,
+    pub conditions: ClusterState,
     /// The members from which this node receives no instances.
     pub unreachable: Vec<Route>,
     /// This node must not own health checks: nodes with complete instance lists now receive the
@@ -194,7 +222,7 @@ impl Reachability {
     /// not be replicated here. A missed heartbeat then does not prove that a client is dead.
     pub fn may_miss_heartbeats(&self) -> bool {
         self.is_excluded
-            || matches!(self.conditions.visibility, Visibility::Fragmented | Visibility::Isolated)
+            || matches!(self.conditions.visibility, Reach::Fragmented | Reach::Isolated)
     }
 }
 

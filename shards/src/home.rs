@@ -30,11 +30,11 @@ use crate::containers::intern::Interner;
 use crate::counts::Counters;
 use crate::durable::state::ConfigChange;
 use crate::home::config::ConfigListeners;
-use crate::home::config::client_metrics::ClientQueries;
+use crate::home::config::client_metrics::PendingMetricsQueries;
 use crate::home::config::watch::WatchScans;
 use crate::home::conns::connection::Stage as ConnectionStage;
 use crate::home::conns::storm::StormDetector;
-use crate::home::conns::{Close, Connections};
+use crate::home::conns::{Connections, MustClose};
 use crate::home::context::Context;
 use crate::home::env::Env;
 use crate::home::fuzzy::{Configs, FuzzyWatches, Services};
@@ -47,7 +47,7 @@ use crate::home::queues::CoreQueues;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, Core, CoreMap, Home};
 use crate::limits::{QueueLimits, TIMER_EFFECTS_MAX, TIMERS_PER_TURN_MAX};
-use crate::message::config::ClientQuery;
+use crate::message::config::MetricsQuery;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
 use crate::message::{CoreReply, Message};
@@ -68,7 +68,7 @@ pub struct HomeState {
     pub(crate) service_watches: FuzzyWatches<Services>,
     pub(crate) config_watches: FuzzyWatches<Configs>,
     scans: WatchScans,
-    client_queries: ClientQueries,
+    client_queries: PendingMetricsQueries,
     ids: IdGenerator,
     pub(crate) hasher: RandomState,
 }
@@ -98,7 +98,7 @@ impl HomeState {
             service_watches: FuzzyWatches::new(hasher.clone()),
             config_watches: FuzzyWatches::new(hasher.clone()),
             scans: WatchScans::default(),
-            client_queries: ClientQueries::default(),
+            client_queries: PendingMetricsQueries::default(),
             ids: IdGenerator::new(core),
             hasher,
         }
@@ -157,7 +157,7 @@ impl HomeState {
             }
             Message::Congested { conn, congested } => {
                 if self.cx.conns.set_congested(&mut self.cx.env, conn, congested, turn) {
-                    self.resume_pushes(conn.slot, turn.run_time_ms);
+                    self.resume_congested_pushes(conn.slot, turn.run_time_ms);
                 }
             }
             Message::CoreReply { from, core_reply } => self.on_core_reply(from, core_reply, turn),
@@ -182,7 +182,7 @@ impl HomeState {
             CoreReply::Response { waiter, body } => self.cx.conns.respond(waiter, body, turn),
             CoreReply::Queried { waiter, service, revision, body } => {
                 self.cx.conns.respond(waiter, body, turn);
-                self.subscriptions.record_query(&mut self.cx, waiter.conn, &service, revision);
+                self.subscriptions.record_revision(&mut self.cx, waiter.conn, &service, revision);
             }
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {
                 if let (Some(service), Some(resources)) =
@@ -190,7 +190,7 @@ impl HomeState {
                 {
                     resources.published.undo_insert(&service);
                 }
-                self.cx.conns.reject(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
+                self.cx.conns.reject_call(&mut self.cx.env, waiter, kind, &rejection.into(), turn);
             }
             CoreReply::ApiReply { waiter, result: answer } => {
                 self.on_api_reply(waiter, answer, turn)
@@ -202,7 +202,7 @@ impl HomeState {
             CoreReply::Subscribed { waiter, service, view, .. }
                 if waiter.conn.ticket().is_some() =>
             {
-                self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
+                self.watchers.on_view_received(&service, &view, &mut self.cx.env.wheel, turn);
             }
             CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated } => {
                 let cx = &mut self.cx;
@@ -212,7 +212,7 @@ impl HomeState {
                 }
             }
             CoreReply::Changed { service, view } => {
-                self.watchers.notify(&service, &view, &mut self.cx.env.wheel, turn);
+                self.watchers.on_view_received(&service, &view, &mut self.cx.env.wheel, turn);
                 self.subscriptions.on_service_changed(&mut self.cx, &service, view, turn);
             }
             CoreReply::FuzzyWatched { waiter, watch, body, mut differences } => {
@@ -227,7 +227,7 @@ impl HomeState {
                 self.service_watches.on_name_changed(&mut self.cx, service, change);
             }
             CoreReply::Proposed { waiter, purpose, outcome } => {
-                self.cx.conns.on_proposed(&mut self.cx.env, waiter, purpose, &outcome, turn);
+                self.cx.conns.on_outcome(&mut self.cx.env, waiter, purpose, &outcome, turn);
             }
             CoreReply::ConfigChangeNotice { changes } => {
                 self.recheck_permissions();
@@ -240,18 +240,19 @@ impl HomeState {
 
     /// Sends the queued requests to owner cores, and at most `pushes` pushes to clients.
     pub fn drain(&mut self, pushes: usize, turn: &mut Turn<'_>) {
-        self.cx.env.queues.flush(turn);
+        self.cx.env.queues.flush_queues(turn);
         self.cx.conns.continue_withdrawals(&mut self.cx.env, turn);
         if self.cx.env.phase == Phase::Stopping {
             let mut left = pushes;
-            while let Err(close) = self.cx.conns.send_next_resets(&mut self.cx.env, &mut left, turn)
+            while let Err(close) =
+                self.cx.conns.send_reset_requests(&mut self.cx.env, &mut left, turn)
             {
                 self.close(close, turn);
             }
         } else {
-            self.cx.conns.request_reauthorization(&mut self.cx.env, turn);
+            self.cx.conns.send_reconnect_requests(&mut self.cx.env, turn);
             for conn in self.cx.conns.next_revoked_connections(&mut self.cx.env) {
-                self.close(Close(conn, CloseReason::Revoked), turn);
+                self.close(MustClose(conn, CloseReason::Revoked), turn);
             }
             let result = self.scans.advance_scans(
                 &mut self.cx,
@@ -264,7 +265,7 @@ impl HomeState {
             while let Some(slot) =
                 self.listeners.advance_verification(&mut self.cx, &mut left, turn)
             {
-                let result = self.config_watches.release_deletions(&mut self.cx, slot, turn);
+                let result = self.config_watches.send_deferred_deletions(&mut self.cx, slot, turn);
                 self.close_on_error(result, turn);
             }
             self.send_pushes(pushes, turn);
@@ -284,9 +285,9 @@ impl HomeState {
         }
     }
 
-    pub(crate) fn ledgers(&mut self) -> [&mut Ledger; 3] {
-        let [listeners, polls] = self.listeners.ledgers();
-        [self.subscriptions.ledger(), listeners, polls]
+    pub(crate) fn usage_ledgers(&mut self) -> [&mut Ledger; 3] {
+        let [listeners, polls] = self.listeners.budget_ledgers();
+        [self.subscriptions.ledger_mut(), listeners, polls]
     }
 
     /// Returns true if [`HomeState::tick`] left due timers for its next call.
@@ -317,7 +318,7 @@ impl HomeState {
                 self.close_on_error(result, turn);
             }
             Timer::Poll(index) => self.listeners.on_poll_timer(cx, index, tick, turn),
-            Timer::Verification(round) => self.listeners.on_round_timer(cx, round),
+            Timer::Verification(round) => self.listeners.on_verification_timeout(cx, round),
             Timer::Watched(index) => {
                 self.watchers.on_idle_timeout(cx, index, tick, &self.subscriptions, turn)
             }
@@ -341,11 +342,11 @@ impl HomeState {
         }
     }
 
-    pub(crate) fn query_clients(
+    pub(crate) fn query_config_client_metrics(
         &mut self,
         from: Core,
         waiter: Waiter,
-        query: &ClientQuery,
+        query: &MetricsQuery,
         turn: &mut Turn<'_>,
     ) {
         self.client_queries.query_clients(&mut self.cx, from, waiter, query, turn);
@@ -360,9 +361,9 @@ impl HomeState {
     pub(crate) fn stop(&mut self) {
         self.cx.env.phase = Phase::Stopping;
         self.cx.conns.rewind_reset_cursor();
-        self.subscriptions.stop();
+        self.subscriptions.discard_queued_pushes();
         self.service_watches.stop();
-        self.listeners.subscriptions_mut().stop();
+        self.listeners.subscriptions_mut().discard_queued_pushes();
         self.config_watches.stop();
         self.scans.clear();
     }
@@ -375,7 +376,7 @@ impl HomeState {
         self.cx.conns.remove(conn);
     }
 
-    pub(crate) fn close(&mut self, Close(conn, reason): Close, turn: &mut Turn<'_>) {
+    pub(crate) fn close(&mut self, MustClose(conn, reason): MustClose, turn: &mut Turn<'_>) {
         if !self.cx.conns.begin_close(&mut self.cx.env, conn, reason, turn) {
             return;
         }
@@ -386,7 +387,8 @@ impl HomeState {
     /// Withdraws the connection's publications and subscriptions; a redirected client's instances
     /// are retained instead. The connection record remains in state `Closing`.
     fn release_connection(&mut self, conn: ConnKey, turn: &mut Turn<'_>) {
-        let Some((resources, is_redirected)) = self.cx.conns.detach(&mut self.cx.env, conn, turn)
+        let Some((resources, is_redirected)) =
+            self.cx.conns.detach_resources(&mut self.cx.env, conn, turn)
         else {
             return;
         };
@@ -396,7 +398,7 @@ impl HomeState {
         if let Some(fuzzy) = resources.config_fuzzy {
             self.config_watches.remove_connection(&mut self.cx, conn, *fuzzy, turn);
         }
-        self.cx.conns.withdraw_all(
+        self.cx.conns.withdraw_instances(
             &mut self.cx.env,
             conn,
             resources.published,
@@ -415,8 +417,8 @@ impl HomeState {
         }
         self.service_watches.recheck_visibility(&mut self.cx);
         self.config_watches.recheck_visibility(&mut self.cx);
-        self.subscriptions.recheck_withheld();
-        self.listeners.subscriptions_mut().recheck_withheld();
+        self.subscriptions.reschedule_withheld();
+        self.listeners.subscriptions_mut().reschedule_withheld();
     }
 
     /// Sends at most `pushes` pushes, of which large topics get at most half.
@@ -424,7 +426,7 @@ impl HomeState {
         // Naming and config each get half of the budget, so that neither starves the other.
         let share = if self.naming_has_work() { pushes.div_ceil(2) } else { pushes };
         let has_fuzzy_work = self.config_watches.has_work();
-        let mut budget = self.listeners.subscriptions_mut().push_paced_and_ready(
+        let mut budget = self.listeners.subscriptions_mut().push_paced_and_queued(
             &mut self.cx,
             share,
             has_fuzzy_work,
@@ -436,16 +438,16 @@ impl HomeState {
             self.close(close, turn);
         }
         let left = pushes - share
-            + self.listeners.subscriptions_mut().push_topics(&mut self.cx, budget, turn);
+            + self.listeners.subscriptions_mut().push_small_topics(&mut self.cx, budget, turn);
         let has_fuzzy_work = self.service_watches.has_work();
         let mut budget =
-            self.subscriptions.push_paced_and_ready(&mut self.cx, left, has_fuzzy_work, turn);
+            self.subscriptions.push_paced_and_queued(&mut self.cx, left, has_fuzzy_work, turn);
         while let Err(close) =
             self.service_watches.send_due_messages(&mut self.cx, &mut budget.left, turn)
         {
             self.close(close, turn);
         }
-        self.subscriptions.push_topics(&mut self.cx, budget, turn);
+        self.subscriptions.push_small_topics(&mut self.cx, budget, turn);
     }
 
     /// Upper bound on the number of pending pushes. Stops counting above `limit`.
@@ -459,11 +461,11 @@ impl HomeState {
     }
 
     /// Queues the pushes that a connection missed while it was congested.
-    pub(crate) fn resume_pushes(&mut self, slot: u32, now_ms: u64) {
-        self.subscriptions.resume_subscriptions(&mut self.cx, slot, now_ms);
-        self.listeners.subscriptions_mut().resume_subscriptions(&mut self.cx, slot, now_ms);
-        self.service_watches.mark_ready(&mut self.cx, slot);
-        self.config_watches.mark_ready(&mut self.cx, slot);
+    pub(crate) fn resume_congested_pushes(&mut self, slot: u32, now_ms: u64) {
+        self.subscriptions.resume_after_congestion(&mut self.cx, slot, now_ms);
+        self.listeners.subscriptions_mut().resume_after_congestion(&mut self.cx, slot, now_ms);
+        self.service_watches.queue_for_sending(&mut self.cx, slot);
+        self.config_watches.queue_for_sending(&mut self.cx, slot);
     }
 
     /// Notifies listeners and fuzzy watches of config changes, which are already in the tables.
@@ -522,7 +524,7 @@ impl HomeState {
         }
     }
 
-    fn close_on_error(&mut self, result: Result<(), Close>, turn: &mut Turn<'_>) {
+    fn close_on_error(&mut self, result: Result<(), MustClose>, turn: &mut Turn<'_>) {
         if let Err(close) = result {
             self.close(close, turn);
         }

@@ -12,11 +12,11 @@ use crate::home::conns::Connections;
 use crate::home::conns::connection::Connection;
 use crate::home::fuzzy::{Configs, Services};
 use crate::home::push::module::PushModule;
-use crate::home::push::trace::{Event, TraceEvent};
+use crate::home::push::trace::{TraceEntry, TraceEvent};
 use crate::home::push::{Subscriptions, subscription};
 use crate::key::{ConfigKey, ServiceKey};
 use crate::limits::{INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX, PUSHES_SHOWN_MAX};
-use crate::message::call::Case;
+use crate::message::call::CaseSensitivity;
 use crate::message::inspection::{
     ClientRow, InspectionReply, InstanceFilter, PushOutcome, PushStage, PushTrace, RowFilter,
     ServiceRow, SubscriberTrace, Topic, TopicTrace,
@@ -38,7 +38,7 @@ impl Connections {
         let end = self.table().slot_count();
         let last = from.saturating_add(INSPECTION_VISITS_MAX as u32).min(end);
         let mut slot = from;
-        while slot < last && rows.len() < filter.limit() {
+        while slot < last && rows.len() < filter.capped_limit() {
             let connection = self.at(slot);
             if let Some(connection) = connection.filter(|it| it.congested || !filter.congested) {
                 let row = self.client_row(connection, run_time_ms);
@@ -160,7 +160,7 @@ impl HomeState {
             if let Topic::Config(key) = topic {
                 trace.polls = self.listeners.polls().poll_count(key);
             }
-            trace.disconnected = pushes.for_disconnected_clients(|slot, id_ms| {
+            trace.disconnected = pushes.pushes_to_closed_connections(|slot, id_ms| {
                 self.cx.conns.at(slot).is_some_and(|connection| connection.id_ms == id_ms)
             });
         }
@@ -172,7 +172,7 @@ impl HomeState {
         key: &ConfigKey,
         run_time_ms: u64,
     ) -> InspectionReply {
-        InspectionReply::PollReceipts(self.listeners.polls().read_receipts(
+        InspectionReply::PollReceipts(self.listeners.polls().count_receipts(
             key,
             &self.cx.env.tables,
             run_time_ms,
@@ -188,7 +188,7 @@ impl HomeState {
     ) -> Option<SubscriberTrace> {
         let record = &self.listeners.subscriptions().records()[index];
         let client = self.cx.conns.listener_labels(self.cx.conns.at(record.conn)?);
-        let entry = self.cx.env.tables.for_client(key.name(), client.labels());
+        let entry = self.cx.env.tables.served_config(key.name(), client.labels());
         let served = entry.and_then(|entry| Some(entry.variant_for(client.labels())?.md5));
         let trace =
             self.subscriber_trace::<Configs>(self.listeners.subscriptions(), index, clock, pushes)?;
@@ -224,7 +224,7 @@ impl HomeState {
 fn matches_filter(row: &ClientRow, filter: &RowFilter) -> bool {
     let in_namespace = filter.namespace.as_deref().is_none_or(|tenant| *row.tenant == *tenant);
     let text = filter.text.as_str();
-    let contains = |field: &str| Case::Insensitive.contains(field, text);
+    let contains = |field: &str| CaseSensitivity::Insensitive.contains(field, text);
     in_namespace && (contains(&row.id) || contains(&row.ip) || contains(&row.app))
 }
 
@@ -249,17 +249,17 @@ impl UnixTimeConverter {
 struct TopicPushes(Vec<(u32, u64, u32, PushTrace)>);
 
 impl TopicPushes {
-    fn new<'a>(events: impl Iterator<Item = &'a Event>) -> Self {
+    fn new<'a>(events: impl Iterator<Item = &'a TraceEntry>) -> Self {
         let mut all: Vec<(u32, u64, u32, PushTrace)> = Vec::new();
         for event in events {
-            let Event { revision, unix_ms, conn_id_ms, slot, .. } = *event;
+            let TraceEntry { revision, unix_ms, conn_id_ms, slot, .. } = *event;
             let outcome = match event.kind() {
                 TraceEvent::Responded | TraceEvent::Sent => {
                     let is_response = event.kind() == TraceEvent::Responded;
                     let outcome =
                         if is_response { PushOutcome::Response } else { PushOutcome::None };
                     let push = PushTrace { unix_ms, revision, outcome, after_ms: 0 };
-                    all.push((slot, conn_id_ms, event.number(), push));
+                    all.push((slot, conn_id_ms, event.request_number(), push));
                     continue;
                 }
                 TraceEvent::Acknowledged => PushOutcome::Acknowledged,
@@ -267,7 +267,7 @@ impl TopicPushes {
                 TraceEvent::TimedOut => PushOutcome::TimedOut,
             };
             let is_match = |(push_slot, id_ms, number, push): &&mut (u32, u64, u32, PushTrace)| {
-                (*push_slot, *id_ms, *number) == (slot, conn_id_ms, event.number())
+                (*push_slot, *id_ms, *number) == (slot, conn_id_ms, event.request_number())
                     && push.outcome == PushOutcome::None
             };
             // The event of the push itself may have been overwritten.
@@ -285,7 +285,7 @@ impl TopicPushes {
         pushes[pushes.len().saturating_sub(PUSHES_SHOWN_MAX)..].to_vec()
     }
 
-    fn for_disconnected_clients(
+    fn pushes_to_closed_connections(
         &self,
         is_connected: impl Fn(u32, u64) -> bool,
     ) -> Vec<(u64, PushTrace)> {
@@ -300,10 +300,10 @@ impl OwnerState {
         let mut visits = INSPECTION_VISITS_MAX;
         let mut slot = from;
         let end = self.services().slot_count();
-        while slot < end && visits > 0 && rows.len() < filter.limit() {
+        while slot < end && visits > 0 && rows.len() < filter.capped_limit() {
             visits -= 1;
             if let Some(service) =
-                self.services().at(slot).filter(|service| filter.matches_name(service))
+                self.services().at_slot(slot).filter(|service| filter.matches_name(service))
             {
                 // Every eight instances scanned cost one visit, so a huge service ends the page.
                 let counted =
@@ -334,7 +334,7 @@ impl OwnerState {
         let mut rows = Vec::new();
         while slot < end && visits > 0 {
             visits -= 1;
-            if let Some(service) = self.services().at(slot).filter(is_match) {
+            if let Some(service) = self.services().at_slot(slot).filter(is_match) {
                 // Skip the instances that earlier pages returned; every eight cost one visit.
                 visits = visits.saturating_sub(skipped as usize / 8);
                 let hosts = service.hosts().skip(skipped as usize).take(remaining);
@@ -384,7 +384,7 @@ fn any_available(service: &Service) -> bool {
 
 fn service_row(service: &Service) -> ServiceRow {
     let InstanceCounts { instances, healthy, any_enabled } = service.counts();
-    let explicit = service.stored_entry().and_then(|entry| entry.explicit.as_ref());
+    let explicit = service.replicated_entry().and_then(|entry| entry.explicit.as_ref());
     ServiceRow {
         service: service.key.clone(),
         instances,

@@ -297,7 +297,7 @@ impl CoreMap {
     }
 
     /// The core that holds the service names of a namespace, for service lists and fuzzy watches.
-    pub fn directory(self, namespace: &str) -> Owner {
+    pub fn dir_owner(self, namespace: &str) -> Owner {
         Owner(self.core_of_slot(slot_of(namespace)))
     }
 }

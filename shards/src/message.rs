@@ -31,7 +31,7 @@ use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::body::Body;
 use crate::message::call::Call;
 use crate::message::checked_call::CheckedCall;
-use crate::message::config::{ClientQuery, ListenerFilter};
+use crate::message::config::{ListenerFilter, MetricsQuery};
 use crate::message::inspection::Inspection;
 use crate::message::lock::{LockCall, LockReply};
 use crate::message::reset::Redirect;
@@ -53,12 +53,24 @@ pub enum Message<'a> {
     /// The node is stopping: clients are notified, and disconnects no longer change service lists.
     Stopping,
     /// A connection was accepted. `id_ms` is the unique timestamp in its connection id.
-    Connected { conn: ConnKey, peer: SocketAddr, id_ms: u64 },
+    Connected {
+        conn: ConnKey,
+        peer: SocketAddr,
+        id_ms: u64,
+    },
     /// Precedes `Disconnected` if the client did not close the connection itself.
-    Aborted { conn: ConnKey },
-    Disconnected { conn: ConnKey },
+    Aborted {
+        conn: ConnKey,
+    },
+    Disconnected {
+        conn: ConnKey,
+    },
     /// The first message on the bidirectional stream. `client_ip` is from the payload's metadata.
-    Setup { conn: ConnKey, client_ip: &'a str, setup: ConnectionSetupRequest<'a> },
+    Setup {
+        conn: ConnKey,
+        client_ip: &'a str,
+        setup: ConnectionSetupRequest<'a>,
+    },
     /// A unary call of a type that has a handler (`grpc-protocol.md` 4). `request` is the parsed
     /// body, the parser's error text, or `None` if the body is JSON null. `app` and `tag` are the
     /// payload's `app` and `Vipserver-Tag` headers.
@@ -73,91 +85,221 @@ pub enum Message<'a> {
     },
     /// A parsed unary call whose user lacks the permission. It is rejected after the checks that
     /// the node has started and the connection is registered.
-    Denied { conn: ConnKey, stream: u32, kind: Kind, denial: Denial },
+    Denied {
+        conn: ConnKey,
+        stream: u32,
+        kind: Kind,
+        denial: Denial,
+    },
     /// Identifies the authenticated user of the next call, which creates a long-lived subscription.
-    SubscriberIdentity { conn: ConnKey, user: &'a Subject },
+    SubscriberIdentity {
+        conn: ConnKey,
+        user: &'a Subject,
+    },
     /// Identifies the authenticated user of the next call, which registers ephemeral instances.
-    PublisherIdentity { conn: ConnKey, user: &'a Subject },
+    PublisherIdentity {
+        conn: ConnKey,
+        user: &'a Subject,
+    },
     /// The client sent a request that the I/O layer handled itself; this resets its idle time.
-    Activity { conn: ConnKey },
+    Activity {
+        conn: ConnKey,
+    },
     /// The client uses a generic gRPC service, such as health checking, which needs no setup.
-    SetupNotRequired { conn: ConnKey },
-    ServerCheck { conn: ConnKey, stream: u32 },
+    SetupNotRequired {
+        conn: ConnKey,
+    },
+    ServerCheck {
+        conn: ConnKey,
+        stream: u32,
+    },
     /// A client's response to a push. Only the id and `result_code == 200` matter.
-    Ack { conn: ConnKey, request_id: u64, accepted: bool },
+    Ack {
+        conn: ConnKey,
+        request_id: u64,
+        accepted: bool,
+    },
     /// A client's full JSON response to the metrics query of a [`CoreRequest::QueryClients`].
-    Metrics { conn: ConnKey, request_id: u64, json: &'a [u8] },
+    Metrics {
+        conn: ConnKey,
+        request_id: u64,
+        json: &'a [u8],
+    },
     /// The connection became congested (its unread output exceeds the limit) or has recovered. It
     /// gets no pushes while congested, and the latest state on recovery.
-    Congested { conn: ConnKey, congested: bool },
+    Congested {
+        conn: ConnKey,
+        congested: bool,
+    },
     /// A call of the HTTP API. It always gets one [`crate::message::effect::Effect::ApiReply`] with
     /// the same ticket, in this event-loop iteration or a later one.
-    ApiCall { ticket: u32, call: Call },
+    ApiCall {
+        ticket: u32,
+        call: Call,
+    },
     /// A poller acknowledged the datagram with this number.
-    DatagramAck { from: SocketAddr, number: u64 },
-    HealthChecked { ticket: ProbeId, outcome: ProbeOutcome },
-    CoreRequest { from: Core, core_request: CoreRequest },
-    CoreReply { from: Core, core_reply: CoreReply },
+    DatagramAck {
+        from: SocketAddr,
+        number: u64,
+    },
+    HealthChecked {
+        ticket: ProbeId,
+        outcome: ProbeOutcome,
+    },
+    CoreRequest {
+        from: Core,
+        core_request: CoreRequest,
+    },
+    CoreReply {
+        from: Core,
+        core_reply: CoreReply,
+    },
     /// On the Raft core: commands were applied and are visible to readers. Precedes the commands'
     /// responses. `slots` hold the changed services. If `changes` and `slots` are empty, users,
     /// roles or permissions may have changed. `removals` record who removed configs, if known.
-    Applied { changes: Arc<[ConfigChange]>, removals: Vec<Removal>, slots: Arc<[u32]> },
+    Applied {
+        changes: Arc<[ConfigChange]>,
+        removals: Vec<Removal>,
+        slots: Arc<[u32]>,
+    },
     /// On the Raft core: the result of one [`crate::message::effect::Effect::Propose`].
-    Proposed { to: Core, waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
+    Proposed {
+        to: Core,
+        waiter: Waiter,
+        purpose: Purpose,
+        outcome: Result<Decision, CommitError>,
+    },
     /// On the Raft core: the result of one `Effect::ReadState` or `Effect::Lock`.
-    StateRead { to: Core, waiter: Waiter, result: result::CallResult },
+    StateRead {
+        to: Core,
+        waiter: Waiter,
+        result: result::CallResult,
+    },
     /// On the Raft core: a lock result to send to the waiter as a [`CoreReply::LockNotice`].
-    LockNotice { waiter: Waiter, reply: Box<LockReply> },
+    LockNotice {
+        waiter: Waiter,
+        reply: Box<LockReply>,
+    },
 }
 
 /// A request between cores, mostly from a home to an owner core. Gets exactly one [`CoreReply`].
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreRequest {
     /// Replaces what this connection publishes for the service.
-    Publish { waiter: Waiter, service: ServiceKey, publication: Box<Publication> },
+    Publish {
+        waiter: Waiter,
+        service: ServiceKey,
+        publication: Box<Publication>,
+    },
     /// Removes this connection's publication. Never rejected on a disconnect (stream 0).
-    Withdraw { waiter: Waiter, service: ServiceKey },
+    Withdraw {
+        waiter: Waiter,
+        service: ServiceKey,
+    },
     /// Flags this connection's publication to be kept longer after a disconnect. Never rejected.
-    Retain { conn: ConnKey, service: ServiceKey, reason: RetainReason },
+    Retain {
+        conn: ConnKey,
+        service: ServiceKey,
+        reason: RetainReason,
+    },
     /// Deregisters an address that the client may have registered on an earlier connection.
-    Release { waiter: Waiter, service: ServiceKey, address: Box<(Box<str>, i32)> },
-    Query { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, purpose: QueryPurpose },
+    Release {
+        waiter: Waiter,
+        service: ServiceKey,
+        address: Box<(Box<str>, i32)>,
+    },
+    Query {
+        waiter: Waiter,
+        service: ServiceKey,
+        filter: Box<Filter>,
+        purpose: QueryPurpose,
+    },
     /// Reads the current state, and atomically subscribes the requesting home core to its changes.
     /// `age_ms` is the age of the client's connection; `None` if the subscriber does not compare
     /// revisions across nodes.
-    Subscribe { waiter: Waiter, service: ServiceKey, filter: Box<Filter>, age_ms: Option<u32> },
+    Subscribe {
+        waiter: Waiter,
+        service: ServiceKey,
+        filter: Box<Filter>,
+        age_ms: Option<u32>,
+    },
     /// The home core has no subscriber of the service left. Never rejected.
-    NoSubscribers { service: ServiceKey },
+    NoSubscribers {
+        service: ServiceKey,
+    },
     /// Executes a read-only call on behalf of a gRPC request. The reply is `Response`.
-    Read { waiter: Waiter, call: Box<CheckedCall>, write: ResponseEncoder },
+    Read {
+        waiter: Waiter,
+        call: Box<CheckedCall>,
+        write: ResponseEncoder,
+    },
     /// To the directory core: starts a fuzzy watch.
-    Watch { waiter: Waiter, watch: Box<Watch> },
+    Watch {
+        waiter: Waiter,
+        watch: Box<Watch>,
+    },
     /// To the directory core: ends a fuzzy watch. Never rejected on a disconnect (stream 0).
-    Unwatch { waiter: Waiter, pattern: Box<str> },
+    Unwatch {
+        waiter: Waiter,
+        pattern: Box<str>,
+    },
     /// From an owner core to the directory core: a service got its first publisher, or was removed
     /// by the cleaner. Never rejected. `listed`: the name appears in lists. `published`: the
     /// service has a publisher now.
-    UpdateName { service: ServiceKey, listed: bool, published: bool },
+    UpdateName {
+        service: ServiceKey,
+        listed: bool,
+        published: bool,
+    },
     /// A validated call from any API, sent to the core that holds the call's data.
-    ApiCall { waiter: Waiter, call: Box<CheckedCall> },
+    ApiCall {
+        waiter: Waiter,
+        call: Box<CheckedCall>,
+    },
     /// To the Raft core: reads the replicated state.
-    ReadState { waiter: Waiter, query: Box<StateQuery> },
+    ReadState {
+        waiter: Waiter,
+        query: Box<StateQuery>,
+    },
     /// To the Raft core: calls the lock service. The reply is `ApiReply`.
-    Lock { waiter: Waiter, call: Box<LockCall> },
+    Lock {
+        waiter: Waiter,
+        call: Box<LockCall>,
+    },
     /// To any core: lists the config listeners of its clients.
-    Listeners { waiter: Waiter, filter: Box<ListenerFilter>, from: u32 },
+    Listeners {
+        waiter: Waiter,
+        filter: Box<ListenerFilter>,
+        from: u32,
+    },
     /// To any core: queries its config clients at one address for their metrics. The reply is sent
     /// when all have responded, or after a second.
-    QueryClients { waiter: Waiter, query: Box<ClientQuery> },
+    QueryClients {
+        waiter: Waiter,
+        query: Box<MetricsQuery>,
+    },
     /// To the Raft core: logs and applies a command. The reply is sent when that is done.
-    Propose { waiter: Waiter, purpose: Purpose, command: Bytes },
+    Propose {
+        waiter: Waiter,
+        purpose: Purpose,
+        command: Bytes,
+    },
     /// To any core: an inspection query. The reply is `ApiReply`.
-    Inspection { waiter: Waiter, query: Box<Inspection> },
+    Inspection {
+        waiter: Waiter,
+        query: Box<Inspection>,
+    },
     /// To any core: redirects its clients to another server. The reply is `ApiReply`.
-    Reset { waiter: Waiter, reset: Box<Redirect> },
+    Reset {
+        waiter: Waiter,
+        reset: Box<Redirect>,
+    },
     /// A Distro replication request to an owner core. The reply is `ApiReply`; a poll for changes
     /// is held until there are some.
-    Distro { waiter: Waiter, request: Box<distro::Request> },
+    Distro {
+        waiter: Waiter,
+        request: Box<distro::Request>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -183,10 +325,18 @@ impl PartialEq for ResponseEncoder {
 /// A response to a [`CoreRequest`], or an unsolicited notice such as `Changed`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreReply {
-    Response { waiter: Waiter, body: Body },
+    Response {
+        waiter: Waiter,
+        body: Body,
+    },
     /// The response to a `Query` for a service that the requesting home core subscribes to. No
     /// state older than `revision` may be pushed to the querying connection afterwards.
-    Queried { waiter: Waiter, service: ServiceKey, revision: u64, body: Body },
+    Queried {
+        waiter: Waiter,
+        service: ServiceKey,
+        revision: u64,
+        body: Body,
+    },
     /// The response to a `Publish` that the memory budget or a quota does not allow. `unpublished`
     /// is the requested service, if the connection has no earlier publication of it.
     Rejected {
@@ -196,7 +346,10 @@ pub enum CoreReply {
         unpublished: Option<ServiceKey>,
     },
     /// The response to a request that returns a `CallResult`, such as `ApiCall` or `Lock`.
-    ApiReply { waiter: Waiter, result: result::CallResult },
+    ApiReply {
+        waiter: Waiter,
+        result: result::CallResult,
+    },
     /// Acknowledges a [`CoreRequest`] that has no client to respond to.
     Confirmed,
     /// The response to a `Subscribe`. The home core must add the subscriber before it reads the
@@ -210,7 +363,10 @@ pub enum CoreReply {
         may_be_outdated: bool,
     },
     /// The latest state of a changed service that this home core subscribes to.
-    Changed { service: ServiceKey, view: Arc<View> },
+    Changed {
+        service: ServiceKey,
+        view: Arc<View>,
+    },
     /// The response to a `Watch`: the client's response `body` and the name changes to push.
     FuzzyWatched {
         waiter: Waiter,
@@ -219,14 +375,26 @@ pub enum CoreReply {
         differences: Vec<(ServiceKey, NameChange)>,
     },
     /// A service name appeared or disappeared. The home core notifies its fuzzy watchers.
-    NameChanged { service: ServiceKey, change: NameChange },
-    Proposed { waiter: Waiter, purpose: Purpose, outcome: Result<Decision, CommitError> },
+    NameChanged {
+        service: ServiceKey,
+        change: NameChange,
+    },
+    Proposed {
+        waiter: Waiter,
+        purpose: Purpose,
+        outcome: Result<Decision, CommitError>,
+    },
     /// The Raft core applied commands, and the shared tables already reflect them.
-    ConfigChangeNotice { changes: Arc<[ConfigChange]> },
+    ConfigChangeNotice {
+        changes: Arc<[ConfigChange]>,
+    },
     /// This core's [stored services](crate::naming::shared), or exported ones, changed. Coalesced.
     ServicesChanged,
     /// The result of a waiting lock call, or a "lock available" push for a waiting Nacos client.
-    LockNotice { waiter: Waiter, reply: Box<LockReply> },
+    LockNotice {
+        waiter: Waiter,
+        reply: Box<LockReply>,
+    },
 }
 
 impl CoreReply {

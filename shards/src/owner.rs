@@ -52,7 +52,7 @@ pub mod unsaved;
 use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::link::LinkReply;
-use crate::distro::{Members, Reply, Request, Route};
+use crate::distro::{LiveNodes, Reply, Request, Route};
 use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome};
 use crate::key::{Core, CoreMap, ServiceKey};
 use crate::limits::TIMERS_PER_TURN_MAX;
@@ -67,15 +67,15 @@ use crate::naming::services::{Service, Services};
 use crate::owner::checker::Scheduler;
 use crate::owner::context::Context;
 use crate::owner::directory::Directory;
-use crate::owner::distro::Distro;
-use crate::owner::environment::Environment;
+use crate::owner::distro::DistroState;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::events::EventRecorder;
 use crate::owner::health::{HealthChecks, opt_in_checks};
 use crate::owner::heartbeat::{HeartbeatRow, HeartbeatTable};
 use crate::owner::heartbeats::Heartbeats;
-use crate::owner::list_readers::ListReaders;
+use crate::owner::list_readers::ServiceListPolls;
 use crate::owner::poller::Pollers;
-use crate::owner::proposals::Proposals;
+use crate::owner::proposals::ProposalQueue;
 use crate::owner::replicated::ReplicatedView;
 use crate::owner::requests::success_reply;
 use crate::owner::retention::Retention;
@@ -104,19 +104,19 @@ impl SendCredit {
 
 #[derive(Debug)]
 pub struct OwnerState {
-    env: Environment,
+    env: OwnerEnv,
     wheel: Wheel,
     services: ServiceTable,
     directory: Directory,
     log: ReplicatedView,
-    proposals: Proposals,
+    proposals: ProposalQueue,
     heartbeats: Heartbeats,
     health: HealthChecks,
     /// Replication to other nodes; `None` on a standalone node.
-    distro: Option<Distro>,
+    distro: Option<DistroState>,
     retention: Retention,
     pollers: Pollers,
-    pub(crate) list_readers: ListReaders,
+    pub(crate) list_readers: ServiceListPolls,
     /// True during shutdown. Clients cannot send heartbeats then, so instances must not expire.
     stopping: bool,
 }
@@ -125,19 +125,19 @@ impl OwnerState {
     /// Creates the state. `seed` keys the hash tables, so that runs are reproducible.
     pub fn new(core: Core, map: CoreMap, seed: u64, rules: NamingSettings) -> Self {
         let hasher = RandomState::with_seeds(seed, !seed, seed.rotate_left(32), 0x6e61_6372_6500);
-        let env = Environment::new(core, map, hasher.clone(), rules);
+        let env = OwnerEnv::new(core, map, hasher.clone(), rules);
         Self {
             wheel: Wheel::default(),
             services: ServiceTable::new(&env),
             directory: Directory::new(usize::from(map.cores), hasher.clone(), &env.rules),
             log: ReplicatedView::new(core, map),
-            proposals: Proposals::default(),
+            proposals: ProposalQueue::default(),
             heartbeats: Heartbeats::new(hasher.clone()),
             health: HealthChecks::new(&env, seed),
             distro: None,
             retention: Retention::default(),
             pollers: Pollers::new(hasher),
-            list_readers: ListReaders::default(),
+            list_readers: ServiceListPolls::default(),
             stopping: false,
             env,
         }
@@ -145,13 +145,13 @@ impl OwnerState {
 
     /// Attaches the tables that hold the replicated state. Call this before the first message.
     pub fn set_tables(&mut self, tables: Arc<Tables>) {
-        self.services.attach_tables(&tables);
+        self.services.attach_shared_counters(&tables);
         self.env.tables = tables;
     }
 
     pub fn enable_replication(&mut self) {
-        self.distro = Some(Distro::new(self.env.core));
-        self.env.members = Some(Members::default());
+        self.distro = Some(DistroState::new(self.env.core));
+        self.env.members = Some(LiveNodes::default());
         self.services.enable_replication(&self.env);
         self.log.block_cleanup_until_assessed();
     }
@@ -189,14 +189,14 @@ impl OwnerState {
                 CoreReply::Confirmed
             }
             CoreRequest::Release { waiter, service, address } => {
-                self.retention.drop_retained_and_replicate(cx, &service, &address.0, address.1);
+                self.retention.drop_retained_and_notify_peers(cx, &service, &address.0, address.1);
                 success_reply(waiter, response::naming::deregister_response)
             }
             CoreRequest::Query { waiter, service, filter, purpose } => {
-                requests::query(cx, (from, waiter), &service, &filter, purpose)
+                requests::query_service(cx, (from, waiter), &service, &filter, purpose)
             }
             CoreRequest::Subscribe { waiter, service, filter, age_ms } => {
-                let (view, may_be_outdated) = requests::subscribe(cx, from, &service, age_ms);
+                let (view, may_be_outdated) = requests::subscribe_core(cx, from, &service, age_ms);
                 CoreReply::Subscribed { waiter, service, filter, view, may_be_outdated }
             }
             CoreRequest::NoSubscribers { service } => {
@@ -214,10 +214,10 @@ impl OwnerState {
             CoreRequest::Watch { waiter, watch } => self.directory.watch(now, from, waiter, watch),
             CoreRequest::Unwatch { waiter, pattern } => {
                 self.directory.unwatch(now, waiter.conn, &pattern);
-                success_reply(waiter, response::naming::fuzzy_watch_ok)
+                success_reply(waiter, response::naming::fuzzy_watch_ok_response)
             }
             CoreRequest::UpdateName { service, listed, published } => {
-                self.directory.update_name(service, listed, published);
+                self.directory.update_service_name(service, listed, published);
                 CoreReply::Confirmed
             }
             CoreRequest::ApiCall { waiter, call } => {
@@ -255,7 +255,7 @@ impl OwnerState {
                 return None;
             }
             Request::Compare => {
-                cx.services.exchange_mut()?.request_comparison();
+                cx.services.distro_mut()?.request_digest_comparison();
                 Reply::Applied { mismatched: Vec::new() }
             }
             Request::Members(members) => {
@@ -285,12 +285,12 @@ impl OwnerState {
             Request::Slots { slots, after } => {
                 distro::full_slots_page(cx.env.core, cx.services, &slots, after)
             }
-            Request::Edits => cx.services.take_unsaved(cx.env),
+            Request::Edits => cx.services.take_unsaved_changes(cx.env),
             Request::Published { from } => distro::snapshot_page(cx.services, from),
             Request::Retained { peer, from } => distro::peer_items_page(cx.services, peer, from),
             Request::Apply { peer, items, digests } => {
-                distro::apply_items(cx, heartbeats, retention, peer, &items);
-                let both = cx.services.exchange_mut().zip(digests);
+                distro::apply_peer_items(cx, heartbeats, retention, peer, &items);
+                let both = cx.services.distro_mut().zip(digests);
                 let slots = both.map(|(local, remote)| local.mismatched_slots(peer, &remote));
                 Reply::Applied { mismatched: slots.unwrap_or_default() }
             }
@@ -329,10 +329,10 @@ impl OwnerState {
     pub fn drain(&mut self, now: Now, credit: &mut SendCredit, out: &mut Vec<Effect>) -> bool {
         let capacity = (&mut credit.replies[..], &mut credit.requests[..]);
         let mut blocked =
-            self.services.drain(now, &self.env, capacity, &mut self.list_readers, out);
+            self.services.flush(now, &self.env, capacity, &mut self.list_readers, out);
         self.drain_distro(now, out);
-        self.services.events().drain(now, out);
-        self.list_readers.drain(now, out);
+        self.services.event_recorder().send_due_replies(now, out);
+        self.list_readers.send_ready_replies(now, out);
         blocked |= self.proposals.drain_proposals(&self.env, &mut credit.requests, out);
         blocked |= !self.stopping && self.pollers.send_datagrams(&mut context!(self, now), out);
         blocked | self.directory.drain(&mut credit.replies, out)
@@ -340,13 +340,13 @@ impl OwnerState {
 
     fn drain_distro(&mut self, now: Now, out: &mut Vec<Effect>) {
         if let Some(distro) = &mut self.distro {
-            distro.drain_distro(&mut context!(self, now), out);
+            distro.drain_output(&mut context!(self, now), out);
         }
     }
 
     pub fn has_pending_output(&self) -> bool {
-        let distro = self.distro.as_ref().zip(self.services.exchange());
-        self.services.has_pending(&self.env)
+        let distro = self.distro.as_ref().zip(self.services.distro());
+        self.services.has_pending_work(&self.env)
             || self.directory.has_pending_changes()
             || self.proposals.has_proposals()
             || self.has_pollers_to_notify()
@@ -367,7 +367,7 @@ impl OwnerState {
         self.services.tick_revisions(now, &self.env);
         self.heartbeats.expire_tombstones(now.tick_ms);
         self.retention.expire_retained(&mut context!(self, now));
-        self.services.events().tick(now.tick_ms);
+        self.services.event_recorder().drop_unused_journal(now.tick_ms);
         self.list_readers.tick(now.tick_ms);
         self.env.apply_switches();
         self.log.run_cleanup(&mut context!(self, now), &mut self.proposals);
@@ -432,7 +432,7 @@ impl OwnerState {
         if self.stopping {
             return None;
         }
-        let next = self.wheel.next_ms().map(|run_time_ms| run_time_ms + self.env.stalled_ms);
+        let next = self.wheel.next_due_ms().map(|run_time_ms| run_time_ms + self.env.stalled_ms);
         [next, self.health.next_work_ms(&self.env)].into_iter().flatten().min()
     }
 
@@ -444,11 +444,11 @@ impl OwnerState {
     /// Begins the shutdown: stops instance expiry, health checks and UDP pushes.
     pub fn stop(&mut self) {
         self.stopping = true;
-        self.health.stop();
+        self.health.stop_probing();
     }
 
     /// Records a process stall of `gap_ms`, during which the node counts as isolated.
-    pub fn on_stall(&mut self, now: Now, gap_ms: u64) {
+    pub fn on_process_stall(&mut self, now: Now, gap_ms: u64) {
         self.env.stalled_ms += gap_ms;
         if self.distro.is_some() {
             self.log.restart_cleanup_delay(now);
@@ -458,7 +458,7 @@ impl OwnerState {
 
     /// The number of (service, subscribed home core) pairs, for consistency checks.
     #[cfg(any(test, feature = "sim"))]
-    pub fn subscribed_core_count(&self) -> usize {
+    pub fn core_subscription_count(&self) -> usize {
         self.services.iter().map(|service| service.subscribed_cores.iter().count()).sum()
     }
 
@@ -471,7 +471,7 @@ impl OwnerState {
     }
 
     pub(crate) fn events(&mut self) -> &mut EventRecorder {
-        self.services.events()
+        self.services.event_recorder()
     }
 
     pub(crate) fn heartbeats(&self) -> &HeartbeatTable {
@@ -484,11 +484,11 @@ impl OwnerState {
         host: &Host,
     ) -> Option<HeartbeatRow<'_>> {
         let id = self.services.find(key)?;
-        self.heartbeats().row(self.heartbeats().find(id, host.ip(), host.port())?)
+        self.heartbeats().inspection_row(self.heartbeats().find(id, host.ip(), host.port())?)
     }
 
-    pub(crate) fn checks(&self) -> &Scheduler {
-        self.health.checks()
+    pub(crate) fn check_scheduler(&self) -> &Scheduler {
+        self.health.scheduler()
     }
 
     pub(crate) fn is_checked_by_peer(&self, ip: &str, port: i32) -> bool {
@@ -499,12 +499,12 @@ impl OwnerState {
         &self.pollers
     }
 
-    pub fn check_counters(&self) -> CheckCounters {
-        self.checks().counters()
+    pub fn health_check_counters(&self) -> CheckCounters {
+        self.check_scheduler().counters()
     }
 
-    pub fn counts(&self) -> ServiceCounts {
-        let (timed_out, expired) = self.heartbeats.timeout_counts();
+    pub fn service_counts(&self) -> ServiceCounts {
+        let (timed_out, expired) = self.heartbeats.unhealthy_and_removed_counts();
         ServiceCounts {
             names: self.directory.name_count(),
             patterns: self.directory.pattern_count(),

@@ -94,7 +94,7 @@ impl Shard {
     pub fn with_tables(mut self, tables: Arc<Tables>) -> Self {
         self.owner.set_tables(tables.clone());
         self.owner.track_check_changes();
-        for ledger in self.home.ledgers() {
+        for ledger in self.home.usage_ledgers() {
             *ledger = Ledger::new(tables.budget().usage().clone());
         }
         self.home.cx.env.tables = tables;
@@ -112,7 +112,7 @@ impl Shard {
         self.home.cx.latency.turn_us = turn_us as u32;
     }
 
-    pub fn take_delivery(&mut self) -> Option<AckedPush> {
+    pub fn take_acked_push(&mut self) -> Option<AckedPush> {
         self.home.cx.latency.delivery.take()
     }
 
@@ -128,10 +128,10 @@ impl Shard {
             Message::Applied { changes, removals, slots } => {
                 let tables = &self.home.cx.env.tables;
                 let epoch = tables.identities().load().epoch() + tables.sharing().rules().epoch();
-                self.notifier.queue_configs(&changes, epoch);
-                self.notifier.queue_services(self.home.cx.env.map, self.core, &slots);
+                self.notifier.queue_config_changes(&changes, epoch);
+                self.notifier.queue_service_changes(self.home.cx.env.map, self.core, &slots);
                 self.owner.sync_replicated_state(now);
-                self.owner.events().record_configs(
+                self.owner.events().record_config_changes(
                     now,
                     &self.home.cx.env.tables,
                     &changes,
@@ -192,7 +192,7 @@ impl Shard {
         debug_assert_ne!(from, self.core, "requests to the own core do not leave the shard");
         self.blocked_at = None;
         self.with_context(now, effects, |home, owner, turn| {
-            if let Some(core_reply) = execute_request(home, owner, from, request, turn) {
+            if let Some(core_reply) = execute_core_request(home, owner, from, request, turn) {
                 turn.effects.push(Effect::CoreReply { to: Home(from), core_reply });
             }
         });
@@ -219,7 +219,7 @@ impl Shard {
         if now.tick_ms >= self.next_owner_tick_ms {
             self.next_owner_tick_ms = now.tick_ms + OWNER_TICK_MS;
             self.owner.tick(now);
-            self.home.ledgers().into_iter().for_each(Ledger::flush);
+            self.home.usage_ledgers().into_iter().for_each(Ledger::flush);
         }
         if self.owner.handle_timers(now) {
             self.blocked_at = None;
@@ -244,14 +244,14 @@ impl Shard {
     /// Call it before handling the input that arrived meanwhile.
     pub fn on_stall(&mut self, now: Now, gap_ms: u64) {
         self.stalled_ms += gap_ms;
-        self.owner.on_stall(now, gap_ms);
+        self.owner.on_process_stall(now, gap_ms);
         self.clients_may_have_left |= gap_ms >= FAILOVER_STALL_MS;
     }
 
     /// The next monotonic time at which [`Shard::tick`] or [`Shard::drain`] has work.
     pub fn next_wake_ms(&self) -> Option<u64> {
         let home =
-            self.home.cx.env.wheel.next_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
+            self.home.cx.env.wheel.next_due_ms().map(|run_time_ms| run_time_ms + self.stalled_ms);
         let blocked = self.blocked_at.map(|tick_ms| tick_ms + BLOCKED_RETRY_MS);
         let timers = self.owner.next_deadline();
         [home, blocked, timers, Some(self.next_owner_tick_ms)].into_iter().flatten().min()
@@ -306,7 +306,7 @@ impl Shard {
     /// The number of home cores that subscribe to each service, summed over this core's services.
     #[cfg(any(test, feature = "sim"))]
     pub fn subscribed_core_count(&self) -> usize {
-        self.owner.subscribed_core_count()
+        self.owner.core_subscription_count()
     }
 
     /// Sends service, name and config changes, as far as the other cores' queues have capacity.
@@ -338,7 +338,7 @@ impl Shard {
     fn flush_owner_effects(&mut self, now: Now, effects: &mut Effects) {
         let mut sent = std::mem::take(&mut self.owner_effects);
         self.with_context(now, effects, |home, _, turn| {
-            sent.drain(..).for_each(|effect| route_effect(home, effect, turn));
+            sent.drain(..).for_each(|effect| route_owner_effect(home, effect, turn));
         });
         sent.shrink_to(RETAINED_CAPACITY);
         self.owner_effects = sent;
@@ -354,7 +354,7 @@ impl Shard {
         let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
         if self.clients_may_have_left {
             self.clients_may_have_left = false;
-            self.home.cx.conns.set_stall_window(run_time_ms + STALL_WINDOW_MS);
+            self.home.cx.conns.set_stall_window_end(run_time_ms + STALL_WINDOW_MS);
         }
         let mut turn = Turn { now, run_time_ms, effects, local: &mut self.local_requests };
         action(&mut self.home, &mut self.owner, &mut turn);
@@ -362,7 +362,7 @@ impl Shard {
             self.blocked_at = None;
             let core = self.core;
             if let Some(reply) =
-                execute_request(&mut self.home, &mut self.owner, core, request, &mut turn)
+                execute_core_request(&mut self.home, &mut self.owner, core, request, &mut turn)
             {
                 self.home.on_core_reply(core, reply, &mut turn);
             }
@@ -371,7 +371,7 @@ impl Shard {
 }
 
 /// Executes a request on this core's home or owner side. Returns `None` if the reply is deferred.
-fn execute_request(
+fn execute_core_request(
     home: &mut HomeState,
     owner: &mut OwnerState,
     from: Core,
@@ -392,7 +392,7 @@ fn execute_request(
             None
         }
         CoreRequest::QueryClients { waiter, query } => {
-            home.query_clients(from, waiter, &query, turn);
+            home.query_config_client_metrics(from, waiter, &query, turn);
             None
         }
         CoreRequest::Inspection { waiter, query: inspection } => handle_inspection(
@@ -405,7 +405,7 @@ fn execute_request(
         CoreRequest::Distro { waiter, request } => {
             let mut sent = Vec::new();
             let reply = owner.handle_distro(turn.now, from, waiter, *request, &mut sent);
-            sent.into_iter().for_each(|effect| route_effect(home, effect, turn));
+            sent.into_iter().for_each(|effect| route_owner_effect(home, effect, turn));
             reply
         }
         CoreRequest::Reset { waiter, reset } => {
@@ -426,7 +426,7 @@ fn execute_request(
 }
 
 /// Sends an effect of the owner side. Messages for this core do not leave the shard.
-fn route_effect(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
+fn route_owner_effect(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
     let Home(core) = home.cx.env.home;
     match effect {
         Effect::CoreReply { to: Home(to), core_reply } if to == core => {
@@ -436,7 +436,7 @@ fn route_effect(home: &mut HomeState, effect: Effect, turn: &mut Turn<'_>) {
             turn.local.push_back(core_request);
         }
         Effect::CoreRequest { to, core_request } => {
-            home.cx.env.queues.count_owner_request(to);
+            home.cx.env.queues.count_owner_request_in_flight(to);
             turn.effects.push(Effect::CoreRequest { to, core_request });
         }
         other => turn.effects.push(other),
@@ -461,8 +461,8 @@ fn collect_metrics(home: &HomeState, owner: &OwnerState) -> ShardMetrics {
         requests_in_flight: home.cx.env.queues.in_flight(),
         requests_queued: home.cx.env.queues.queue_len(),
         home: home.cx.env.counters,
-        owner: owner.counts(),
-        checks: owner.check_counters(),
+        owner: owner.service_counts(),
+        checks: owner.health_check_counters(),
     }
 }
 
@@ -476,7 +476,7 @@ fn handle_inspection(
 ) -> Option<CoreReply> {
     match inspection {
         Inspection::Events(_) | Inspection::CancelEvents => {
-            owner.events().read(clock.0, (from, waiter), inspection)
+            owner.events().on_read(clock.0, (from, waiter), inspection)
         }
         Inspection::ListChange { .. } | Inspection::CancelListChange => {
             owner.list_readers.handle(clock.0, (from, waiter), &inspection)
@@ -536,7 +536,7 @@ fn inspect(
             clients::list_subscribers(home, owner, service_filter, *at, *rows)
         }
         Inspection::CountSubscribers { filter: service_filter, at } => {
-            clients::count(home, owner, service_filter, *at)
+            clients::count_matching_subscribers(home, owner, service_filter, *at)
         }
         Inspection::Events(_)
         | Inspection::CancelEvents

@@ -94,7 +94,7 @@ impl Wheel {
     }
 
     /// Returns true if the timer entry at `tick` is pending and fires by `deadline_ms`.
-    pub fn expires_by(&self, tick: Tick, deadline_ms: u64) -> bool {
+    pub fn entry_fires_by(&self, tick: Tick, deadline_ms: u64) -> bool {
         let ahead = tick.wrapping_sub(self.position as Tick);
         tick != NO_TICK
             && (ahead as usize) < BUCKETS
@@ -111,7 +111,7 @@ impl Wheel {
             // Free the bucket's buffer; otherwise every bucket would reach its peak capacity.
             self.current = Vec::new().into_iter();
             let last = now_ms / BUCKET_MS;
-            let Some(tick) = self.next_occupied().filter(|tick| *tick <= last) else {
+            let Some(tick) = self.next_occupied_tick().filter(|tick| *tick <= last) else {
                 self.position = self.position.max(last + 1);
                 return None;
             };
@@ -123,16 +123,16 @@ impl Wheel {
         }
     }
 
-    pub fn next_ms(&self) -> Option<u64> {
+    pub fn next_due_ms(&self) -> Option<u64> {
         let open = (!self.current.as_slice().is_empty()).then_some(self.current_tick);
-        open.or_else(|| self.next_occupied()).map(|tick| tick * BUCKET_MS)
+        open.or_else(|| self.next_occupied_tick()).map(|tick| tick * BUCKET_MS)
     }
 
     pub fn is_due(&self, now_ms: u64) -> bool {
-        self.next_ms().is_some_and(|at_ms| at_ms <= now_ms)
+        self.next_due_ms().is_some_and(|at_ms| at_ms <= now_ms)
     }
 
-    fn next_occupied(&self) -> Option<u64> {
+    fn next_occupied_tick(&self) -> Option<u64> {
         let start = self.position as usize % BUCKETS;
         let words = self.occupied.len();
         for step in 0..=words {
@@ -166,17 +166,17 @@ mod tests {
     fn timer_fires_never_early_and_at_most_one_bucket_late() {
         let mut wheel = Wheel::default();
         wheel.insert(500, Timer::Subscription(1));
-        assert_eq!(wheel.next_ms(), Some(512));
+        assert_eq!(wheel.next_due_ms(), Some(512));
         assert_eq!(drain_due(&mut wheel, 511), []);
         assert_eq!(drain_due(&mut wheel, 512), [Timer::Subscription(1)]);
-        assert_eq!(wheel.next_ms(), None);
+        assert_eq!(wheel.next_due_ms(), None);
     }
 
     #[test]
     fn deadline_beyond_the_wheel_span_fires_early() {
         let mut wheel = Wheel::default();
         wheel.insert(3_600_000, Timer::Connection(9));
-        let first = wheel.next_ms().unwrap();
+        let first = wheel.next_due_ms().unwrap();
         assert!(first < BUCKETS as u64 * BUCKET_MS);
         assert_eq!(drain_due(&mut wheel, first), [Timer::Connection(9)]);
     }
@@ -193,15 +193,15 @@ mod tests {
     }
 
     #[test]
-    fn entry_is_reusable_only_for_deadlines_at_or_after_its_tick() {
+    fn timer_entry_is_reusable_only_if_it_fires_by_the_new_deadline() {
         let mut wheel = Wheel::default();
         let tick = wheel.insert(5_000, Timer::Subscription(0));
-        assert!(wheel.expires_by(tick, 5_000));
-        assert!(wheel.expires_by(tick, 9_000));
-        assert!(!wheel.expires_by(tick, 500));
-        assert!(!wheel.expires_by(NO_TICK, 500));
+        assert!(wheel.entry_fires_by(tick, 5_000));
+        assert!(wheel.entry_fires_by(tick, 9_000));
+        assert!(!wheel.entry_fires_by(tick, 500));
+        assert!(!wheel.entry_fires_by(NO_TICK, 500));
         drain_due(&mut wheel, 6_000);
-        assert!(!wheel.expires_by(tick, 9_000), "the entry has already fired");
+        assert!(!wheel.entry_fires_by(tick, 9_000), "the entry has already fired");
     }
 
     #[test]
@@ -216,7 +216,7 @@ mod tests {
         expected.sort_unstable();
         let mut seen = Vec::new();
         let mut now = 0;
-        while let Some(next) = wheel.next_ms() {
+        while let Some(next) = wheel.next_due_ms() {
             assert!(next >= now);
             now = next;
             let due = std::iter::from_fn(|| wheel.pop_due(now));
@@ -234,20 +234,20 @@ mod tests {
             wheel.insert(if number < 70 { 1_000 } else { 1_010 }, Timer::Connection(number));
         }
         let (first, _) = wheel.pop_due(1_024).unwrap();
-        assert_eq!((first, wheel.next_ms()), (Timer::Connection(0), Some(1_008)));
+        assert_eq!((first, wheel.next_due_ms()), (Timer::Connection(0), Some(1_008)));
         for round in 1..5 {
             // Each fired timer inserts an overdue timer; those must not starve the next tick.
             wheel.insert(500, Timer::Connection(100));
             let (timer, tick) = wheel.pop_due(1_024).unwrap();
             assert_eq!((timer, tick), (Timer::Connection(round), 63));
-            assert!(!wheel.expires_by(tick, 9_000), "the entry has already fired");
+            assert!(!wheel.entry_fires_by(tick, 9_000), "the entry has already fired");
         }
         let rest = drain_due(&mut wheel, 1_024);
         assert!(!wheel.is_due(1_024));
         let late = [Timer::Connection(100); 4];
         assert!(rest.into_iter().eq((5..100).map(Timer::Connection).chain(late)));
         assert!(wheel.buckets.iter().all(|bucket| bucket.capacity() == 0));
-        assert_eq!((wheel.next_ms(), wheel.current.as_slice().len()), (None, 0));
+        assert_eq!((wheel.next_due_ms(), wheel.current.as_slice().len()), (None, 0));
     }
 
     #[test]

@@ -63,7 +63,7 @@ fn index_key(record: &Record) -> Key {
 }
 
 fn resource_data_id(id: &str) -> String {
-    layout::data_id(&format!("resource_{id}.json"))
+    layout::file_data_id(&format!("resource_{id}.json"))
 }
 
 fn encode_main_config(bundle: &Bundle) -> Result<String> {

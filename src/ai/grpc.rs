@@ -14,7 +14,7 @@ use nacre_node::reactor::payload_calls::{ConnectionHandle, PayloadCall, PayloadC
 use nacre_runtime::executor;
 use nacre_shards::auth::resource::for_ai;
 use nacre_shards::message::body::{Body, Json};
-use nacre_shards::response::naming::failure_with_type;
+use nacre_shards::response::naming::failure_of_response_type;
 use std::cell::Cell;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -164,7 +164,7 @@ async fn handle_request(backend: Backend, request: Request) -> Result<Json> {
 }
 
 fn error_body(kind: &'static str, error: &Error) -> Body {
-    failure_with_type(kind, error.status().into(), &error.message)
+    failure_of_response_type(kind, error.status().into(), &error.message)
 }
 
 #[cfg(test)]

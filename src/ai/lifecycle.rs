@@ -19,7 +19,7 @@ use crate::record::{LATEST, Record, Scope, Version};
 use crate::store::{ConfigFile, FixedAddressService, Key, Service, Store};
 use crate::{Action, Context, Error, Result, metrics, work};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP};
-use nacre_shards::config::layout::resource_key;
+use nacre_shards::config::layout::resource_data_id_prefix;
 use nacre_shards::message::result::ErrorKind;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -338,7 +338,7 @@ fn check_name<T: ResourceType>(name: &str) -> Result<()> {
 }
 
 fn key_prefix<T: ResourceType>(name: &str) -> String {
-    format!("{}.", resource_key(T::KIND, name))
+    format!("{}.", resource_data_id_prefix(T::KIND, name))
 }
 
 fn record_key<T: ResourceType>(name: &str) -> Key {

@@ -79,7 +79,7 @@ impl ResourceType for Skill {
     ) -> Result<Vec<ConfigFile>> {
         let group = layout::version_group(GROUP_PREFIX, &record.name, &version.version);
         let files = bundle.files.iter().filter(|(_, file)| !file.content.is_empty());
-        let key = |path: &str| Key::new(group.clone(), layout::data_id(path));
+        let key = |path: &str| Key::new(group.clone(), layout::file_data_id(path));
         Ok(files.map(|(path, file)| ConfigFile::text(key(path), file.content.clone())).collect())
     }
 

@@ -119,7 +119,7 @@ impl Store {
     ) -> Result<Box<dyn FnOnce(CoreHandle) -> Self + Send>> {
         let backend = &session.backend;
         validate::read::check_ready(&backend.tables)?;
-        validate::config::http_name(
+        validate::config::check_name(
             [Some("d"), Some("g"), Some(namespace)],
             backend.config_settings(),
         )
@@ -223,7 +223,7 @@ impl Store {
 
     fn name_index(&self, group: &str) -> Arc<NameIndex> {
         let tables = &self.tables;
-        if is_internal_group(group) { tables.internal_names() } else { tables.names() }
+        if is_internal_group(group) { tables.internal_names() } else { tables.config_names() }
     }
 
     /// The configs of a group, sorted by data ID.

@@ -30,7 +30,7 @@ use nacre_shards::durable::changes::contents;
 use nacre_shards::durable::changes::request::{ChangeOperation, ChangeRef, ChangeRequest};
 use nacre_shards::key::ConfigName;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::BatchRequest;
+use nacre_shards::message::config::ConfigBatchRequest;
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::check::{self, Params, is_longer_than};
 use nacre_shards::validate;
@@ -42,7 +42,7 @@ pub struct ChangeDraft {
     pub replaces: Option<ChangeRef>,
     pub comment: String,
     pub plan: Option<Plan>,
-    pub batch: BatchRequest,
+    pub batch: ConfigBatchRequest,
 }
 
 /// One caller's access to the changes of one namespace.
@@ -86,7 +86,7 @@ pub fn published_content<'b>(
     batch: &'b [u8],
     name: ConfigName<'_>,
 ) -> Result<Option<(String, Details<'b>)>, CallError> {
-    let Some(publish) = contents::publishes(batch).find(|it| it.name == name) else {
+    let Some(publish) = contents::publish_commands(batch).find(|it| it.name == name) else {
         return Ok(None);
     };
     let _reservation = encryption::reserve_decoding_memory(publish.content.len())?;
@@ -177,7 +177,7 @@ impl ChangeSession<'_> {
     }
 
     fn is_permitted(&self, action: Action, change: &Change) -> bool {
-        change.names().all(|name| self.check_permission(action, &config_resource(name)).is_ok())
+        change.configs().all(|name| self.check_permission(action, &config_resource(name)).is_ok())
     }
 
     fn is_administrator(&self) -> bool {
@@ -216,7 +216,7 @@ impl ChangeSession<'_> {
                     }
                     ChangeAction::Publish => !is_stale && may_write,
                     ChangeAction::Bypass => !is_stale && may_write && !review.policies.is_empty(),
-                    ChangeAction::Revert => may_write && changes.revert_id(change).is_none(),
+                    ChangeAction::Revert => may_write && changes.reverted_by(change).is_none(),
                     ChangeAction::Delete => self.is_administrator(),
                     _ => may_write,
                 }
@@ -240,7 +240,7 @@ impl ChangeSession<'_> {
 
     pub async fn get(&self, id: u64) -> Result<Arc<StoredChange>, CallError> {
         let stored = self.find(id, None).await?;
-        self.authorize(Action::Read, stored.change.names().collect()).await?;
+        self.authorize(Action::Read, stored.change.configs().collect()).await?;
         Ok(stored)
     }
 
@@ -266,7 +266,7 @@ impl ChangeSession<'_> {
     /// Checks the number of items, and the plan's (stage count, service count), before parsing.
     pub fn check_size(&self, items: usize, plan: Option<(usize, usize)>) -> Result<(), CallError> {
         if let Some((stages, services)) = plan {
-            Plan::check_size(stages, services).map_err(CallError::invalid)?;
+            Plan::check_stage_and_service_counts(stages, services).map_err(CallError::invalid)?;
         }
         match items {
             0 => Err(CallError::invalid("the change has no items")),
@@ -283,7 +283,7 @@ impl ChangeSession<'_> {
         self.authorize(Action::Write, batch.items.iter().map(|it| it.name()).collect()).await?;
         if let Some(ChangeRef { id, digest }) = replaces {
             let old = self.find(id, Some(digest)).await?;
-            self.authorize(Action::Write, old.change.names().collect()).await?;
+            self.authorize(Action::Write, old.change.configs().collect()).await?;
         }
         plan.iter().try_for_each(Plan::validate).map_err(CallError::invalid)?;
         self.plugins.prepare_batch(self.tables, &mut batch).await?;
@@ -296,7 +296,7 @@ impl ChangeSession<'_> {
         })?;
         drop(batch);
         let inputs = (encoded.clone(), plan.clone());
-        let hash = move || contents::digest(&inputs.0, &inputs.1);
+        let hash = move || contents::change_digest(&inputs.0, &inputs.1);
         let is_small = encoded.len() <= heap::UNCHECKED_BYTES;
         let digest = if is_small { hash() } else { jobs::run("review", hash).await? };
         // An identical request, e.g. from a rerun CI job, reuses the open change and its approvals.
@@ -326,12 +326,13 @@ impl ChangeSession<'_> {
     ) -> Result<Option<Arc<StoredChange>>, CallError> {
         let stored = self.find(id, digest).await?;
         let change = &stored.change;
-        self.authorize(self.required_permission(action, change), change.names().collect()).await?;
+        self.authorize(self.required_permission(action, change), change.configs().collect())
+            .await?;
         if action == ChangeAction::Delete && !self.is_administrator() {
             self.audit(&Resource::Named("console/changes"), Err(Denial::Forbidden))?;
         }
         if action == ChangeAction::Approve {
-            self.authorize(Action::Read, change.names().collect()).await?;
+            self.authorize(Action::Read, change.configs().collect()).await?;
             digest.ok_or_else(|| CallError::invalid("an approval needs the reviewed digest"))?;
         }
         let (target, stage) =

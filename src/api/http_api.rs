@@ -496,7 +496,7 @@ impl Api {
     fn check_names(&self, params: &Params<'_>) -> Result<(), CallError> {
         match self.info.config.param_check {
             true => check::validate_params(params, 0)
-                .map_err(|error| CallError::invalid_param(error.to_string())),
+                .map_err(|error| CallError::invalid_plain(error.to_string())),
             false => Ok(()),
         }
     }

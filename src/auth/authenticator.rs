@@ -251,7 +251,7 @@ impl Authenticator {
                 decisions.next().is_none_or(|allowed| *allowed)
                     && permits(Action::Read, resource).is_ok()
             };
-            let some_left = config_batch_listen::retain_allowed(request, permits);
+            let some_left = config_batch_listen::retain_authorized_configs(request, permits);
             return if some_left { Ok(claims) } else { Err(Denial::Forbidden.into()) };
         }
         if let Some((action, resource)) = requests::permission(request) {

@@ -52,7 +52,7 @@ fn short_fingerprint(fingerprint: Fingerprint) -> u32 {
 impl Baselines {
     /// Loads the replicated baselines from their switch entry. An unknown format counts as empty.
     pub fn load(tables: &Tables) -> Self {
-        Self::decode(tables.switches().load().baselines())
+        Self::decode(tables.switches().load().credential_baselines())
     }
 
     fn decode(text: &str) -> Self {

@@ -41,7 +41,7 @@ impl VerifiedToken {
     ) -> Result<(), Denial> {
         let mut granted = self.granted.borrow_mut();
         if let Some(granted) =
-            granted.as_ref().filter(|granted| granted.epoch() == identities.epoch())
+            granted.as_ref().filter(|granted| granted.identities_epoch() == identities.epoch())
         {
             return granted.authorize(action, resource);
         }

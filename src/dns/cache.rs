@@ -233,7 +233,9 @@ impl NameCache {
     }
 
     fn is_private(&self, key: &ServiceKey) -> bool {
-        self.tables.as_ref().is_some_and(|it| it.identities().load().is_private(&for_service(key)))
+        self.tables
+            .as_ref()
+            .is_some_and(|it| it.identities().load().is_private_ai_resource(&for_service(key)))
     }
 
     /// Watches a service for [`REFRESH_INTERVAL`], or until it becomes private. Returns its last

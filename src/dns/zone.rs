@@ -13,7 +13,7 @@
 //! [`nacre_shards::naming::labels`] for how a service name becomes a label.
 
 use super::message::{DomainName, NAME_BYTES_MAX, labels};
-use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
+use nacre_shards::naming::labels::{LABEL_BYTES_MAX, to_label_byte};
 use std::borrow::Cow;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
@@ -67,7 +67,8 @@ impl ServiceLabels {
             }
             // Namespace IDs are only lower-cased. The first two labels are normalized, but keep
             // underscores, because in a shorter name either may turn out to be a namespace.
-            let byte = |byte: &u8| if at < 2 && *byte != b'_' { label_byte(*byte) } else { *byte };
+            let byte =
+                |byte: &u8| if at < 2 && *byte != b'_' { to_label_byte(*byte) } else { *byte };
             part.iter().for_each(|raw| label.push(byte(raw)));
         }
         label
@@ -117,7 +118,7 @@ impl Zone {
 
     #[must_use]
     pub fn with_defaults(self, group: &str, namespace: &str) -> Self {
-        let group = group.bytes().take(LABEL_BYTES_MAX).map(label_byte).collect();
+        let group = group.bytes().take(LABEL_BYTES_MAX).map(to_label_byte).collect();
         let namespace = namespace.bytes().take(LABEL_BYTES_MAX).collect();
         Self { defaults: [Cow::Owned(group), Cow::Owned(namespace)], ..self }
     }

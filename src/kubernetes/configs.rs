@@ -9,7 +9,7 @@ use nacre_shards::config::table::{Slot, Tables};
 use nacre_shards::key::{ConfigName, SLOTS};
 use nacre_shards::message;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{BatchAction, BatchItem, BatchRequest, WriteSource};
+use nacre_shards::message::config::{BatchAction, BatchItem, ConfigBatchRequest, WriteSource};
 use nacre_shards::message::waiter::Purpose;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -109,7 +109,7 @@ pub fn conditional_write_call(
     let action = if content.is_some() { BatchAction::Publish } else { BatchAction::Delete };
     let request = *update_request(namespace, id, content.unwrap_or_default(), current);
     let base_md5 = current.map(stored_md5).unwrap_or_default();
-    let batch = Box::new(BatchRequest {
+    let batch = Box::new(ConfigBatchRequest {
         namespace: namespace.to_owned(),
         source: String::new(),
         apply: None,

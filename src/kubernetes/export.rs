@@ -4,7 +4,7 @@ use super::objects::{Endpoint, EndpointSlice, Metadata, SERVICE_NAME_LABEL, Serv
 use super::publication::{DISCOVERY_MARK, OWNER_LABEL, SETTINGS_MARK};
 use nacre_proto::client::Instance;
 use nacre_shards::key::{DEFAULT_GROUP, ServiceKey};
-use nacre_shards::naming::labels::{LABEL_BYTES_MAX, label_byte};
+use nacre_shards::naming::labels::{LABEL_BYTES_MAX, to_label_byte};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -42,7 +42,7 @@ pub fn name(key: &ServiceKey) -> String {
         DEFAULT_GROUP => key.service().to_owned(),
         group => format!("{}-{group}", key.service()),
     };
-    let label: String = text.bytes().map(|byte| char::from(label_byte(byte))).collect();
+    let label: String = text.bytes().map(|byte| char::from(to_label_byte(byte))).collect();
     let label = label.trim_matches('-');
     // Service names must begin with a letter.
     let first = if label.starts_with(|first: char| first.is_ascii_alphabetic()) { "" } else { "s" };

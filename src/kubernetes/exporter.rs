@@ -258,7 +258,7 @@ impl Exporter {
         }
         if let Some(tables) = &self.tables {
             let identities = tables.identities().load();
-            found.retain(|key, _| !identities.is_private(&for_service(key)));
+            found.retain(|key, _| !identities.is_private_ai_resource(&for_service(key)));
         }
         Ok(Some(found))
     }

@@ -5,7 +5,7 @@ use super::http::HttpError;
 use super::parallel;
 use super::side::{rows, text};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP, ConfigClass};
-use nacre_shards::config::layout::{self, PROMPT_INDEX_GROUP, resource_key};
+use nacre_shards::config::layout::{self, PROMPT_INDEX_GROUP, resource_data_id_prefix};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -203,7 +203,7 @@ impl Layout {
 
     fn add_mcp_index(&mut self, config: &Name, index: &Value) {
         let name = index["name"].as_str().unwrap_or(&config.data_id);
-        let id = resource_key("mcp", name);
+        let id = resource_data_id_prefix("mcp", name);
         self.add_root(&id, "mcp", name, config);
         if let Some(mcp_id) = config.data_id.strip_suffix("-mcp-versions.json") {
             self.set_mcp_owner(&id, name, mcp_id);
@@ -221,7 +221,7 @@ impl Layout {
     fn add_agent_index(&mut self, config: &Name, index: &Value) {
         let versions = rows(index, &["versionDetails"]);
         let Some(name) = index["name"].as_str().filter(|_| !versions.is_empty()) else { return };
-        let (id, encoded) = (resource_key("agent", name), &config.data_id);
+        let (id, encoded) = (resource_data_id_prefix("agent", name), &config.data_id);
         self.add_root(&id, "agent", name, config);
         self.set_owner(&id, "agent-endpoints", &format!("{encoded}::"));
         for version in versions {

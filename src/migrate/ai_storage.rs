@@ -11,7 +11,7 @@ use super::http::{HttpError, Method};
 use super::services::ServiceName;
 use super::side::{Server, rows, text};
 use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
-use nacre_shards::config::layout::resource_key;
+use nacre_shards::config::layout::resource_data_id_prefix;
 use nacre_shards::config::md5::Md5;
 use serde_json::{Value, json};
 
@@ -146,7 +146,8 @@ impl Server {
     /// Returns the owner of `service`'s MCP server, if that is private or was private when deleted.
     fn private_owner(&self, service: &ServiceName) -> Result<Option<String>, HttpError> {
         let server = service.service.split("::").next().unwrap_or_default();
-        let name = ai_layout::record_name(&service.namespace, &resource_key("mcp", server));
+        let name =
+            ai_layout::record_name(&service.namespace, &resource_data_id_prefix("mcp", server));
         let record = self.config(&name)?.and_then(|it| it.content.parse::<Value>().ok());
         Ok(record.filter(|it| it["scope"] == "PRIVATE").map(|it| text(&it, &["owner"])))
     }
@@ -183,7 +184,8 @@ impl Server {
         let mut records = Vec::new();
         for server in ai::list_private_mcp_servers(self, namespace)? {
             let name = text(&server, &["mcpName", "name"]);
-            let data_id = ai_layout::record_name(namespace, &resource_key("mcp", &name)).data_id;
+            let data_id =
+                ai_layout::record_name(namespace, &resource_data_id_prefix("mcp", &name)).data_id;
             if only.is_none_or(|only| only == data_id)
                 && let Some((id, index)) =
                     self.find_mcp_index(namespace, &name, server["id"].as_str())?

@@ -16,7 +16,7 @@ use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::capacity::Capacity;
 use nacre_shards::durable::command::{CapacityDraft, CapacityLimits, Command, Scope};
 use nacre_shards::durable::namespace::Namespace;
-use nacre_shards::durable::stored::{Evaluation, QuotaUsage, ScratchState, StoredRow};
+use nacre_shards::durable::stored::{DryRun, QuotaUsage, ScratchState, StoredRow};
 
 pub struct TransactionResult {
     pub reply: CommandReply,
@@ -111,7 +111,7 @@ fn evaluate(
     command: &Command<'_>,
     rows: Vec<StoredRow>,
     usage: QuotaUsage,
-) -> Result<Evaluation, SqlError> {
+) -> Result<DryRun, SqlError> {
     scratch.evaluate(command, rows, usage).map_err(|error| SqlError::Rejected(error.to_string()))
 }
 

@@ -9,7 +9,7 @@ use nacre_runtime::heap;
 use nacre_shards::config::details::{self, Details, PackedDetails};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::history::{ContentLocation, Operation};
-use nacre_shards::durable::query::{HistoryGray, HistoryRow, OlderRows, StateQuery, StateReply};
+use nacre_shards::durable::query::{GrayRuleInfo, HistoryRow, OlderRows, StateQuery, StateReply};
 
 pub fn execute(
     session: &mut dyn Session,
@@ -102,7 +102,7 @@ fn parse_row(mut row: Row, tenants: TenantMapping, with_content: bool) -> Option
     let ([config_type, tags, _, description, usage, effect, schema], rule) =
         parse_ext_info(&extras);
     let details = Details {
-        config_type: details::config_type(Some(&config_type)),
+        config_type: details::resolve_type(Some(&config_type)),
         encrypted_data_key: &data_key,
         app_name: &app_name,
         tags: &tags,
@@ -119,7 +119,7 @@ fn parse_row(mut row: Row, tenants: TenantMapping, with_content: bool) -> Option
         operation,
         at_ms,
         key: tenants.key(&data_id, &group, &tenant)?,
-        gray: rule.map(|(kind, expression, priority)| HistoryGray {
+        gray: rule.map(|(kind, expression, priority)| GrayRuleInfo {
             name: gray.into(),
             kind,
             expression: expression.into(),

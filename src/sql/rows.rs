@@ -184,7 +184,7 @@ pub fn parse_config(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
     let (common, [description, usage, effect, config_type, schema, tags]) =
         CommonColumns::read(row, tenants);
     let details = Details {
-        config_type: details::config_type(Some(&config_type)),
+        config_type: details::resolve_type(Some(&config_type)),
         tags: &tags,
         description: &description,
         usage: &usage,

@@ -58,7 +58,7 @@ pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: 
         overheads[0] = charged_bytes(detected).saturating_sub(heap::allocated());
         budget.set_overhead(overheads.into_iter().min().unwrap_or(0), node.connections());
         heap::set_limit(budget.heap_limit());
-        let current = budget.rejections(BudgetRejection::Memory) + heap::rejection_count();
+        let current = budget.rejection_count(BudgetRejection::Memory) + heap::rejection_count();
         let (used, state_limit) = (budget.used(), budget.state_limit());
         if std::mem::replace(&mut rejections, current) != current || used > state_limit {
             exhausted_at = Some(now());
@@ -104,10 +104,10 @@ impl BudgetMetrics {
 impl MetricSource for BudgetMetrics {
     fn counters(&self) -> Vec<&SharedCounter> {
         let values = [
-            self.budget.rejections(BudgetRejection::Memory),
+            self.budget.rejection_count(BudgetRejection::Memory),
             heap::rejection_count(),
-            self.budget.rejections(BudgetRejection::InstanceQuota),
-            self.budget.rejections(BudgetRejection::StorageQuota),
+            self.budget.rejection_count(BudgetRejection::InstanceQuota),
+            self.budget.rejection_count(BudgetRejection::StorageQuota),
             panic::recovered_count(),
         ];
         self.counters.iter().zip(values).for_each(|(counter, value)| counter.raise_to(value));

@@ -16,7 +16,7 @@ use nacre_runtime::executor;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config::function_mode::Module;
-use nacre_shards::distro::peers::InstanceSync;
+use nacre_shards::distro::peers::SyncStatus;
 use nacre_shards::durable::command::Command;
 use nacre_shards::durable::history::SWEEP_ROWS_MAX;
 use nacre_shards::durable::identity::change::IdentityChange;
@@ -130,7 +130,7 @@ pub async fn open_raft_group(
     let loaded = run_unless_stopped(stop, async {
         let mut has_restored = saved.load().await;
         if let Some(node) = &cluster
-            && join::join_cluster(node, &group, has_restored).await? == InstanceSync::Complete
+            && join::join_cluster(node, &group, has_restored).await? == SyncStatus::Complete
             && has_restored
         {
             saved.purge_all().await;
@@ -208,7 +208,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
     let mut clock = Clock::new(epoch);
     loop {
         executor::sleep(SWEEP_INTERVAL).await;
-        if !durable.tables.modules().is_active(Module::Config) {
+        if !durable.tables.modules().is_served(Module::Config) {
             continue;
         }
         if durable.database().is_some() && !epoch.has_unconfirmed_jump() {

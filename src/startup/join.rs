@@ -14,7 +14,7 @@ use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::health::Impairment;
 use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::{Stop, StopPhase};
-use nacre_shards::distro::peers::InstanceSync;
+use nacre_shards::distro::peers::SyncStatus;
 use nacre_shards::limits::INITIAL_SYNC_WAIT_MS;
 use nacre_storage::raft::group::{InitMode, JoinError, JoinStatus, generate_identity};
 use nacre_storage::raft::marker::Marker;
@@ -129,7 +129,7 @@ pub async fn join_cluster(
     node: &Rc<Node>,
     group: &Group<Replica>,
     has_last_run: bool,
-) -> Result<InstanceSync, StoreError> {
+) -> Result<SyncStatus, StoreError> {
     node.awaits_clients.set(has_last_run);
     node.local_node.identity.set(Some(group.identity()));
     node.links.reconnect_all();
@@ -156,7 +156,7 @@ pub async fn join_cluster(
     let instances = await_instances(node).await;
     let node = node.clone();
     spawn(async move {
-        if instances == InstanceSync::Partial {
+        if instances == SyncStatus::Partial {
             sleep(REDO_WINDOW).await;
         }
         node.awaits_clients.set(false);
@@ -300,7 +300,7 @@ fn not_ready_reason(
 }
 
 /// Waits for the other members' ephemeral instances, without which clients get incomplete lists.
-async fn await_instances(node: &Node) -> InstanceSync {
+async fn await_instances(node: &Node) -> SyncStatus {
     let (started_at, mut progress) = (now(), StartupProgress::new(node));
     let instances = loop {
         // After all nodes restart, the previous run's instances are not replicated. A node that has
@@ -318,7 +318,7 @@ async fn await_instances(node: &Node) -> InstanceSync {
         }
         progress.report_and_sleep("waiting for the ephemeral instances of the other members").await;
     };
-    if instances == InstanceSync::Partial
+    if instances == SyncStatus::Partial
         && now() >= started_at + Duration::from_millis(INITIAL_SYNC_WAIT_MS)
     {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");

@@ -15,7 +15,7 @@ use nacre_runtime::executor::{now, sleep};
 use nacre_runtime::process::stop::StopPhase;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
-use nacre_shards::distro::retention::Visibility;
+use nacre_shards::distro::retention::Reach;
 use nacre_shards::message::reset::ServerAddr;
 use nacre_storage::raft::runtime::spawn;
 use nacre_storage::raft::{Group, Role};
@@ -164,7 +164,7 @@ impl ClusterMonitor {
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
             && (assessment.has_quorum || readiness.has(Impairment::Behind));
         readiness.set_impairment(Impairment::Behind, self.lag.is_behind() || is_stalled);
-        readiness.set_isolated(assessment.visibility == Visibility::Isolated);
+        readiness.set_isolated(assessment.visibility == Reach::Isolated);
         readiness.set_impairment(Impairment::Forked, cluster.status.is_forked);
         if let Some(is_superseded) = cluster.is_superseded() {
             readiness.set_impairment(Impairment::Foreign, is_superseded);
@@ -358,9 +358,9 @@ fn format_member_addresses(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String
 }
 
 fn log_visibility(cluster: &ClusterSurvey<'_>, previous: &Assessment, assessment: &Assessment) {
-    if assessment.visibility == Visibility::Complete {
+    if assessment.visibility == Reach::Complete {
         tracing::info!(target: "nacre::cluster::distro", "resumed the expiry of retained instances");
-    } else if previous.visibility == Visibility::Complete {
+    } else if previous.visibility == Reach::Complete {
         tracing::info!(
             target: "nacre::cluster::distro",
             members = format_member_addresses(cluster, &assessment.unreachable),

@@ -13,7 +13,7 @@ use nacre_node::telemetry::metrics;
 use nacre_runtime::executor::{now, run_blocking, sleep, spawn, with_timeout};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::item::Items;
-use nacre_shards::distro::retention::{Conditions, Departure};
+use nacre_shards::distro::retention::{ClusterState, PurgeTimer};
 use nacre_shards::distro::{PeerId, PurgeScope, Reply, Request};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_shards::message::call::Call;
@@ -118,7 +118,7 @@ impl SavedInstances {
 
     /// Removes the restored instances once their clients have had time to register again.
     async fn expire_restored(self) {
-        let (started_at, mut departure) = (now(), Departure::LAST_RUN);
+        let (started_at, mut departure) = (now(), PurgeTimer::LAST_RUN);
         // Sweep without delay, to count the restored instances before most clients can reconnect.
         let mut delay = Duration::ZERO;
         loop {
@@ -142,7 +142,7 @@ impl SavedInstances {
         }
     }
 
-    async fn retention_conditions(&self) -> Conditions {
+    async fn retention_conditions(&self) -> ClusterState {
         match self.call(Core(0), Request::Conditions).await {
             Reply::Conditions(conditions) => conditions,
             other => unreachable!("{other:?} is no reply to a request for the conditions"),

@@ -78,7 +78,7 @@ impl OwnerFixture {
             ..ServiceQueryRequest::default()
         };
         let (service, filter) =
-            service_query::validate(&request, &self.rules).expect("a plain name");
+            service_query::validate_service_query(&request, &self.rules).expect("a plain name");
         let (filter, purpose) = (Box::new(filter), QueryPurpose::Query);
         let core_request =
             CoreRequest::Query { waiter: client_waiter(at), service, filter, purpose };

@@ -94,7 +94,7 @@ fn main() {
         heartbeat_ns += sweep_started - started;
         sweep_ns += cpu_ns() - sweep_started;
     }
-    let counts = state.counts();
+    let counts = state.service_counts();
     assert_eq!((counts.heartbeats, counts.timed_out), (INSTANCES, 0), "no instance has timed out");
     println!("a beat: {} ns, budget 1,000", heartbeat_ns / beats as u64);
     let per_sweep = sweep_ns * 15_000 / (4 * PERIOD_MS) / INSTANCES as u64;

@@ -105,7 +105,7 @@ fn main() {
         let (ip, check_port, healthy) = (&*ip, port, true);
         let subject =
             CheckedInstance { service, ip, port, check_port, probe, healthy, revision: 1 };
-        assert!(core.with_context(0, |checks, context| checks.put(&subject, context)));
+        assert!(core.with_context(0, |checks, context| checks.upsert(&subject, context)));
     }
     println!("{} bytes an instance", (live_bytes() - before) / INSTANCES);
     let mut now_ms = 0;

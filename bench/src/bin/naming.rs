@@ -80,7 +80,7 @@ impl OwnerFixture {
             ..ServiceQueryRequest::default()
         };
         let (service, filter) =
-            service_query::validate(&request, &self.rules).expect("a plain name");
+            service_query::validate_service_query(&request, &self.rules).expect("a plain name");
         let filter = Box::new(filter);
         let purpose = QueryPurpose::Query;
         let core_request =

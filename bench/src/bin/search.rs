@@ -12,10 +12,10 @@ use nacre_shards::config::details::Details;
 use nacre_shards::config::entry::{Entry, Variant, VariantParams};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::config::names::NameIndex;
-use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern};
+use nacre_shards::config::search::{Filter, FullScan, NameScan, Pattern, RangeSearch};
 use nacre_shards::config::table::{Tables, TablesWriter};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
-use nacre_shards::message::call::{Case, Page};
+use nacre_shards::message::call::{CaseSensitivity, Page};
 use nacre_shards::owner::directory::Directory;
 use nacre_shards::settings::Settings;
 use std::hint::black_box;
@@ -72,9 +72,9 @@ fn measure_cpu_time(name: &str, rounds: usize, mut work: impl FnMut(usize)) {
 
 /// Looks up one page as the server does. Returns the total matches and the number of rows loaded.
 fn find_page(tables: &Tables, filter: &Filter, from: usize) -> (usize, usize) {
-    let mut ranges = NameRanges::new(filter, tables).expect("names alone decide");
+    let mut ranges = RangeSearch::new(filter, tables).expect("names alone decide");
     while !ranges.search_groups(STEP_GROUPS) {}
-    let total = ranges.total();
+    let total = ranges.match_count();
     let keys = match total > ROWS_ORDERED_MAX {
         true => ranges.page(from, PAGE_SIZE),
         false => ranges.page(0, total),
@@ -122,7 +122,7 @@ fn measure_services(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) 
     let hasher = RandomState::with_seed(1);
     let mut directory = Directory::new(1, hasher, &Settings::default().naming);
     for at in 0..SERVICES {
-        directory.update_name(
+        directory.update_service_name(
             ServiceKey::new("public", "DEFAULT_GROUP", &name(at)).expect("a valid name"),
             true,
             true,
@@ -133,7 +133,8 @@ fn measure_services(what: &str, name: impl Fn(usize) -> String, texts: &[&str]) 
         let (mut turn, mut count) = (0, 0);
         measure_cpu_time(&format!("{what} with {text}, a page anywhere"), 500, |_| {
             let page = Page { page_no: 1 + turn % 9, page_size: PAGE_SIZE as i64 };
-            (count, _) = black_box(directory.search("public", text, "", Case::Sensitive, page));
+            (count, _) =
+                black_box(directory.search("public", text, "", CaseSensitivity::Sensitive, page));
             turn += 1;
         });
         println!("{count:>46} services");
@@ -197,7 +198,7 @@ fn main() {
                     break;
                 }
             }
-            black_box((scan.total(), scan.into_result()));
+            black_box((scan.total_matches(), scan.into_result()));
         });
         println!("{:<46} {:>13.0} µs", "its longest step", longest_us.get());
     }

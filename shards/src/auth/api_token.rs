@@ -33,16 +33,16 @@ impl ApiToken {
     }
 }
 
-pub fn format(name: &str, secret: &[u8; 32]) -> String {
+pub fn format_token(name: &str, secret: &[u8; 32]) -> String {
     format!("{TEXT_PREFIX}{name}_{}", hex::encode(secret))
 }
 
-pub fn hash(text: &str) -> [u8; 32] {
+pub fn hash_token(text: &str) -> [u8; 32] {
     Sha256::digest(text).into()
 }
 
 /// Looks up a presented token string and verifies its hash. Returns the token's name and record.
 pub fn find<'a>(tokens: &'a ApiTokens, text: &'a str) -> Option<(&'a str, &'a ApiToken)> {
     let (name, _) = text.strip_prefix(TEXT_PREFIX)?.rsplit_once('_')?;
-    tokens.get(name).filter(|token| token.hash == hash(text)).map(|token| (name, token))
+    tokens.get(name).filter(|token| token.hash == hash_token(text)).map(|token| (name, token))
 }

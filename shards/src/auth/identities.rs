@@ -4,7 +4,7 @@ use super::api_token::{ApiToken, ApiTokens, USER_PREFIX};
 use super::credential::{Fingerprint, PasswordHash};
 use super::denial::Denial;
 use super::index::RoleIndex;
-use super::private::{HiddenItems, PrivateConfigs};
+use super::private::{HiddenItems, PrivateResources};
 use super::resource::{Action, Resource, ResourcePattern};
 use super::subject::Subject;
 use arc_swap::{ArcSwap, Guard};
@@ -105,7 +105,7 @@ pub struct Identities {
     /// The key that signs tokens if none is configured. Generated once for the whole cluster.
     pub(crate) signing_key: Option<SigningKey>,
     /// The private AI resources. Empty in the Raft core's working copy.
-    private: Arc<PrivateConfigs>,
+    private: Arc<PrivateResources>,
     /// The API tokens. Set only in the table that the cores read, not in the Raft core's copy.
     api_tokens: Arc<ApiTokens>,
 }
@@ -122,10 +122,10 @@ impl fmt::Debug for SigningKey {
 
 impl Identities {
     /// Indexes the permissions. Roles that have not changed since `previous` keep their indexes.
-    fn with_indexes(self, previous: &Self) -> Self {
+    fn with_role_indexes(self, previous: &Self) -> Self {
         let indexes = self.permissions.iter().map(|(role, rows)| {
             let index = match previous.indexes.get(role) {
-                Some(index) if Arc::ptr_eq(index.rows(), rows) => index.clone(),
+                Some(index) if Arc::ptr_eq(index.permissions(), rows) => index.clone(),
                 _ => Arc::new(RoleIndex::new(rows.clone())),
             };
             (role.clone(), index)
@@ -181,7 +181,7 @@ impl Identities {
     }
 
     /// Iterates over (role, user) pairs, ordered by user.
-    pub fn bindings(&self) -> impl Iterator<Item = (&str, &str)> {
+    pub fn role_bindings(&self) -> impl Iterator<Item = (&str, &str)> {
         let role_pairs = |(name, user): (_, _)| {
             let (name, user): (&Arc<str>, &Arc<User>) = (name, user);
             user.roles.iter().map(move |role| (&**role, &**name))
@@ -216,7 +216,7 @@ impl Identities {
         resource: &Resource<'_>,
     ) -> Result<(), Denial> {
         let rows = self.roles_of(subject).filter_map(|role| self.indexes.get(role));
-        decide(
+        authorize_with_roles(
             self.is_administrator(subject),
             rows,
             (&self.private, &subject.name),
@@ -233,7 +233,7 @@ impl Identities {
         UserPermissions { epoch: self.epoch, is_administrator, rows: rows.collect(), private, user }
     }
 
-    pub fn is_private(&self, resource: &Resource<'_>) -> bool {
+    pub fn is_private_ai_resource(&self, resource: &Resource<'_>) -> bool {
         self.private.is_hidden_from(resource, None)
     }
 
@@ -279,18 +279,18 @@ pub struct UserPermissions {
     epoch: u64,
     is_administrator: bool,
     rows: Box<[Arc<RoleIndex>]>,
-    private: Arc<PrivateConfigs>,
+    private: Arc<PrivateResources>,
     user: Box<str>,
 }
 
 impl UserPermissions {
-    pub fn epoch(&self) -> u64 {
+    pub fn identities_epoch(&self) -> u64 {
         self.epoch
     }
 
     /// Like [`Identities::authorize`], but without looking up the user and roles again.
     pub fn authorize(&self, action: Action, resource: &Resource<'_>) -> Result<(), Denial> {
-        decide(
+        authorize_with_roles(
             self.is_administrator,
             self.rows.iter(),
             (&self.private, &self.user),
@@ -304,7 +304,7 @@ impl UserPermissions {
         &self,
         namespace: &str,
     ) -> impl Iterator<Item = (&str, PermissionAction)> {
-        let rows = self.rows.iter().flat_map(|role| role.rows().iter());
+        let rows = self.rows.iter().flat_map(|role| role.permissions().iter());
         let may_cover = move |row: &&Permission| row.pattern.may_cover_namespace(namespace);
         rows.filter(may_cover).map(|row| (row.pattern.stored_text(), row.action))
     }
@@ -323,10 +323,10 @@ impl UserPermissions {
     }
 }
 
-fn decide<'a>(
+fn authorize_with_roles<'a>(
     is_administrator: bool,
     mut roles: impl Iterator<Item = &'a Arc<RoleIndex>>,
-    (private, user): (&PrivateConfigs, &str),
+    (private, user): (&PrivateResources, &str),
     action: Action,
     resource: &Resource<'_>,
 ) -> Result<(), Denial> {
@@ -359,7 +359,7 @@ impl SharedIdentities {
         let (epoch, private) = (current.epoch + 1, current.private.clone());
         let api_tokens = current.api_tokens.clone();
         let next = Identities { epoch, private, api_tokens, ..identities.clone() };
-        self.0.store(Arc::new(next.with_indexes(&current)));
+        self.0.store(Arc::new(next.with_role_indexes(&current)));
     }
 
     pub(crate) fn set_api_tokens(&self, tokens: ApiTokens) {
@@ -368,7 +368,7 @@ impl SharedIdentities {
         self.0.store(Arc::new(Identities { epoch, api_tokens, ..current }));
     }
 
-    pub(crate) fn set_private_configs(&self, private: PrivateConfigs) {
+    pub(crate) fn set_private_configs(&self, private: PrivateResources) {
         let current = Identities::clone(&self.load_full());
         let (epoch, private) = (current.epoch + 1, Arc::new(private));
         self.0.store(Arc::new(Identities { epoch, private, ..current }));

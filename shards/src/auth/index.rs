@@ -12,12 +12,12 @@ use std::sync::Arc;
 const LINEAR_SEARCH_MAX: usize = 2;
 
 /// Indexes into a role's permission list, keyed by namespace, group and name prefix.
-type Positions = PrefixMap<PrefixMap<PrefixMap<Vec<usize>>>>;
+type PermissionPositions = PrefixMap<PrefixMap<PrefixMap<Vec<usize>>>>;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct RoleIndex {
     rows: Arc<Vec<Permission>>,
-    positions: Option<Positions>,
+    positions: Option<PermissionPositions>,
 }
 
 impl RoleIndex {
@@ -30,29 +30,30 @@ impl RoleIndex {
         Self { rows, positions }
     }
 
-    pub fn rows(&self) -> &Arc<Vec<Permission>> {
+    pub fn permissions(&self) -> &Arc<Vec<Permission>> {
         &self.rows
     }
 
     pub fn allows(&self, action: Action, resource: &Resource<'_>) -> bool {
-        self.any_candidate(resource, |row| {
+        self.any_candidate_permission(resource, |row| {
             row.action.includes(action) && row.pattern.covers(resource)
         })
     }
 
     /// Whether `accept` returns true for any permission that could cover `resource`.
-    fn any_candidate(
+    fn any_candidate_permission(
         &self,
         resource: &Resource<'_>,
         mut accept: impl FnMut(&Permission) -> bool,
     ) -> bool {
-        let (Some(positions), Some([namespace, group, name])) = (&self.positions, resource.parts())
+        let (Some(positions), Some([namespace, group, name])) =
+            (&self.positions, resource.namespace_group_name())
         else {
             return self.rows.iter().any(accept);
         };
-        positions.matches(namespace).any(|groups| {
-            groups.matches(group).any(|names| {
-                names.matches(name).any(|found| found.iter().any(|at| accept(&self.rows[*at])))
+        positions.matching(namespace).any(|groups| {
+            groups.matching(group).any(|names| {
+                names.matching(name).any(|found| found.iter().any(|at| accept(&self.rows[*at])))
             })
         })
     }
@@ -100,7 +101,7 @@ impl<T> PrefixMap<T> {
         std::iter::successors(first, |at| self.0[*at].parent)
     }
 
-    fn matches(&self, text: &str) -> impl Iterator<Item = &T> {
+    fn matching(&self, text: &str) -> impl Iterator<Item = &T> {
         self.self_and_ancestors(self.longest_prefix(text)).map(|at| &self.0[at].value)
     }
 }
@@ -120,7 +121,7 @@ mod tests {
 
     fn candidates(role: &RoleIndex, resource: &Resource<'_>) -> Vec<Permission> {
         let mut found = Vec::new();
-        role.any_candidate(resource, |row| {
+        role.any_candidate_permission(resource, |row| {
             found.push(row.clone());
             false
         });

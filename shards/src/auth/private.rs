@@ -39,19 +39,19 @@ pub struct PrivateClaim {
 }
 
 /// The private configs and services of one namespace, by group.
-type Claims = BTreeMap<Arc<str>, Vec<Arc<PrivateClaim>>>;
+type ClaimsByGroup = BTreeMap<Arc<str>, Vec<Arc<PrivateClaim>>>;
 
 /// The configs and services of all private AI resources, by namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct PrivateConfigs(BTreeMap<Box<str>, Arc<Claims>>);
+pub struct PrivateResources(BTreeMap<Box<str>, Arc<ClaimsByGroup>>);
 
-impl PrivateConfigs {
-    pub fn set<'a>(
+impl PrivateResources {
+    pub fn set_namespace_claims<'a>(
         &mut self,
         namespace: &str,
         claims: impl Iterator<Item = &'a Arc<PrivateClaim>>,
     ) {
-        let mut by_group = Claims::new();
+        let mut by_group = ClaimsByGroup::new();
         for claim in claims {
             by_group.entry(claim.group.clone()).or_default().push(claim.clone());
         }
@@ -67,14 +67,15 @@ impl PrivateConfigs {
             return false;
         };
         let item = || (kind, group.trim(), name.trim());
-        self.claims(namespace).is_some_and(|claims| hides(claims, item(), user))
+        self.namespace_claims(namespace)
+            .is_some_and(|claims| is_hidden_by_claims(claims, item(), user))
     }
 
     pub(super) fn items_hidden_from(&self, namespace: &str, user: &str) -> Option<HiddenItems> {
-        Some(HiddenItems { claims: self.claims(namespace)?.clone(), user: user.into() })
+        Some(HiddenItems { claims: self.namespace_claims(namespace)?.clone(), user: user.into() })
     }
 
-    fn claims(&self, namespace: &str) -> Option<&Arc<Claims>> {
+    fn namespace_claims(&self, namespace: &str) -> Option<&Arc<ClaimsByGroup>> {
         if self.0.is_empty() {
             return None;
         }
@@ -89,14 +90,14 @@ pub fn may_be_private(service: &ServiceKey) -> bool {
 
 /// Whether a service belongs to another user's private MCP server. Its subscribers then get an
 /// empty list, whereas subscribers that lose a permission only stop receiving changes.
-pub fn is_hidden(all: &Identities, user: Option<&Subject>, service: &ServiceKey) -> bool {
-    let Some(user) = user else { return all.is_private(&for_service(service)) };
+pub fn is_service_hidden(all: &Identities, user: Option<&Subject>, service: &ServiceKey) -> bool {
+    let Some(user) = user else { return all.is_private_ai_resource(&for_service(service)) };
     all.hidden_items(user, service.namespace()).is_some_and(|it| it.has_service(service))
 }
 
 /// Whether a config or service is private to another user. Applies to reads, lists, watches, DNS.
-fn hides(
-    claims: &Claims,
+fn is_hidden_by_claims(
+    claims: &ClaimsByGroup,
     (kind, group, name): (ResourceKind, &str, &str),
     user: Option<&str>,
 ) -> bool {
@@ -109,17 +110,21 @@ fn hides(
 /// The configs and services of one namespace that a user's lists must omit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HiddenItems {
-    claims: Arc<Claims>,
+    claims: Arc<ClaimsByGroup>,
     user: Box<str>,
 }
 
 impl HiddenItems {
     pub fn has_config(&self, group: &str, data_id: &str) -> bool {
-        hides(&self.claims, (ResourceKind::Config, group, data_id), Some(&self.user))
+        is_hidden_by_claims(&self.claims, (ResourceKind::Config, group, data_id), Some(&self.user))
     }
 
     pub fn has_service(&self, key: &ServiceKey) -> bool {
-        hides(&self.claims, (ResourceKind::Naming, key.group(), key.service()), Some(&self.user))
+        is_hidden_by_claims(
+            &self.claims,
+            (ResourceKind::Naming, key.group(), key.service()),
+            Some(&self.user),
+        )
     }
 
     pub fn may_hide_in_group(&self, group: &str) -> bool {

@@ -43,7 +43,7 @@ const ALL: &str = "*";
 
 impl Resource<'_> {
     /// Returns the parts that patterns are matched against, with defaults for the blank ones.
-    pub(super) fn parts(&self) -> Option<[&str; 3]> {
+    pub(super) fn namespace_group_name(&self) -> Option<[&str; 3]> {
         let Resource::Item { namespace, group, name, .. } = *self else { return None };
         Some(with_defaults(namespace, group, name))
     }

@@ -19,7 +19,7 @@ fn instance_growth(instances: i64) -> Amount {
 }
 
 #[test]
-fn memory_reserve_admits_only_small_namespaces() {
+fn only_small_namespaces_may_grow_into_the_memory_reserve() {
     let (budget, mut ledger) = budget_with_ledger(Quotas::default());
     ledger.add("large", Amount::stored(50 * MIB));
     assert_eq!(check_growth(&budget, "large", Amount::stored(1)), Err(BudgetRejection::Memory));
@@ -43,7 +43,7 @@ fn memory_reserve_admits_only_small_namespaces() {
 }
 
 #[test]
-fn peer_limit_and_socket_overhead_reduce_capacity() {
+fn peer_memory_limit_and_socket_overhead_reduce_the_memory_budget() {
     let (budget, _) = budget_with_ledger(Quotas::default());
     assert_eq!(budget.state_limit(), 50 * MIB as u64);
     budget.set_peer_limit(Some(25 * MIB as u64));
@@ -56,7 +56,7 @@ fn peer_limit_and_socket_overhead_reduce_capacity() {
 }
 
 #[test]
-fn a_member_with_much_overhead_advertises_a_lower_limit() {
+fn member_with_high_memory_overhead_advertises_a_lower_memory_limit() {
     let (member, (peer, _)) =
         (budget_with_ledger(Quotas::default()).0, budget_with_ledger(Quotas::default()));
     member.set_overhead(10 * MIB as u64, 0);
@@ -67,12 +67,12 @@ fn a_member_with_much_overhead_advertises_a_lower_limit() {
 }
 
 #[test]
-fn low_memory_rejects_watches_in_large_namespace() {
+fn low_memory_rejects_new_watches_only_in_namespaces_with_many_watches() {
     thread_local!(static HEAP: std::cell::Cell<u64> = const { std::cell::Cell::new(0) });
     let budget = Budget::new(100 * MIB as u64, || HEAP.get(), Quotas::default());
     let mut ledger = Ledger::new(budget.usage().clone());
-    ledger.add("large", Amount::watches(30_000));
-    ledger.add("small", Amount::watches(10_000));
+    ledger.add("large", Amount::from_watches(30_000));
+    ledger.add("small", Amount::from_watches(10_000));
     assert_eq!(budget.admit_namespace_watches(["large"]), Ok(()));
     HEAP.set(51 * MIB as u64);
     assert_eq!(budget.admit_namespace_watches(["small", "small", "new"]), Ok(()));
@@ -80,7 +80,7 @@ fn low_memory_rejects_watches_in_large_namespace() {
 }
 
 #[test]
-fn a_quota_covers_all_ledgers_and_pending_growth() {
+fn instance_quota_sums_all_ledgers_and_pending_growth() {
     let quota = Quota { default: Some(3), by_namespace: [("free".into(), None)].into() };
     let (budget, mut first) = budget_with_ledger(Quotas { instances: quota, ..Quotas::default() });
     let mut second = Ledger::new(budget.usage().clone());

@@ -41,19 +41,19 @@ impl Amount {
         Self { stored_bytes: bytes as i64, ..Self::default() }
     }
 
-    pub fn watches(watches: i64) -> Self {
-        Self { watches, ..Self::default() }
+    pub fn from_watches(from_watches: i64) -> Self {
+        Self { watches: from_watches, ..Self::default() }
     }
 
-    pub fn bytes(self) -> i64 {
+    pub fn total_bytes(self) -> i64 {
         self.stored_bytes + self.instance_bytes
     }
 
     pub fn without_decreases(self) -> Self {
-        Self::from_fields(self.fields().map(|field| field.max(0)))
+        Self::from_fields(self.to_fields().map(|field| field.max(0)))
     }
 
-    fn fields(self) -> [i64; 6] {
+    fn to_fields(self) -> [i64; 6] {
         let Self { instances, configs, stored_bytes, instance_bytes, history_bytes, watches } =
             self;
         [instances, configs, stored_bytes, instance_bytes, history_bytes, watches]
@@ -69,7 +69,7 @@ impl Add for Amount {
     type Output = Self;
 
     fn add(self, other: Self) -> Self {
-        let (left, other) = (self.fields(), other.fields());
+        let (left, other) = (self.to_fields(), other.to_fields());
         Self::from_fields(std::array::from_fn(|at| left[at] + other[at]))
     }
 }
@@ -78,7 +78,7 @@ impl Neg for Amount {
     type Output = Self;
 
     fn neg(self) -> Self {
-        Self::from_fields(self.fields().map(Neg::neg))
+        Self::from_fields(self.to_fields().map(Neg::neg))
     }
 }
 
@@ -97,12 +97,12 @@ impl Sum for Amount {
 }
 
 #[derive(Debug)]
-struct Account {
+struct NamespaceAccount {
     namespace: Arc<str>,
     fields: [AtomicI64; 6],
 }
 
-impl Account {
+impl NamespaceAccount {
     fn amount(&self) -> Amount {
         Amount::from_fields(self.fields.each_ref().map(|field| field.load(Relaxed)))
     }
@@ -111,7 +111,7 @@ impl Account {
 /// The resource usage of each namespace on this node, summed over all [`Ledger`]s.
 #[derive(Debug)]
 pub struct Usage {
-    buckets: Box<[ArcSwap<Vec<Weak<Account>>>]>,
+    buckets: Box<[ArcSwap<Vec<Weak<NamespaceAccount>>>]>,
     total_bytes: AtomicI64,
 }
 
@@ -144,12 +144,13 @@ impl Usage {
         self.total_bytes.load(Relaxed).try_into().unwrap_or(0)
     }
 
-    fn bucket(&self, namespace: &str) -> &ArcSwap<Vec<Weak<Account>>> {
+    fn bucket(&self, namespace: &str) -> &ArcSwap<Vec<Weak<NamespaceAccount>>> {
         &self.buckets[slot_of(namespace) as usize % BUCKETS]
     }
 
-    fn open_account(&self, namespace: &str) -> Arc<Account> {
-        let account = Arc::new(Account { namespace: namespace.into(), fields: Default::default() });
+    fn open_account(&self, namespace: &str) -> Arc<NamespaceAccount> {
+        let account =
+            Arc::new(NamespaceAccount { namespace: namespace.into(), fields: Default::default() });
         self.bucket(namespace).rcu(|accounts| {
             let open = accounts.iter().filter(|account| account.strong_count() > 0).cloned();
             open.chain([Arc::downgrade(&account)]).collect::<Vec<_>>()
@@ -162,7 +163,7 @@ impl Usage {
 #[derive(Debug, Default)]
 pub struct Ledger {
     usage: Arc<Usage>,
-    accounts: HashMap<Arc<str>, Arc<Account>, RandomState>,
+    accounts: HashMap<Arc<str>, Arc<NamespaceAccount>, RandomState>,
     unreported_bytes: i64,
     has_empty_account: bool,
 }
@@ -188,11 +189,11 @@ impl Ledger {
             }
         };
         let amount = account.amount() + change;
-        for (field, value) in account.fields.iter().zip(amount.fields()) {
+        for (field, value) in account.fields.iter().zip(amount.to_fields()) {
             field.store(value, Relaxed);
         }
         self.has_empty_account |= amount == Amount::default();
-        self.unreported_bytes += change.bytes();
+        self.unreported_bytes += change.total_bytes();
         if self.unreported_bytes.unsigned_abs() >= REPORT_BYTES {
             self.update_shared_total();
         }
@@ -208,7 +209,8 @@ impl Ledger {
 
     pub fn clear(&mut self) {
         let accounts = self.accounts.drain();
-        self.unreported_bytes -= accounts.map(|(_, account)| account.amount().bytes()).sum::<i64>();
+        self.unreported_bytes -=
+            accounts.map(|(_, account)| account.amount().total_bytes()).sum::<i64>();
         self.update_shared_total();
     }
 

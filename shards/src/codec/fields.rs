@@ -3,12 +3,12 @@
 
 use super::{DecodeError, Reader, Writer};
 
-pub trait Field: Sized {
+pub trait Encodable: Sized {
     fn write(&self, writer: &mut Writer);
     fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError>;
 }
 
-impl Field for u64 {
+impl Encodable for u64 {
     fn write(&self, writer: &mut Writer) {
         writer.u64(*self);
     }
@@ -18,7 +18,7 @@ impl Field for u64 {
     }
 }
 
-impl Field for u32 {
+impl Encodable for u32 {
     fn write(&self, writer: &mut Writer) {
         writer.u64((*self).into());
     }
@@ -28,7 +28,7 @@ impl Field for u32 {
     }
 }
 
-impl Field for bool {
+impl Encodable for bool {
     fn write(&self, writer: &mut Writer) {
         writer.u8((*self).into());
     }
@@ -42,7 +42,7 @@ impl Field for bool {
     }
 }
 
-impl Field for String {
+impl Encodable for String {
     fn write(&self, writer: &mut Writer) {
         writer.text(self);
     }
@@ -52,7 +52,7 @@ impl Field for String {
     }
 }
 
-impl<const N: usize> Field for [u8; N] {
+impl<const N: usize> Encodable for [u8; N] {
     fn write(&self, writer: &mut Writer) {
         writer.raw(self);
     }
@@ -62,7 +62,7 @@ impl<const N: usize> Field for [u8; N] {
     }
 }
 
-impl<T: Field> Field for Option<T> {
+impl<T: Encodable> Encodable for Option<T> {
     fn write(&self, writer: &mut Writer) {
         self.is_some().write(writer);
         self.iter().for_each(|value| value.write(writer));
@@ -73,7 +73,7 @@ impl<T: Field> Field for Option<T> {
     }
 }
 
-impl<T: Field> Field for Vec<T> {
+impl<T: Encodable> Encodable for Vec<T> {
     fn write(&self, writer: &mut Writer) {
         writer.u64(self.len() as u64);
         self.iter().for_each(|element| element.write(writer));
@@ -84,7 +84,7 @@ impl<T: Field> Field for Vec<T> {
     }
 }
 
-/// Declares a struct or an enum, and implements [`Field`] for it.
+/// Declares a struct or an enum, and implements [`Encodable`] for it.
 macro_rules! encoded {
     ($(#[$meta:meta])* pub struct $name:ident {
         $($(#[$field_meta:meta])* pub $field:ident: $kind:ty,)+
@@ -96,14 +96,14 @@ macro_rules! encoded {
         }
 
         const _: () = {
-            use $crate::codec::{DecodeError, Reader, Writer, fields::Field};
-            impl Field for $name {
+            use $crate::codec::{DecodeError, Reader, Writer, fields::Encodable};
+            impl Encodable for $name {
                 fn write(&self, writer: &mut Writer) {
-                    $(Field::write(&self.$field, writer);)+
+                    $(Encodable::write(&self.$field, writer);)+
                 }
 
                 fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-                    Ok(Self { $($field: Field::read(reader)?,)+ })
+                    Ok(Self { $($field: Encodable::read(reader)?,)+ })
                 }
             }
         };
@@ -118,20 +118,20 @@ macro_rules! encoded {
         }
 
         const _: () = {
-            use $crate::codec::{DecodeError, Reader, Writer, fields::Field};
-            impl Field for $name {
+            use $crate::codec::{DecodeError, Reader, Writer, fields::Encodable};
+            impl Encodable for $name {
                 fn write(&self, writer: &mut Writer) {
                     match self {
                         $(Self::$variant $({ $($field),+ })? => {
                             writer.u8($tag);
-                            $($(Field::write($field, writer);)+)?
+                            $($(Encodable::write($field, writer);)+)?
                         })+
                     }
                 }
 
                 fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
                     Ok(match reader.u8()? {
-                        $($tag => Self::$variant $({ $($field: Field::read(reader)?),+ })?,)+
+                        $($tag => Self::$variant $({ $($field: Encodable::read(reader)?),+ })?,)+
                         _ => return Err(concat!("unknown variant of ", stringify!($name))),
                     })
                 }

@@ -12,7 +12,7 @@ pub mod table;
 use crate::codec::fields::{encoded, named};
 use crate::config::md5::Md5;
 use crate::key::ConfigName;
-use plan::{Baseline, Plan};
+use plan::{Plan, StageBaseline};
 
 /// The SHA-256 of a config change's writes, the contents that they replace, and its rollout plan.
 pub type Digest = [u8; 32];
@@ -33,12 +33,12 @@ named! {
 }
 
 impl ChangeState {
-    pub fn has_rollout(self) -> bool {
+    pub fn in_rollout(self) -> bool {
         matches!(self, Self::RollingOut | Self::Paused)
     }
 
     pub fn is_open(self) -> bool {
-        self == Self::Draft || self.has_rollout()
+        self == Self::Draft || self.in_rollout()
     }
 }
 
@@ -149,7 +149,7 @@ encoded! {
         pub stage: u32,
         /// Client IPs whose [position](plan::position) is below this value receive the new content.
         pub threshold: u64,
-        pub baseline: Baseline,
+        pub baseline: StageBaseline,
         pub pause_reason: Option<Reason>,
         /// A user has requested the next stage, regardless of the health gates and the bake time.
         pub is_advance_requested: bool,
@@ -193,7 +193,7 @@ impl Change {
         ConfigName { data_id: &item.data_id, group: &item.group, namespace: &self.namespace }
     }
 
-    pub fn names(&self) -> impl Iterator<Item = ConfigName<'_>> {
+    pub fn configs(&self) -> impl Iterator<Item = ConfigName<'_>> {
         self.items.iter().map(|item| self.config_name(item))
     }
 
@@ -205,12 +205,12 @@ impl Change {
         self.plan.as_ref().map_or(&[], |plan| &plan.stages)
     }
 
-    pub fn selects(&self, ip: &str) -> bool {
-        plan::position(self.id, ip) < self.progress.threshold
+    pub fn selects_ip(&self, ip: &str) -> bool {
+        plan::rollout_position(self.id, ip) < self.progress.threshold
     }
 
     pub fn overlaps(&self, other: &Self) -> bool {
-        let names: std::collections::BTreeSet<_> = self.names().collect();
-        other.names().any(|name| names.contains(&name))
+        let names: std::collections::BTreeSet<_> = self.configs().collect();
+        other.configs().any(|name| names.contains(&name))
     }
 }

@@ -9,7 +9,7 @@ pub const DEFAULT_TYPE: &str = "text";
 const TYPES: [&str; 8] =
     ["properties", "xml", "json", DEFAULT_TYPE, "html", "yaml", "toml", "unset"];
 
-pub fn config_type(requested: Option<&str>) -> &str {
+pub fn resolve_type(requested: Option<&str>) -> &str {
     requested.filter(|requested| TYPES.contains(requested)).unwrap_or(DEFAULT_TYPE)
 }
 
@@ -49,7 +49,7 @@ impl<'a> Details<'a> {
     }
 
     /// Takes from `current` each user-editable attribute that `self` has not changed from `base`.
-    pub fn merge(self, base: Self, current: Self) -> Self {
+    pub fn three_way_merge(self, base: Self, current: Self) -> Self {
         let pick = |field: fn(Self) -> &'a str| {
             field(if field(self) == field(base) { current } else { self })
         };
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_type_defaults_to_text() {
+    fn unknown_config_type_defaults_to_text() {
         for (requested, stored) in [
             (None, "text"),
             (Some(""), "text"),
@@ -127,7 +127,7 @@ mod tests {
             (Some("ini"), "text"),
             (Some("unset"), "unset"),
         ] {
-            assert_eq!(config_type(requested), stored);
+            assert_eq!(resolve_type(requested), stored);
         }
     }
 

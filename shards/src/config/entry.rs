@@ -168,13 +168,13 @@ impl Entry {
         if tag.is_some() { self.gray_releases() } else { &self.grays }
     }
 
-    pub fn gray_for(&self, labels: Labels<'_>) -> Option<&Gray> {
+    pub fn match_gray(&self, labels: Labels<'_>) -> Option<&Gray> {
         self.grays.iter().find(|gray| gray.rule().matches(labels))
     }
 
     /// The variant served to a client with these labels, if it does not request a tag.
     pub fn variant_for(&self, labels: Labels<'_>) -> Option<&Variant> {
-        self.gray_for(labels).map(|gray| &gray.variant).or(self.formal.as_ref())
+        self.match_gray(labels).map(|gray| &gray.variant).or(self.formal.as_ref())
     }
 
     pub fn gray(&self, name: &str) -> Option<&Gray> {

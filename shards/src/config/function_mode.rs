@@ -74,13 +74,13 @@ impl FunctionMode {
 }
 
 #[derive(Debug, Default)]
-pub struct ClusterModes {
+pub struct ClusterFunctionModes {
     local: FunctionMode,
     /// The union of the other members' [`FunctionMode::bits`].
     peers: AtomicU8,
 }
 
-impl ClusterModes {
+impl ClusterFunctionModes {
     pub fn new(local: FunctionMode) -> Self {
         Self { local, peers: AtomicU8::new(0) }
     }
@@ -96,7 +96,7 @@ impl ClusterModes {
 
     /// Returns true if any member serves the module. Every member then does its share of the
     /// module's background work, regardless of its own mode.
-    pub fn is_active(&self, module: Module) -> bool {
+    pub fn is_served(&self, module: Module) -> bool {
         self.local.serves(module) || self.peers.load(Ordering::Relaxed) & module as u8 != 0
     }
 }
@@ -107,11 +107,11 @@ mod tests {
 
     #[test]
     fn a_module_is_active_while_any_member_serves_it() {
-        let modules = ClusterModes::new(FunctionMode::Config);
-        assert!(modules.is_active(Module::Config) && !modules.is_active(Module::Naming));
+        let modules = ClusterFunctionModes::new(FunctionMode::Config);
+        assert!(modules.is_served(Module::Config) && !modules.is_served(Module::Naming));
         modules.set_peer_modes([FunctionMode::Config, FunctionMode::All]);
-        assert!(modules.is_active(Module::Naming));
+        assert!(modules.is_served(Module::Naming));
         modules.set_peer_modes([FunctionMode::Config]);
-        assert!(!modules.is_active(Module::Naming));
+        assert!(!modules.is_served(Module::Naming));
     }
 }

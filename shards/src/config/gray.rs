@@ -75,7 +75,7 @@ impl RuleKind {
     pub fn validate(self, expression: &str) -> Result<(), ExpressionError> {
         match self {
             RuleKind::Beta | RuleKind::Tag | RuleKind::Rollout => Ok(()),
-            RuleKind::SingleLabel => expression::validate_single(expression),
+            RuleKind::SingleLabel => expression::validate_single_condition(expression),
             RuleKind::MultiLabel => expression::validate(expression),
         }
     }
@@ -140,7 +140,7 @@ impl<'a> Labels<'a> {
 impl Rule<'_> {
     pub fn matches(&self, labels: Labels<'_>) -> bool {
         match self.kind {
-            RuleKind::Beta => addresses::contains(self.expression, labels.client_ip),
+            RuleKind::Beta => addresses::contains_client(self.expression, labels.client_ip),
             RuleKind::Tag => labels.get(TAG_LABEL) == Some(self.expression),
             RuleKind::Rollout => plan::rule_matches(self.expression, labels.client_ip),
             RuleKind::SingleLabel | RuleKind::MultiLabel => {
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_match_an_address_or_a_tag() {
+    fn gray_rules_match_a_client_address_or_tag() {
         let beta = |expression| Rule { kind: RuleKind::Beta, expression, priority: 0 };
         let tag = |expression| Rule { kind: RuleKind::Tag, expression, priority: 0 };
         let client = Labels::new("10.0.0.1", Some("t1"));

@@ -21,7 +21,7 @@ pub fn group_prefix(kind: &str) -> Option<&'static str> {
 pub fn version_group(prefix: &str, name: &str, version: &str) -> String {
     hash_if_too_long(
         prefix,
-        format!("{prefix}{}__{}", encode_name(name), encode_name(version)),
+        format!("{prefix}{}__{}", hex_encode_name(name), hex_encode_name(version)),
         GROUP_BYTES_MAX,
     )
 }
@@ -29,13 +29,13 @@ pub fn version_group(prefix: &str, name: &str, version: &str) -> String {
 /// The group and data ID of the index config, which lists a resource's published versions.
 pub fn index_key(kind: &str, name: &str) -> (String, String) {
     if kind == "prompt" {
-        return (PROMPT_INDEX_GROUP.to_owned(), data_id(&format!("{name}.json")));
+        return (PROMPT_INDEX_GROUP.to_owned(), file_data_id(&format!("{name}.json")));
     }
     let prefix = group_prefix(kind).unwrap_or_default();
     let name = if needs_no_encoding(name) && !name.contains("__") {
         name.to_owned()
     } else {
-        encode_name(name)
+        hex_encode_name(name)
     };
     (
         hash_if_too_long(prefix, format!("{prefix}{name}"), GROUP_BYTES_MAX),
@@ -44,18 +44,18 @@ pub fn index_key(kind: &str, name: &str) -> (String, String) {
 }
 
 /// The data ID that stores the file at `path` of an AI resource.
-pub fn data_id(path: &str) -> String {
+pub fn file_data_id(path: &str) -> String {
     // Encode paths that start with `cipher-`, since that prefix marks a config as encrypted.
     let is_plain = needs_no_encoding(path) && !path.starts_with("cipher-");
     hash_if_too_long(
         "",
-        if is_plain { path.to_owned() } else { encode_name(path) },
+        if is_plain { path.to_owned() } else { hex_encode_name(path) },
         DATA_ID_BYTES_MAX,
     )
 }
 
 /// Returns `KIND.NAME`, the data ID prefix of a resource's record and contents.
-pub fn resource_key(kind: &str, name: &str) -> String {
+pub fn resource_data_id_prefix(kind: &str, name: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
     match name.len() <= 128 && name.bytes().all(is_plain) {
         true => format!("{kind}.{name}"),
@@ -63,7 +63,7 @@ pub fn resource_key(kind: &str, name: &str) -> String {
     }
 }
 
-fn encode_name(text: &str) -> String {
+fn hex_encode_name(text: &str) -> String {
     format!("enc.{}", hex::encode(text.as_bytes()))
 }
 

@@ -1,6 +1,6 @@
 //! The MD5 of config content. Clients compare it with the MD5 of their own copy.
 
-use crate::codec::fields::Field;
+use crate::codec::fields::Encodable;
 use crate::codec::{DecodeError, Reader, Writer};
 use md5::{Digest, Md5 as Hasher};
 
@@ -22,7 +22,7 @@ impl Md5Hasher {
     }
 }
 
-impl Field for Md5 {
+impl Encodable for Md5 {
     fn write(&self, writer: &mut Writer) {
         writer.raw(&self.0);
     }

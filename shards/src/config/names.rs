@@ -30,11 +30,11 @@ const PREFIX_END: u8 = 0xff;
 /// The config name index. Readers get an immutable clone, which takes 50 µs for a million names.
 #[derive(Debug, Default, Clone)]
 pub struct NameIndex {
-    blocks: Vec<Block>,
+    blocks: Vec<NameBlock>,
 }
 
 #[derive(Debug, Clone)]
-struct Block {
+struct NameBlock {
     names: PackedList,
     items: usize,
     /// Number of names in the blocks before this one.
@@ -91,7 +91,7 @@ impl NameIndex {
     }
 
     /// Returns the number of names that sort before `text`, a name in its joined form.
-    fn rank(&self, text: &[u8]) -> usize {
+    fn count_names_before(&self, text: &[u8]) -> usize {
         let after = self.blocks.partition_point(|block| block.names.first() < text);
         let Some(at) = after.checked_sub(1) else { return 0 };
         self.blocks[at].start_index + self.blocks[at].names.rank(text)
@@ -100,9 +100,9 @@ impl NameIndex {
     fn prefix_range(&self, parts: &[&str]) -> Range<usize> {
         let mut text = Vec::new();
         join_parts(&mut text, parts);
-        let start = self.rank(&text);
+        let start = self.count_names_before(&text);
         text.push(PREFIX_END);
-        start..self.rank(&text)
+        start..self.count_names_before(&text)
     }
 
     pub fn namespace_range(&self, namespace: &str) -> Range<usize> {
@@ -129,10 +129,10 @@ impl NameIndex {
         let mut old = std::mem::take(&mut self.blocks).into_iter();
         let mut writer = BlockWriter::default();
         let mut text = Vec::new();
-        while !changes.is_empty() || (writer.has_pending() && !old.as_slice().is_empty()) {
-            if let (Some((key, _)), false) = (changes.first(), writer.has_pending()) {
+        while !changes.is_empty() || (writer.has_leftover_names() && !old.as_slice().is_empty()) {
+            if let (Some((key, _)), false) = (changes.first(), writer.has_leftover_names()) {
                 join_name(&mut text, key.name());
-                let is_before = |block: &Block| block.names.first() <= &text[..];
+                let is_before = |block: &NameBlock| block.names.first() <= &text[..];
                 let untouched = old.as_slice().partition_point(is_before).saturating_sub(1);
                 writer.blocks.extend(old.by_ref().take(untouched));
             }
@@ -145,7 +145,7 @@ impl NameIndex {
                 }),
             };
             let (block_changes, later) = changes.split_at(block_changes);
-            writer.merge(block.as_ref(), block_changes);
+            writer.merge_block(block.as_ref(), block_changes);
             changes = later;
         }
         self.blocks = writer.finish(old);
@@ -154,7 +154,7 @@ impl NameIndex {
 
 #[derive(Debug, Default)]
 struct BlockWriter {
-    blocks: Vec<Block>,
+    blocks: Vec<NameBlock>,
     open: PackedListBuilder,
     /// The number of names at which the open block is closed.
     target_items: usize,
@@ -162,15 +162,15 @@ struct BlockWriter {
 
 impl BlockWriter {
     /// Whether the open block has leftover names, which are carried into the next block.
-    fn has_pending(&self) -> bool {
-        self.open.items() > 0
+    fn has_leftover_names(&self) -> bool {
+        self.open.item_count() > 0
     }
 
-    fn merge(&mut self, block: Option<&Block>, changes: &[(ConfigKey, bool)]) {
-        let items = self.open.items() + block.map_or(0, |block| block.items) + changes.len();
+    fn merge_block(&mut self, block: Option<&NameBlock>, changes: &[(ConfigKey, bool)]) {
+        let items = self.open.item_count() + block.map_or(0, |block| block.items) + changes.len();
         let blocks = if items > BLOCK_ITEMS_MAX { items.div_ceil(BLOCK_ITEMS) } else { 1 };
         self.target_items = items.div_ceil(blocks);
-        let mut existing = advance(block.map(|block| block.names.cursor()));
+        let mut existing = advance_cursor(block.map(|block| block.names.cursor()));
         let mut text = Vec::new();
         for (at, (key, is_present)) in changes.iter().enumerate() {
             if changes.get(at + 1).is_some_and(|(next, _)| next == key) {
@@ -181,10 +181,10 @@ impl BlockWriter {
                 && cursor.text() < &text[..]
             {
                 self.push(cursor.text());
-                existing = advance(existing);
+                existing = advance_cursor(existing);
             }
             if existing.as_ref().is_some_and(|cursor| cursor.text() == text) {
-                existing = advance(existing);
+                existing = advance_cursor(existing);
             }
             if *is_present {
                 self.push(&text);
@@ -192,28 +192,28 @@ impl BlockWriter {
         }
         while let Some(cursor) = &existing {
             self.push(cursor.text());
-            existing = advance(existing);
+            existing = advance_cursor(existing);
         }
-        if self.open.items() >= BLOCK_ITEMS_MIN {
+        if self.open.item_count() >= BLOCK_ITEMS_MIN {
             self.close_block();
         }
     }
 
     fn push(&mut self, text: &[u8]) {
         self.open.push(text);
-        if self.open.items() >= self.target_items {
+        if self.open.item_count() >= self.target_items {
             self.close_block();
         }
     }
 
     fn close_block(&mut self) {
-        let items = self.open.items();
-        self.blocks.push(Block { names: self.open.build(), items, start_index: 0 });
+        let items = self.open.item_count();
+        self.blocks.push(NameBlock { names: self.open.build(), items, start_index: 0 });
     }
 
     /// Appends the unchanged blocks of `rest`, and returns all blocks with updated start indexes.
-    fn finish(mut self, rest: impl Iterator<Item = Block>) -> Vec<Block> {
-        if self.has_pending() {
+    fn finish(mut self, rest: impl Iterator<Item = NameBlock>) -> Vec<NameBlock> {
+        if self.has_leftover_names() {
             self.close_block();
         }
         self.blocks.extend(rest);
@@ -226,14 +226,14 @@ impl BlockWriter {
     }
 }
 
-fn advance(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
+fn advance_cursor(cursor: Option<Cursor<'_>>) -> Option<Cursor<'_>> {
     cursor.and_then(|mut cursor| cursor.advance().then_some(cursor))
 }
 
 #[derive(Debug)]
 pub struct NameIter<'a> {
     cursor: Option<Cursor<'a>>,
-    blocks: &'a [Block],
+    blocks: &'a [NameBlock],
     group_at: usize,
     data_id_at: usize,
     /// Whether `group_at` and `data_id_at` are set: false before the first name.

@@ -1,6 +1,6 @@
 //! Searches for configs (`http-api.md` 2.1, 7.2).
 //!
-//! If a filter compares names only, any core can search the sorted names: [`NameRanges`] if the
+//! If a filter compares names only, any core can search the sorted names: [`RangeSearch`] if the
 //! matches are contiguous, [`NameScan`] if not. All other filters need a [`FullScan`] of the
 //! tables, which runs on a background thread.
 
@@ -19,7 +19,7 @@ mod ranges;
 mod scan;
 
 pub use pattern::Pattern;
-pub use ranges::NameRanges;
+pub use ranges::RangeSearch;
 pub use scan::{NameScan, ScanResult};
 
 /// Search criteria. An empty criterion matches any config.
@@ -64,7 +64,7 @@ impl Filter {
         self.hidden.as_ref().is_some_and(|hidden| hidden.has_config(text(group), text(data_id)))
     }
 
-    fn is_name_only(&self) -> bool {
+    fn filters_only_by_name(&self) -> bool {
         let Self { app_name, tags, types, content, ids, .. } = self;
         let by_details = !app_name.matches_all() || !tags.is_empty() || !types.is_empty();
         !by_details && content.matches_all() && ids.is_empty()

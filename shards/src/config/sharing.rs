@@ -1,8 +1,8 @@
 //! Services and configs that are shared between namespaces (`docs/sharing.md`).
 //!
-//! Only [`Rules::sources`] decides what is visible in another namespace. Shared data is
+//! Only [`RuleSet::sources`] decides what is visible in another namespace. Shared data is
 //! never stored under the linked name, so the stored state has only each namespace's own data.
-//! Client reads go through `Tables::resolve` and `ServiceTable::find_for_client`.
+//! Client reads go through `Tables::resolve` and `ServiceTable::find_with_sources`.
 
 pub mod pattern;
 pub mod record;
@@ -14,7 +14,7 @@ use crate::naming::linked::{Fallback, LinkedSource, SourceSelection};
 use crate::naming::sources::SourceCopies;
 use arc_swap::{ArcSwap, Guard};
 use record::{Kind, Mode};
-use rules::{Parts, Rules};
+use rules::{Parts, RuleSet};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// The sharing rules (from the Raft core) and copies of exported services (from their owner cores).
 #[derive(Debug, Clone, Default)]
 pub struct Sharing {
-    pub rules: Arc<Rules>,
+    pub rules: Arc<RuleSet>,
     pub copies: SourceCopies,
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn service_key([namespace, group, name]: Parts<'_>) -> ServiceKey {
 
 impl Sharing {
     /// Creates the state that selects which source serves a linked service. `None` without sources.
-    pub fn source_selection(&self, key: &ServiceKey) -> Option<SourceSelection> {
+    pub fn new_source_selection(&self, key: &ServiceKey) -> Option<SourceSelection> {
         let link = self.rules.find_link(Kind::Service, key.parts())?;
         let keys = self.rules.sources(Kind::Service, key.parts()).map(service_key);
         let sources: Vec<_> =
@@ -45,7 +45,7 @@ impl Sharing {
     }
 
     /// Among the sources of a linked service that have instances, returns the highest-priority one.
-    pub fn first_source(&self, key: &ServiceKey) -> Option<ServiceKey> {
+    pub fn active_source(&self, key: &ServiceKey) -> Option<ServiceKey> {
         let mut sources = self.rules.sources(Kind::Service, key.parts()).map(service_key);
         sources.find(|source| self.copies.get(source).is_some())
     }
@@ -76,7 +76,7 @@ pub struct SharingTable {
 impl SharingTable {
     /// Creates an empty table. `controlled` lists the namespaces that need external authorization.
     pub(crate) fn new(controlled: &[String]) -> Self {
-        let mut rules = Rules::default();
+        let mut rules = RuleSet::default();
         rules.controlled = controlled.into();
         let sharing = Sharing { rules: rules.into(), ..Sharing::default() };
         Self { version: AtomicU64::new(0), current: ArcSwap::from_pointee(sharing) }
@@ -105,7 +105,7 @@ impl SharingTable {
         self.current.load_full()
     }
 
-    pub fn rules(&self) -> Arc<Rules> {
+    pub fn rules(&self) -> Arc<RuleSet> {
         self.load().rules.clone()
     }
 

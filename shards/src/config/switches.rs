@@ -62,11 +62,11 @@ impl PollSwitches {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::validate::poll::hold_ms;
+    use crate::validate::poll::poll_hold_time_ms;
 
     #[test]
     fn valid_switch_lines_apply_and_malformed_ones_are_ignored() {
-        let hold_time = |text: &str| hold_ms(30_000, PollSwitches::parse(text));
+        let hold_time = |text: &str| poll_hold_time_ms(30_000, PollSwitches::parse(text));
         for (text, expected) in [
             ("", 29_500),
             ("fixedDelayTime=1000", 29_000),

@@ -14,7 +14,7 @@ use crate::config::capacity::Capacities;
 use crate::config::change::table::ChangeTable;
 use crate::config::class::is_internal_group;
 use crate::config::entry::Entry;
-use crate::config::function_mode::{ClusterModes, FunctionMode};
+use crate::config::function_mode::{ClusterFunctionModes, FunctionMode};
 use crate::config::names::NameIndex;
 use crate::config::sharing::SharingTable;
 use crate::key::{ConfigKey, ConfigName, SLOTS, slot_of_hash};
@@ -83,7 +83,7 @@ pub struct Tables {
     services: ServiceTables,
     sharing: SharingTable,
     namespace_revisions: Arc<NamespaceRevisions>,
-    modules: ClusterModes,
+    modules: ClusterFunctionModes,
 }
 
 impl Default for Tables {
@@ -111,12 +111,12 @@ impl Tables {
             services: ServiceTables::default(),
             sharing: SharingTable::default(),
             namespace_revisions: Arc::default(),
-            modules: ClusterModes::default(),
+            modules: ClusterFunctionModes::default(),
         }
     }
 
     pub fn with_function_mode(self, mode: FunctionMode) -> Self {
-        Self { modules: ClusterModes::new(mode), ..self }
+        Self { modules: ClusterFunctionModes::new(mode), ..self }
     }
 
     /// Sets the namespaces whose access is decided by the external authorization service.
@@ -125,7 +125,7 @@ impl Tables {
         Self { sharing: SharingTable::new(namespaces), ..self }
     }
 
-    pub fn modules(&self) -> &ClusterModes {
+    pub fn modules(&self) -> &ClusterFunctionModes {
         &self.modules
     }
 
@@ -183,7 +183,7 @@ impl Tables {
         self.slots[slot as usize].load()
     }
 
-    /// Looks up a config without following links; clients read with [`Tables::for_client`]. Never
+    /// Looks up a config without following links; clients read with [`Tables::served_config`]. Never
     /// returns an internal config.
     pub fn get(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         let hash = name.hash();
@@ -202,14 +202,14 @@ impl Tables {
         self.slots[SLOTS as usize..].iter().map(ArcSwap::load_full)
     }
 
-    /// The sorted names of internal configs, which [`Tables::names`] omits.
+    /// The sorted names of internal configs, which [`Tables::config_names`] omits.
     pub fn internal_names(&self) -> Arc<NameIndex> {
         self.internal_names.load_full()
     }
 
     /// The sorted names of the configs that have base (non-gray) content. The index is swapped
     /// separately from the slots, so it may briefly disagree with them.
-    pub fn names(&self) -> Arc<NameIndex> {
+    pub fn config_names(&self) -> Arc<NameIndex> {
         self.names.load_full()
     }
 
@@ -390,14 +390,14 @@ mod tests {
     use crate::config::md5::Md5;
     use crate::key::ConfigKey;
 
-    fn entry(data_id: &str, id: u64) -> Arc<Entry> {
+    fn test_entry(data_id: &str, id: u64) -> Arc<Entry> {
         let key = ConfigKey::from_valid(config_name(data_id));
         let (md5, details) = (Md5::digest(""), Details::default());
         let draft = VariantParams { content: "", md5, id, created_ms: 0, modified_ms: 0, details };
         Arc::new(Entry { key, formal: Some(Variant::new(&draft, None)), grays: [].into() })
     }
 
-    fn formal_id(entry: Option<Arc<Entry>>) -> Option<u64> {
+    fn formal_variant_id(entry: Option<Arc<Entry>>) -> Option<u64> {
         entry?.formal.as_ref().map(|formal| formal.id)
     }
 
@@ -411,21 +411,21 @@ mod tests {
         let mut working = TablesWriter::default();
         let names: Vec<_> = (0..5_000).map(|number| format!("d{number}")).collect();
         for name in &names {
-            working.insert(entry(name, 1));
+            working.insert(test_entry(name, 1));
         }
         assert_eq!(tables.get(config_name("d7")), None);
         working.flush_to(&tables);
         assert!(names.iter().all(|data_id| tables.get(config_name(data_id)).is_some()));
         let old = tables.get(config_name("d7"));
-        working.insert(entry("d7", 2));
+        working.insert(test_entry("d7", 2));
         working.remove(config_name("d8"));
         working.remove(config_name("absent"));
-        assert_eq!(formal_id(tables.get(config_name("d7"))), Some(1));
+        assert_eq!(formal_variant_id(tables.get(config_name("d7"))), Some(1));
         working.flush_to(&tables);
-        assert_eq!(formal_id(tables.get(config_name("d7"))), Some(2));
-        assert_eq!((formal_id(old), tables.get(config_name("d8"))), (Some(1), None));
+        assert_eq!(formal_variant_id(tables.get(config_name("d7"))), Some(2));
+        assert_eq!((formal_variant_id(old), tables.get(config_name("d8"))), (Some(1), None));
         assert_eq!(working.len(), 4_999);
-        assert_eq!(tables.names().len(), 4_999);
+        assert_eq!(tables.config_names().len(), 4_999);
         working.clear();
         assert!(
             tables.get(config_name("d7")).is_some(),
@@ -433,11 +433,11 @@ mod tests {
         );
         working.flush_to(&tables);
         assert_eq!((tables.get(config_name("d7")), working.iter().count()), (None, 0));
-        assert!(tables.names().is_empty());
-        working.insert(entry("d7", 3));
-        working.insert(entry("d7", 4));
+        assert!(tables.config_names().is_empty());
+        working.insert(test_entry("d7", 3));
+        working.insert(test_entry("d7", 4));
         working.flush_to(&tables);
-        assert_eq!(tables.names().len(), 1);
-        assert_eq!(tables.names().get(0), Some(ConfigKey::from_valid(config_name("d7"))));
+        assert_eq!(tables.config_names().len(), 1);
+        assert_eq!(tables.config_names().get(0), Some(ConfigKey::from_valid(config_name("d7"))));
     }
 }

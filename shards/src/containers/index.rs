@@ -169,22 +169,22 @@ mod tests {
 
     #[test]
     fn keys_with_equal_hashes_are_distinguished() {
-        struct SameHash(u32);
-        impl Hash for SameHash {
+        struct CollidingKey(u32);
+        impl Hash for CollidingKey {
             fn hash<H: Hasher>(&self, hasher: &mut H) {
                 hasher.write_u32(1);
             }
         }
         let mut index = new_index();
         for number in 0..100 {
-            index.insert(&SameHash(number), number);
+            index.insert(&CollidingKey(number), number);
         }
         for gone in [50, 0, 99] {
-            index.remove(&SameHash(gone), gone);
+            index.remove(&CollidingKey(gone), gone);
         }
         for number in 0..100 {
             let left = ![50, 0, 99].contains(&number);
-            let key = SameHash(number);
+            let key = CollidingKey(number);
             assert_eq!(index.find(&key, |found| found == key.0), left.then_some(number));
         }
     }

@@ -27,7 +27,7 @@ impl<T: Hash + Eq> Interner<T> {
         number
     }
 
-    pub fn release(&mut self, number: u32) {
+    pub fn release_reference(&mut self, number: u32) {
         let (value, references) = &mut self.records[number];
         *references -= 1;
         if *references == 0 {
@@ -64,13 +64,13 @@ mod tests {
         assert_eq!(interner.intern("a".to_owned()), number);
         let other = interner.intern("b".to_owned());
         assert_ne!(number, other);
-        interner.release(number);
+        interner.release_reference(number);
         assert_eq!(interner.get(number), "a");
-        interner.release(number);
+        interner.release_reference(number);
         assert_eq!(interner.len(), 1);
         assert_eq!(interner.intern("c".to_owned()), number);
-        interner.release(number);
-        interner.release(other);
+        interner.release_reference(number);
+        interner.release_reference(other);
         assert!(interner.is_empty() && interner.numbers.is_empty());
     }
 }

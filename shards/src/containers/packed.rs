@@ -12,7 +12,7 @@ pub struct PackedListBuilder {
 }
 
 impl PackedListBuilder {
-    pub fn items(&self) -> usize {
+    pub fn item_count(&self) -> usize {
         self.items
     }
 
@@ -177,9 +177,9 @@ mod tests {
         ) {
             let mut packer = PackedListBuilder::default();
             texts.iter().for_each(|text| packer.push(text.as_bytes()));
-            prop_assert_eq!(packer.items(), texts.len());
+            prop_assert_eq!(packer.item_count(), texts.len());
             let packed = packer.build();
-            prop_assert_eq!(packer.items(), 0);
+            prop_assert_eq!(packer.item_count(), 0);
             let (mut cursor, mut all) = (packed.cursor(), BTreeSet::new());
             while cursor.advance() {
                 all.insert(String::from_utf8(cursor.text().to_vec()).unwrap());

@@ -5,7 +5,7 @@
 
 #[derive(Debug)]
 pub struct Slab<T> {
-    entries: Vec<Entry<T>>,
+    entries: Vec<SlabEntry<T>>,
     /// Head of the free list, or [`END`].
     free: u32,
     used: u32,
@@ -15,7 +15,7 @@ pub struct Slab<T> {
 pub const END: u32 = u32::MAX;
 
 #[derive(Debug)]
-enum Entry<T> {
+enum SlabEntry<T> {
     Used(T),
     Free { next: u32 },
 }
@@ -27,19 +27,19 @@ impl<T> Default for Slab<T> {
 }
 
 impl<T> Slab<T> {
-    pub const ENTRY_BYTES: usize = size_of::<Entry<T>>();
+    pub const ENTRY_BYTES: usize = size_of::<SlabEntry<T>>();
 
     /// Stores a record and returns its index. The most recently freed index is reused first.
     pub fn insert(&mut self, record: T) -> u32 {
         self.used += 1;
         if self.free == END {
-            self.entries.push(Entry::Used(record));
+            self.entries.push(SlabEntry::Used(record));
             return (self.entries.len() - 1) as u32;
         }
         let index = self.free;
-        match std::mem::replace(&mut self.entries[index as usize], Entry::Used(record)) {
-            Entry::Free { next } => self.free = next,
-            Entry::Used(_) => unreachable!("the free list holds free entries"),
+        match std::mem::replace(&mut self.entries[index as usize], SlabEntry::Used(record)) {
+            SlabEntry::Free { next } => self.free = next,
+            SlabEntry::Used(_) => unreachable!("the free list holds free entries"),
         }
         index
     }
@@ -47,10 +47,11 @@ impl<T> Slab<T> {
     /// Removes a record. The memory is freed when no record is left.
     pub fn remove(&mut self, index: u32) -> Option<T> {
         let entry = self.entries.get_mut(index as usize)?;
-        if matches!(entry, Entry::Free { .. }) {
+        if matches!(entry, SlabEntry::Free { .. }) {
             return None;
         }
-        let Entry::Used(record) = std::mem::replace(entry, Entry::Free { next: self.free }) else {
+        let SlabEntry::Used(record) = std::mem::replace(entry, SlabEntry::Free { next: self.free })
+        else {
             unreachable!("checked above");
         };
         self.free = index;
@@ -63,14 +64,14 @@ impl<T> Slab<T> {
 
     pub fn get(&self, index: u32) -> Option<&T> {
         match self.entries.get(index as usize) {
-            Some(Entry::Used(record)) => Some(record),
+            Some(SlabEntry::Used(record)) => Some(record),
             _ => None,
         }
     }
 
     pub fn get_mut(&mut self, index: u32) -> Option<&mut T> {
         match self.entries.get_mut(index as usize) {
-            Some(Entry::Used(record)) => Some(record),
+            Some(SlabEntry::Used(record)) => Some(record),
             _ => None,
         }
     }
@@ -90,8 +91,8 @@ impl<T> Slab<T> {
 
     pub fn iter(&self) -> impl Iterator<Item = (u32, &T)> {
         self.entries.iter().enumerate().filter_map(|(index, entry)| match entry {
-            Entry::Used(record) => Some((index as u32, record)),
-            Entry::Free { .. } => None,
+            SlabEntry::Used(record) => Some((index as u32, record)),
+            SlabEntry::Free { .. } => None,
         })
     }
 }
@@ -131,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_index_returns_none() {
+    fn unknown_slab_index_returns_none() {
         let mut slab: Slab<u8> = Slab::default();
         assert_eq!(slab.remove(7), None);
         assert_eq!(slab.get_mut(END), None);

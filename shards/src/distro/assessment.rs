@@ -8,7 +8,7 @@ use super::limits::{
     INCOMPLETE_REPORT_MS, INCOMPLETE_UNREADY_MS, INTERRUPTION_MS_MAX, LEADER_TRANSFER_MS,
     RECONNECT_GRACE_FACTOR, RECONNECT_GRACE_MS, REPLACEMENT_STABLE_MS,
 };
-use super::retention::Visibility;
+use super::retention::Reach;
 use std::collections::BTreeMap;
 
 /// The state of instance replication from a voter to this node.
@@ -100,7 +100,7 @@ pub struct Assessment {
     pub has_quorum: bool,
     /// This node has no quorum, and other nodes may have one.
     pub is_in_minority: bool,
-    pub visibility: Visibility,
+    pub visibility: Reach,
     /// Every voter is serving, and this node has the current instances of each of them.
     pub is_synced: bool,
     /// The serving voters whose instances have been missing for [`INCOMPLETE_UNREADY_MS`].
@@ -123,26 +123,26 @@ pub struct Assessment {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Timers {
     absent_since_ms: BTreeMap<u64, u64>,
-    missing: Option<Streak>,
+    missing: Option<ConditionStreak>,
     /// Whether this node has ever been serving with no member missing.
     was_complete: bool,
-    fragmentation: Outage,
-    isolation: Outage,
+    fragmentation: OutageTimer,
+    isolation: OutageTimer,
     better_leader_since_ms: Option<u64>,
     /// How long another voter has had complete instance lists, and so could take over clients.
-    replacement: Option<Streak>,
+    replacement: Option<ConditionStreak>,
     /// The period during which a voter's instance lists may have differed from this node's.
-    disagreement: Option<Streak>,
+    disagreement: Option<ConditionStreak>,
 }
 
 /// The period in which a condition has held, except for short interruptions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Streak {
+struct ConditionStreak {
     first_ms: u64,
     last_ms: u64,
 }
 
-impl Streak {
+impl ConditionStreak {
     fn duration_ms(self) -> u64 {
         self.last_ms - self.first_ms
     }
@@ -158,14 +158,14 @@ impl Streak {
 
 /// A loss of connectivity and the grace period after it, in which links recover one by one.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Outage {
-    streak: Option<Streak>,
+struct OutageTimer {
+    streak: Option<ConditionStreak>,
     grace_end_ms: u64,
 }
 
-impl Outage {
+impl OutageTimer {
     fn updated(self, now_ms: u64, holds: bool) -> Self {
-        let streak = Streak::updated(self.streak, now_ms, holds);
+        let streak = ConditionStreak::updated(self.streak, now_ms, holds);
         let grace_end_ms = streak.map_or(0, |streak| {
             streak.last_ms + (streak.duration_ms() * RECONNECT_GRACE_FACTOR).min(RECONNECT_GRACE_MS)
         });
@@ -231,7 +231,7 @@ impl AssessmentInputs<'_> {
 
     /// Whether a serving voter runs an old release that sends no connectivity reports. Such a voter
     /// must be assumed to reach any member.
-    fn has_older_voter(&self) -> bool {
+    fn has_voter_without_reports(&self) -> bool {
         self.voters
             .iter()
             .filter_map(|voter| voter.response)
@@ -257,13 +257,13 @@ impl AssessmentInputs<'_> {
     }
 
     /// Whether neither this node nor any responding voter gets instances from a majority of voters.
-    fn is_fragmented(&self) -> bool {
+    fn lacks_quorum_instances(&self) -> bool {
         !self.is_connected() && !self.any_reports(ListState::Complete)
     }
 
     /// Whether this node is in a partition's minority. Only then are instances kept indefinitely.
     fn is_isolated(&self) -> bool {
-        self.is_fragmented()
+        self.lacks_quorum_instances()
             && !self.has_quorum()
             && !self.is_majority(|voter| voter.is_in_contact())
     }
@@ -292,7 +292,7 @@ impl AssessmentInputs<'_> {
         }
     }
 
-    fn excluded_nodes(&self, is_complete: bool) -> Vec<u64> {
+    fn nodes_excluded_from_ownership(&self, is_complete: bool) -> Vec<u64> {
         let has_complete = is_complete || self.any_reports(ListState::Complete);
         let lacks_instances = |voter: &Voter<'_>| {
             let states = [ListState::Incomplete, ListState::Isolated, ListState::Stale];
@@ -302,26 +302,24 @@ impl AssessmentInputs<'_> {
         self.voter_ids(|voter| voter.is_starting() || has_complete && lacks_instances(voter))
     }
 
-    fn visibility(&self, now_ms: u64, timers: &Timers, has_unreachable: bool) -> Visibility {
+    fn visibility(&self, now_ms: u64, timers: &Timers, has_unreachable: bool) -> Reach {
         match has_unreachable {
-            _ if self.is_isolated() || now_ms < timers.isolation.grace_end_ms => {
-                Visibility::Isolated
-            }
-            _ if self.is_fragmented() || now_ms < timers.fragmentation.grace_end_ms => {
-                Visibility::Fragmented
+            _ if self.is_isolated() || now_ms < timers.isolation.grace_end_ms => Reach::Isolated,
+            _ if self.lacks_quorum_instances() || now_ms < timers.fragmentation.grace_end_ms => {
+                Reach::Fragmented
             }
             _ if self.any_has_presence(VoterPresence::Missing)
                 || self.any_has_presence(VoterPresence::Syncing) =>
             {
-                Visibility::Incomplete
+                Reach::Incomplete
             }
-            true if self.has_older_voter() => Visibility::Incomplete,
-            true => Visibility::MemberUnreachable,
-            false => Visibility::Complete,
+            true if self.has_voter_without_reports() => Reach::Incomplete,
+            true => Reach::MemberUnreachable,
+            false => Reach::Complete,
         }
     }
 
-    fn connected_voters(&self) -> u16 {
+    fn connected_voter_count(&self) -> u16 {
         let reaches_back = |report: &AssessmentReport| report.reachable_voters.contains(&self.node);
         let responses = self.voters.iter().filter_map(|voter| voter.response);
         responses.filter(|response| response.report.is_none_or(reaches_back)).count() as u16
@@ -337,7 +335,7 @@ impl Assessment {
     /// Whether this node has the current instances of every member that its quorum can reach.
     pub fn has_complete_lists(&self) -> bool {
         self.report.lists == ListState::Complete
-            && matches!(self.visibility, Visibility::Complete | Visibility::MemberUnreachable)
+            && matches!(self.visibility, Reach::Complete | Reach::MemberUnreachable)
     }
 
     /// The voters whose instances are missing here and must be polled, as this node keeps serving.
@@ -347,7 +345,7 @@ impl Assessment {
 
     /// Returns true if a client may arrive with a list that differs from this node's: a voter is
     /// unreachable or does not report complete lists, or did so until just now.
-    pub fn peers_may_differ(&self) -> bool {
+    pub fn peer_lists_may_differ(&self) -> bool {
         self.timers.disagreement.is_some()
     }
 
@@ -358,12 +356,13 @@ impl Assessment {
         let has_quorum = inputs.has_quorum();
         let missing = inputs.voter_ids(|voter| presence(voter) == VoterPresence::Missing);
         let complete = inputs.voter_ids(|voter| voter.reports(ListState::Complete));
-        let (links, is_leader) = (inputs.connected_voters(), inputs.leader == Some(inputs.node));
+        let (links, is_leader) =
+            (inputs.connected_voter_count(), inputs.leader == Some(inputs.node));
         let better_leader = inputs.better_leader(links).filter(|_| is_leader);
 
         let timers = self.timers.updated(now_ms, inputs, better_leader.is_some());
         // A node that never had complete instance lists has no clients to lose, so skip the delay.
-        let has_held = |streak: Option<Streak>, ms| {
+        let has_held = |streak: Option<ConditionStreak>, ms| {
             streak.is_some_and(|period| period.duration_ms() >= ms || !timers.was_complete)
         };
         let is_recent = |since_ms: &u64| now_ms < since_ms + inputs.retention_ms;
@@ -373,7 +372,7 @@ impl Assessment {
         let lists = inputs.list_state(is_incomplete);
         // Wait before redirecting: when a partition heals, one node recovers just before the rest.
         let is_replaced = has_held(timers.replacement, REPLACEMENT_STABLE_MS);
-        let mut excluded = inputs.excluded_nodes(lists == ListState::Complete);
+        let mut excluded = inputs.nodes_excluded_from_ownership(lists == ListState::Complete);
         let lacks_instances = is_incomplete || lists == ListState::Stale;
         excluded.extend((lacks_instances && is_replaced).then_some(inputs.node));
         let is_source =
@@ -391,7 +390,7 @@ impl Assessment {
             visibility: inputs.visibility(now_ms, &timers, !unreachable.is_empty()),
             is_synced,
             missing: match is_unready {
-                _ if timers.is_long_fragmented() => {
+                _ if timers.is_fragmented_too_long() => {
                     timers.absent_since_ms.keys().copied().collect()
                 }
                 true => non_empty_or(missing, &self.missing),
@@ -423,8 +422,8 @@ fn non_empty_or(nodes: Vec<u64>, previous: &[u64]) -> Vec<u64> {
 }
 
 impl Timers {
-    fn is_long_fragmented(&self) -> bool {
-        let is_long = |streak: Streak| streak.duration_ms() >= INCOMPLETE_UNREADY_MS;
+    fn is_fragmented_too_long(&self) -> bool {
+        let is_long = |streak: ConditionStreak| streak.duration_ms() >= INCOMPLETE_UNREADY_MS;
         self.fragmentation.streak.is_some_and(is_long) && self.isolation.streak.is_none()
     }
 
@@ -451,16 +450,16 @@ impl Timers {
         };
         let any_may_differ = inputs.voters.iter().any(may_differ);
         Self {
-            disagreement: Streak::updated(self.disagreement, now_ms, any_may_differ),
+            disagreement: ConditionStreak::updated(self.disagreement, now_ms, any_may_differ),
             absent_since_ms,
-            missing: Streak::updated(self.missing, now_ms, is_missing || is_repairing)
+            missing: ConditionStreak::updated(self.missing, now_ms, is_missing || is_repairing)
                 .filter(|_| !is_resolved),
             was_complete: self.was_complete || inputs.is_serving && !is_missing,
             fragmentation: self
                 .fragmentation
-                .updated(now_ms, inputs.is_serving && inputs.is_fragmented()),
+                .updated(now_ms, inputs.is_serving && inputs.lacks_quorum_instances()),
             isolation: self.isolation.updated(now_ms, inputs.is_serving && inputs.is_isolated()),
-            replacement: Streak::updated(
+            replacement: ConditionStreak::updated(
                 self.replacement,
                 now_ms,
                 inputs.any_reports(ListState::Complete),

@@ -1,7 +1,7 @@
 //! Control items: replication messages about nodes rather than publications. Only
 //! [`Peers`](super::peers::Peers) handles them. Older nodes skip unknown kinds and trailing fields.
 
-use super::Item;
+use super::SlotItem;
 use super::item::RunId;
 use crate::limits::SLOW_REDO_MS;
 use bytes::{Buf, BufMut, Bytes};
@@ -65,7 +65,7 @@ pub enum Control {
 
 impl Control {
     /// Encodes the message as a replication item. `slot` matters only for [`Control::Retained`].
-    pub fn to_item(&self, slot: u16) -> Item {
+    pub fn to_item(&self, slot: u16) -> SlotItem {
         let mut bytes = Vec::new();
         match self {
             Self::RetainedExpiry { run, expiry } => {
@@ -151,7 +151,7 @@ mod tests {
     use crate::distro::item;
 
     #[test]
-    fn control_encoding_is_stable_and_distinct_from_publications() {
+    fn control_items_have_stable_encoding_distinct_from_publications() {
         let run = RunId { node: 7, incarnation: 8 };
         let head = |kind: u8, rest: &[u8]| {
             [&[kind, 7, 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0], rest].concat()
@@ -185,6 +185,6 @@ mod tests {
         assert!(
             (0..complete.len()).all(|length| Control::decode(&complete.slice(..length)).is_none())
         );
-        assert_eq!(Control::decode(&item::served_revision(1).into()), None);
+        assert_eq!(Control::decode(&item::encode_revision(1).into()), None);
     }
 }

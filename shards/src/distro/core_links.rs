@@ -5,8 +5,8 @@ use super::item::{self, Items};
 use super::limits::LINK_QUEUE_BYTES_MIN;
 use super::link::{LinkReply, LinkReport, SlotRange};
 use super::message::{EncodedDigests, SyncResponse};
-use super::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
-use super::{Digests, Item};
+use super::queue::{DigestSlots, PeerQueue, QueueEntry, RepairLimiter};
+use super::{DigestSpan, SlotItem};
 use crate::key::{Core, PeerId, SLOTS};
 use crate::limits::FEED_BYTES_MAX;
 use bytes::Bytes;
@@ -16,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug)]
 pub struct CoreLinks<W> {
     core: Core,
-    outgoing: BTreeMap<u32, Outgoing<W>>,
+    outgoing: BTreeMap<u32, OutgoingLink<W>>,
     /// Incoming links by connection id.
-    incoming: BTreeMap<u64, Incoming>,
+    incoming: BTreeMap<u64, IncomingLink>,
     /// The latest unread report of each link.
     reports: BTreeMap<ReportKey, LinkReport>,
     /// Tasks whose link was closed while they waited.
@@ -38,7 +38,7 @@ enum ReportKey {
 }
 
 #[derive(Debug)]
-struct Incoming {
+struct IncomingLink {
     peer: PeerId,
     slots: SlotRange,
     /// Slots received in full on this link. If such a slot still differs, the peer has a
@@ -47,25 +47,26 @@ struct Incoming {
 }
 
 #[derive(Debug)]
-struct Outgoing<W> {
+struct OutgoingLink<W> {
     slots: SlotRange,
-    queue: Queue,
+    queue: PeerQueue,
     waiter: Option<W>,
     /// The slots whose digests were sent in the message that is in flight.
     compared_slots: Option<DigestSlots>,
     /// The slots that are being sent again, and the position of the next page.
     repair: Option<(Vec<u16>, u32)>,
-    repair_rate: RepairRate,
+    repair_rate: RepairLimiter,
     is_synced: bool,
 }
 
-impl<W> Outgoing<W> {
+impl<W> OutgoingLink<W> {
     /// Returns true if the queue exceeds this link's share of the per-peer budget. Repair pages do
     /// not count, since only one is queued at a time.
     fn is_full(&self) -> bool {
         let share = FEED_BYTES_MAX / SLOTS as usize * self.slots.count();
         let limit = share.max(LINK_QUEUE_BYTES_MIN);
-        self.queue.bytes() > limit && self.queue.bytes() - self.queue.page_bytes() > limit
+        self.queue.queued_bytes() > limit
+            && self.queue.queued_bytes() - self.queue.queued_page_bytes() > limit
     }
 }
 
@@ -85,21 +86,21 @@ impl<W> CoreLinks<W> {
     }
 
     /// Adds an outgoing link, and requests a digest comparison to find what its peer has missed.
-    pub fn open(&mut self, link: u32, slots: SlotRange, is_synced: bool) {
-        let outgoing = Outgoing {
+    pub fn open_outgoing(&mut self, link: u32, slots: SlotRange, is_synced: bool) {
+        let outgoing = OutgoingLink {
             slots,
-            queue: Queue::default(),
+            queue: PeerQueue::default(),
             waiter: None,
             compared_slots: None,
             repair: None,
-            repair_rate: RepairRate::default(),
+            repair_rate: RepairLimiter::default(),
             is_synced,
         };
         self.outgoing.insert(link, outgoing);
         self.wants_digests = true;
     }
 
-    pub fn close(&mut self, link: u32, is_overflow: bool) {
+    pub fn close_outgoing(&mut self, link: u32, is_overflow: bool) {
         let Some(outgoing) = self.outgoing.remove(&link) else { return };
         self.orphaned_waiters.extend(outgoing.waiter);
         self.is_ready = true;
@@ -111,7 +112,7 @@ impl<W> CoreLinks<W> {
     pub fn close_if_stalled(&mut self, stalled_ms: u64) {
         if std::mem::replace(&mut self.stalled_ms, stalled_ms) != stalled_ms {
             while let Some(&link) = self.outgoing.keys().next() {
-                self.close(link, false);
+                self.close_outgoing(link, false);
             }
         }
     }
@@ -154,21 +155,21 @@ impl<W> CoreLinks<W> {
     }
 
     /// Queues this core's changes and digests on its links, encoding them once per slot range.
-    pub fn queue_changes(&mut self, items: &Items, digests: Option<&Digests>) {
+    pub fn queue_changes(&mut self, items: &Items, digests: Option<&DigestSpan>) {
         let mut parts: BTreeMap<SlotRange, Option<QueueEntry>> = BTreeMap::new();
         let mut full = Vec::new();
         for (link, outgoing) in &mut self.outgoing {
             let slots = outgoing.slots;
             let part = parts
                 .entry(slots)
-                .or_insert_with(|| entry_for_slots(self.core, slots, items, digests));
+                .or_insert_with(|| queue_entry_for_slots(self.core, slots, items, digests));
             match part {
                 Some(_) if outgoing.is_full() => full.push(*link),
                 Some(changes) => outgoing.queue.push(changes.clone()),
                 None => {}
             }
         }
-        full.into_iter().for_each(|link| self.close(link, true));
+        full.into_iter().for_each(|link| self.close_outgoing(link, true));
         self.is_ready = true;
     }
 
@@ -177,10 +178,10 @@ impl<W> CoreLinks<W> {
     }
 
     /// Finds a link that is ready for a repair page. Returns its id, slots and page position.
-    pub fn next_repair(&self) -> Option<(u32, &[u16], u32)> {
+    pub fn next_link_to_repair(&self) -> Option<(u32, &[u16], u32)> {
         self.outgoing.iter().find_map(|(link, outgoing)| {
             let (slots, after) = outgoing.repair.as_ref()?;
-            let is_due = outgoing.waiter.is_some() && outgoing.queue.page_bytes() == 0;
+            let is_due = outgoing.waiter.is_some() && outgoing.queue.queued_page_bytes() == 0;
             is_due.then_some((*link, &slots[..], *after))
         })
     }
@@ -208,9 +209,9 @@ impl<W> CoreLinks<W> {
     }
 
     /// Admits a peer's connection, replacing its earlier connections for these slots.
-    pub fn admit(&mut self, peer: PeerId, connection: u64, slots: SlotRange) {
+    pub fn admit_connection(&mut self, peer: PeerId, connection: u64, slots: SlotRange) {
         self.incoming.retain(|_, link| link.peer != peer || !link.slots.overlaps(slots));
-        self.incoming.insert(connection, Incoming { peer, slots, repaired: BTreeSet::new() });
+        self.incoming.insert(connection, IncomingLink { peer, slots, repaired: BTreeSet::new() });
     }
 
     pub fn revoke_peer(&mut self, peer: PeerId) {
@@ -222,7 +223,7 @@ impl<W> CoreLinks<W> {
         self.incoming.get(&connection).map(|link| (link.peer, link.slots))
     }
 
-    pub fn on_received(&mut self, connection: u64, items: &Items) {
+    pub fn record_repaired_slots(&mut self, connection: u64, items: &Items) {
         if let Some(link) = self.incoming.get_mut(&connection) {
             let heads = items.iter().filter(|(_, item)| item::is_full_slot(item));
             link.repaired.extend(heads.map(|(slot, _)| *slot));
@@ -239,7 +240,7 @@ impl<W> CoreLinks<W> {
     }
 
     pub fn close_incoming(&mut self, connection: u64) {
-        if let Some(Incoming { peer, slots, .. }) = self.incoming.remove(&connection) {
+        if let Some(IncomingLink { peer, slots, .. }) = self.incoming.remove(&connection) {
             self.reports.insert(ReportKey::Incoming(peer, slots), LinkReport::Ended { connection });
         }
     }
@@ -254,13 +255,13 @@ impl<W> CoreLinks<W> {
 }
 
 /// Builds a queue entry from the items and digests within `slots`; `None` if there are none.
-fn entry_for_slots(
+fn queue_entry_for_slots(
     core: Core,
     slots: SlotRange,
     items: &Items,
-    digests: Option<&Digests>,
+    digests: Option<&DigestSpan>,
 ) -> Option<QueueEntry> {
-    let select = |(slot, bytes): &Item| match item::is_broadcast(bytes) {
+    let select = |(slot, bytes): &SlotItem| match item::is_broadcast(bytes) {
         true => Some((slots.first, bytes.clone())),
         false => slots.contains(*slot).then(|| (*slot, bytes.clone())),
     };
@@ -268,7 +269,7 @@ fn entry_for_slots(
     let digests = digests.and_then(|all| {
         let rest = all.digests.get(usize::from(slots.first.checked_sub(all.first)?)..)?;
         let digests = rest.get(..slots.count())?.to_vec();
-        Some(EncodedDigests::new(&Digests { first: slots.first, digests }))
+        Some(EncodedDigests::new(&DigestSpan { first: slots.first, digests }))
     });
     let is_relevant =
         digests.is_some() || items.iter().any(|(_, bytes)| !item::is_broadcast(bytes));

@@ -1,6 +1,6 @@
 //! Per-slot digests, which are equal on two nodes that have the same publications.
 
-use super::Digests;
+use super::DigestSpan;
 use super::item::Origin;
 use crate::key::{Core, CoreMap, SLOTS, ServiceKey, slot_and_hash, splitmix64};
 
@@ -35,12 +35,12 @@ impl SlotDigests {
         }
     }
 
-    pub fn to_digests(&self) -> Digests {
-        Digests { first: self.first_slot as u16, digests: self.digests.clone() }
+    pub fn to_digests(&self) -> DigestSpan {
+        DigestSpan { first: self.first_slot as u16, digests: self.digests.clone() }
     }
 
     /// The slots whose digests differ from `remote`. Slots of other cores are ignored.
-    pub fn mismatched_slots(&self, remote: &Digests) -> Vec<u16> {
+    pub fn mismatched_slots(&self, remote: &DigestSpan) -> Vec<u16> {
         let (local_first, first) = (self.first_slot as usize, usize::from(remote.first));
         let begin = local_first.max(first);
         let end = (local_first + self.digests.len()).min(first + remote.digests.len()).max(begin);

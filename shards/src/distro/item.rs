@@ -1,13 +1,13 @@
 //! Replication items: what one client publishes for one service, encoded for other nodes.
 
-use super::Item;
+use super::SlotItem;
 use super::registration::Registration;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::key::{ClientKey, ConnKey, Core, Home, NameError, SLOTS, ServiceKey};
 use crate::naming::host::{Host, Publication};
 use bytes::{Buf, Bytes};
 
-pub type Items = Vec<Item>;
+pub type Items = Vec<SlotItem>;
 
 /// Identifies a client on the node that it is registered with. Unique until that node restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -96,7 +96,7 @@ const ENDED: u8 = 8;
 const CLOCK: u8 = 9;
 const RELEASED: u8 = 13;
 
-pub fn put(
+pub fn encode_put(
     service: &ServiceKey,
     client: Origin,
     version: u32,
@@ -105,7 +105,7 @@ pub fn put(
     // Only visible instances are replicated. If all are hidden, an empty batch is sent.
     let visible = publication.visible_hosts().count();
     let is_batch = matches!(publication, Publication::Batch(_)) || visible == 0;
-    let mut writer = start_item(if is_batch { PUT_BATCH } else { PUT }, service, client);
+    let mut writer = write_item_header(if is_batch { PUT_BATCH } else { PUT }, service, client);
     writer.u64(u64::from(version));
     writer.u64(visible as u64);
     for host in publication.visible_hosts() {
@@ -114,8 +114,8 @@ pub fn put(
     writer.finish()
 }
 
-pub fn removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
-    start_item(REMOVED, service, client).finish()
+pub fn encode_removed(service: &ServiceKey, client: Origin) -> Vec<u8> {
+    write_item_header(REMOVED, service, client).finish()
 }
 
 pub fn encode_ended(service: &ServiceKey, ip: &str, port: i32, end: Registration) -> Vec<u8> {
@@ -124,7 +124,7 @@ pub fn encode_ended(service: &ServiceKey, ip: &str, port: i32, end: Registration
     write_service_key(&mut writer, service);
     writer.text(ip);
     writer.u64(u64::from(port as u32));
-    writer.u64(end.number());
+    writer.u64(end.to_u64());
     writer.finish()
 }
 
@@ -148,14 +148,14 @@ pub fn is_full_slot(item: &[u8]) -> bool {
     item.first() == Some(&FULL_SLOT)
 }
 
-pub fn served_revision(revision: u64) -> Vec<u8> {
+pub fn encode_revision(revision: u64) -> Vec<u8> {
     let mut writer = Writer::with_capacity(10);
     writer.u8(SERVED_REVISION);
     writer.u64(revision);
     writer.finish()
 }
 
-pub fn clock(unix_ms: u64) -> Vec<u8> {
+pub fn encode_clock(unix_ms: u64) -> Vec<u8> {
     let mut writer = Writer::with_capacity(10);
     writer.u8(CLOCK);
     writer.u64(unix_ms);
@@ -167,7 +167,7 @@ pub fn is_broadcast(item: &[u8]) -> bool {
     matches!(item.first(), Some(&(SERVED_REVISION | CLOCK)))
 }
 
-fn start_item(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
+fn write_item_header(kind: u8, service: &ServiceKey, client: Origin) -> Writer {
     let mut writer = Writer::with_capacity(128);
     writer.u8(kind);
     write_service_key(&mut writer, service);
@@ -213,8 +213,7 @@ pub fn decode(bytes: &[u8]) -> Result<ReplicatedChange, DecodeError> {
     }
     if kind == ENDED {
         let (ip, port) = (reader.text()?.into(), reader.u32()? as i32);
-        let end =
-            Registration::from_number(reader.u64()?).ok_or("a registration without a time")?;
+        let end = Registration::from_u64(reader.u64()?).ok_or("a registration without a time")?;
         reader.finish()?;
         return Ok(ReplicatedChange::Ended { service, ip, port, end });
     }
@@ -294,7 +293,7 @@ mod tests {
         for publication in
             [Publication::One(host(1)), Publication::Batch([host(1), host(2)].into())]
         {
-            let bytes = put(&service, client, 9, &publication);
+            let bytes = encode_put(&service, client, 9, &publication);
             let (service, publication) = (service.clone(), Box::new(publication));
             let expected = ReplicatedChange::Put { service, client, version: 9, publication };
             assert_eq!(decode(&bytes), Ok(expected));
@@ -320,17 +319,22 @@ mod tests {
         assert_eq!(decode(&ended_item), Ok(expected));
         assert!((0..ended_item.len()).all(|length| decode(&ended_item[..length]).is_err()));
         assert_eq!(
-            decode(&removed(&service, client)),
+            decode(&encode_removed(&service, client)),
             Ok(ReplicatedChange::Removed { service, client })
         );
         assert_eq!(decode(&encode_full_slot(7)), Ok(ReplicatedChange::FullSlot { items: 7 }));
         assert_eq!(
-            decode(&served_revision(u64::MAX)),
+            decode(&encode_revision(u64::MAX)),
             Ok(ReplicatedChange::ServedRevision { revision: u64::MAX })
         );
         let last_ms = Registration::MS_MAX;
-        assert_eq!(decode(&clock(last_ms)), Ok(ReplicatedChange::Clock { unix_ms: last_ms }));
-        assert!(decode(&clock(last_ms + 1)).is_err() && decode(&clock(u64::MAX)).is_err());
+        assert_eq!(
+            decode(&encode_clock(last_ms)),
+            Ok(ReplicatedChange::Clock { unix_ms: last_ms })
+        );
+        assert!(
+            decode(&encode_clock(last_ms + 1)).is_err() && decode(&encode_clock(u64::MAX)).is_err()
+        );
     }
 
     #[test]

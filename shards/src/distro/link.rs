@@ -120,12 +120,23 @@ pub enum LinkReply {
 #[derive(Debug, Clone, PartialEq)]
 pub enum LinkReport {
     /// A digest comparison on an outgoing link found `mismatched` differing slots.
-    Compared { link: u32, mismatched: usize },
+    Compared {
+        link: u32,
+        mismatched: usize,
+    },
     /// An outgoing link was closed; `is_overflow` if its queue was full.
-    Closed { link: u32, is_overflow: bool },
+    Closed {
+        link: u32,
+        is_overflow: bool,
+    },
     /// A digest comparison on an incoming link found that the `mismatched` slots differ.
-    Verified { connection: u64, mismatched: Vec<u16> },
-    Ended { connection: u64 },
+    Verified {
+        connection: u64,
+        mismatched: Vec<u16>,
+    },
+    Ended {
+        connection: u64,
+    },
 }
 
 /// The first byte of the response to `Control::CoreLinks`. A `SyncResponse` starts with 0 or 1.

@@ -1,6 +1,6 @@
 //! Replication messages between nodes, and their responses.
 
-use super::Digests;
+use super::DigestSpan;
 use super::item::{self, Items};
 use super::link::SlotRange;
 use crate::key::{Core, CoreMap, SLOTS};
@@ -15,7 +15,7 @@ pub struct EncodedDigests {
 }
 
 impl EncodedDigests {
-    pub fn new(digests: &Digests) -> Self {
+    pub fn new(digests: &DigestSpan) -> Self {
         let bytes: Vec<u8> =
             digests.digests.iter().flat_map(|digest| digest.to_le_bytes()).collect();
         Self { first: digests.first, digests: bytes.into() }
@@ -43,7 +43,7 @@ pub fn encode(mut packed: Vec<Bytes>, digests: &[EncodedDigests]) -> Bytes {
     message.into()
 }
 
-pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
+pub fn decode(mut message: Bytes) -> Option<(Items, Option<DigestSpan>)> {
     let items = item::unpack(&mut message)?;
     let Ok(first) = message.try_get_u16_le() else { return Some((items, None)) };
     let chunks = message.chunks_exact(DIGEST_BYTES);
@@ -52,21 +52,21 @@ pub fn decode(mut message: Bytes) -> Option<(Items, Option<Digests>)> {
     if usize::from(first) + digests.len() > SLOTS as usize {
         return None;
     }
-    Some((items, Some(Digests { first, digests })))
+    Some((items, Some(DigestSpan { first, digests })))
 }
 
 pub fn split_by_core(
     map: CoreMap,
     items: Items,
-    digests: Option<&Digests>,
-) -> Vec<(Core, Items, Option<Digests>)> {
+    digests: Option<&DigestSpan>,
+) -> Vec<(Core, Items, Option<DigestSpan>)> {
     let (broadcasts, items): (Items, Items) =
         items.into_iter().partition(|(_, item)| item::is_broadcast(item));
     let mut by_core: Vec<Items> = vec![Vec::new(); usize::from(map.cores)];
     for (slot, item) in items {
         by_core[usize::from(map.core_of_slot(u32::from(slot)).0)].push((slot, item));
     }
-    let covers = |core: Core, digests: &Digests| {
+    let covers = |core: Core, digests: &DigestSpan| {
         let last = u32::from(digests.first) + digests.digests.len().saturating_sub(1) as u32;
         let owner = |slot: u32| map.core_of_slot(slot.min(SLOTS - 1));
         (owner(u32::from(digests.first))..=owner(last)).contains(&core)
@@ -153,11 +153,11 @@ mod tests {
     #[test]
     fn messages_round_trip_and_truncation_is_rejected() {
         let items: Items = vec![(1, Bytes::from_static(b"one")), (4_095, Bytes::new())];
-        let digests = Digests { first: 2_048, digests: vec![1, 2, 3] };
+        let digests = DigestSpan { first: 2_048, digests: vec![1, 2, 3] };
         let pack = |items: &Items| Bytes::from(item::pack(items));
         let encoded = encode(vec![pack(&items)], &[EncodedDigests::new(&digests)]);
         assert_eq!(decode(encoded), Some((items.clone(), Some(digests.clone()))));
-        let halves = [vec![1, 2], vec![3]].map(|digests| Digests { first: 2_048, digests });
+        let halves = [vec![1, 2], vec![3]].map(|digests| DigestSpan { first: 2_048, digests });
         let [first, mut second] = halves.map(|half| EncodedDigests::new(&half));
         second.first = first.end_slot();
         let packs = items.iter().map(|item| pack(&vec![item.clone()])).collect();
@@ -167,7 +167,7 @@ mod tests {
         for length in 0..alone.len() {
             assert_eq!(decode(alone.slice(..length)), None, "{length} bytes");
         }
-        let beyond = Digests { first: 4_095, digests: vec![1, 2] };
+        let beyond = DigestSpan { first: 4_095, digests: vec![1, 2] };
         assert_eq!(decode(encode(vec![pack(&Vec::new())], &[EncodedDigests::new(&beyond)])), None);
         for slots in [vec![], vec![7, 4_095]] {
             let response = SyncResponse { has_compared: true, slots };
@@ -177,11 +177,11 @@ mod tests {
     }
 
     #[test]
-    fn split_routes_items_and_digests_to_owner_cores() {
-        let revision = Bytes::from(item::served_revision(1));
+    fn split_by_core_routes_items_and_digests_to_their_owner_cores() {
+        let revision = Bytes::from(item::encode_revision(1));
         let items: Items = vec![(0, Bytes::new()), (0, revision), (4_095, Bytes::new())];
-        let digests = Digests { first: 0, digests: vec![0; 1_500] };
-        let cores = |parts: Vec<(Core, Items, Option<Digests>)>| -> Vec<_> {
+        let digests = DigestSpan { first: 0, digests: vec![0; 1_500] };
+        let cores = |parts: Vec<(Core, Items, Option<DigestSpan>)>| -> Vec<_> {
             parts.iter().map(|(core, items, part)| (core.0, items.len(), part.is_some())).collect()
         };
         let parts = split_by_core(CoreMap { cores: 4 }, items, Some(&digests));

@@ -1,4 +1,4 @@
-//! Replication with all other nodes: an outgoing `Feed` and an incoming `Sender` record for each.
+//! Replication with all other nodes: an outgoing `PeerFeed` and an incoming `Sender` record for each.
 //!
 //! Like a shard, this is a pure function from (time, event) to [`PeerAction`]s. `src/node/cluster`
 //! executes them over TLS; the simulation uses a network that loses and delays messages.
@@ -26,15 +26,15 @@ use super::item::{self, Items, RunId};
 use super::link::{self, LinkRequest, SlotRange};
 use super::message::{self, EncodedDigests, PolledPage, SyncResponse};
 use super::queue::QueueEntry;
-use super::retention::Departure;
-use super::{ForwardedCall, Members, PurgeScope, Reachability, Reply, Request};
+use super::retention::PurgeTimer;
+use super::{ForwardedCall, LiveNodes, PurgeScope, Reachability, Reply, Request};
 use crate::key::{Core, CoreMap, PeerId, SLOTS};
 use crate::limits::PEERS_MAX;
 use crate::settings::PlantedBug;
 use bytes::{Buf, Bytes};
-use feed::Feed;
+use feed::PeerFeed;
 use job::{Job, JobKind};
-use links::Link;
+use links::OutLink;
 use sender::Sender;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use take_over::RetainedTransfer;
@@ -45,26 +45,64 @@ const STALL_MS: u64 = 1_000;
 #[derive(Debug)]
 pub enum PeerAction {
     /// Send a request to an owner core, retrying while it is busy; then call [`Peers::on_reply`].
-    Request { job: u32, core: Core, request: Request },
+    Request {
+        job: u32,
+        core: Core,
+        request: Request,
+    },
     /// Request the identity of the node at this address; then call [`Peers::on_hello`].
-    Hello { feed: u32, to: String },
+    Hello {
+        feed: u32,
+        to: String,
+    },
     /// Send a message to the node at this address; then call [`Peers::on_sent`].
-    Send { feed: u32, to: String, message: Bytes },
+    Send {
+        feed: u32,
+        to: String,
+        message: Bytes,
+    },
     /// Forward a core's call to the node at this address; then call [`Peers::on_call_response`].
-    Call { to: String, core: Core, call: ForwardedCall },
-    Respond { number: u64, response: Bytes },
+    Call {
+        to: String,
+        core: Core,
+        call: ForwardedCall,
+    },
+    Respond {
+        number: u64,
+        response: Bytes,
+    },
     /// Connect `core` directly to this peer, then call [`Peers::on_link_connected`].
-    Connect { link: u32, to: String, run: RunId, core: Core, slots: SlotRange },
+    Connect {
+        link: u32,
+        to: String,
+        run: RunId,
+        core: Core,
+        slots: SlotRange,
+    },
     /// Hand a peer's incoming link connection to `core`; `None` rejects the connection.
-    Admit { connection: u64, core: Option<Core> },
+    Admit {
+        connection: u64,
+        core: Option<Core>,
+    },
     /// Log that the connection to a peer was closed because its send queue was full.
-    Overflowed { to: String },
+    Overflowed {
+        to: String,
+    },
     /// Log that a departed node's retention was extended because clients are still reconnecting.
-    Returning { node: u64, outstanding: u32 },
+    Returning {
+        node: u64,
+        outstanding: u32,
+    },
     /// Log that a node's instances are kept longer, as `services` would lose too many at once.
-    Deferred { node: u64, services: u32 },
+    Deferred {
+        node: u64,
+        services: u32,
+    },
     /// Log that a node's publications were removed, and how many services lost many instances.
-    Dropped { node: u64, services: u32 },
+    Dropped {
+        node: u64,
+        services: u32,
+    },
 }
 
 #[derive(Debug, Clone)]
@@ -77,7 +115,7 @@ pub struct MessageSource {
 
 /// Whether a starting node has all ephemeral instances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum InstanceSync {
+pub enum SyncStatus {
     /// Every other node has sent its instances, and has been up long enough to know all of them.
     Complete,
     /// Some instances may be missing.
@@ -89,16 +127,16 @@ pub struct Peers {
     local_node: u64,
     map: CoreMap,
     /// Outgoing queues by node address.
-    feeds: BTreeMap<String, Feed>,
+    feeds: BTreeMap<String, PeerFeed>,
     senders: BTreeMap<PeerId, Sender>,
     /// True if the cores send changes on their own connections, not on the control connection.
     uses_core_links: bool,
-    links: BTreeMap<u32, Link>,
+    links: BTreeMap<u32, OutLink>,
     jobs: BTreeMap<u32, Job>,
     last_id: u32,
     /// The job that sends notifications to the cores, in order.
     notify_job: Option<u32>,
-    members: Members,
+    members: LiveNodes,
     reachability: Reachability,
     /// The nodes that must not run health checks.
     excluded: Vec<u64>,
@@ -131,7 +169,7 @@ impl Peers {
             jobs: BTreeMap::new(),
             last_id: 0,
             notify_job: None,
-            members: Members::default(),
+            members: LiveNodes::default(),
             reachability: Reachability::default(),
             excluded: Vec::new(),
             polled: Vec::new(),
@@ -174,7 +212,7 @@ impl Peers {
         for address in addresses {
             if !self.feeds.contains_key(address) {
                 let number = self.next_id();
-                self.feeds.insert(address.clone(), Feed::new(number));
+                self.feeds.insert(address.clone(), PeerFeed::new(number));
             }
         }
         self.send_hellos(now_ms);
@@ -187,8 +225,8 @@ impl Peers {
         self.update_links(now_ms);
         self.send_hellos(now_ms);
         self.detect_peer_failures(now_ms);
-        self.update_members(now_ms);
-        self.request_relay(now_ms);
+        self.update_reachable_members(now_ms);
+        self.request_relayed_publications(now_ms);
         self.send_polls(now_ms);
         self.sweep_departed(now_ms);
     }
@@ -202,7 +240,7 @@ impl Peers {
             return;
         }
         self.last_tick_ms = now_ms;
-        self.senders.values_mut().for_each(|sender| sender.shift_timers(gap_ms));
+        self.senders.values_mut().for_each(|sender| sender.postpone_timers(gap_ms));
         let mut parked = Vec::new();
         for feed in self.feeds.values_mut() {
             parked.append(&mut feed.waiting_jobs);
@@ -222,7 +260,7 @@ impl Peers {
             Some(identity) => {
                 state.on_response();
                 self.set_identity(feed, identity);
-                self.send_next(feed);
+                self.send_next_message(feed);
                 self.update_links(now_ms);
             }
             None => state.mark_down(now_ms),
@@ -240,15 +278,15 @@ impl Peers {
                 if let Some(page) = PolledPage::decode(&response) {
                     state.on_response();
                     self.on_poll_response(now_ms, feed, page);
-                    return self.send_next(feed);
+                    return self.send_next_message(feed);
                 }
                 let cores = link::decode_core_count(&response);
                 let response = SyncResponse::decode(response);
                 state.on_response();
-                if state.on_compared(&response) {
+                if state.record_comparison(&response) {
                     self.start_repair(feed, response.slots);
                 }
-                self.send_next(feed);
+                self.send_next_message(feed);
                 match cores.filter(|_| self.uses_core_links) {
                     Some(cores) => self.on_links_accepted(now_ms, feed, cores),
                     None => self.send_heartbeat(now_ms, feed),
@@ -320,10 +358,10 @@ impl Peers {
     }
 
     /// For each peer, the number of slots that differed at the last comparison; `None` if down.
-    pub fn mismatched_slots(&self) -> Vec<(String, Option<usize>)> {
+    pub fn mismatch_counts(&self) -> Vec<(String, Option<usize>)> {
         self.feeds
             .iter()
-            .map(|(address, feed)| (address.clone(), feed.mismatched_count()))
+            .map(|(address, feed)| (address.clone(), feed.mismatched_slots()))
             .collect()
     }
 
@@ -342,7 +380,7 @@ impl Peers {
         self.last_id
     }
 
-    fn feed_mut(&mut self, feed_id: u32) -> Option<&mut Feed> {
+    fn feed_mut(&mut self, feed_id: u32) -> Option<&mut PeerFeed> {
         self.feeds.values_mut().find(|feed| feed.number == feed_id)
     }
 
@@ -372,7 +410,7 @@ impl Peers {
         let is_absent = |sender: &Sender| sender.is_departed && sender.run != identity.run;
         let departed = self.senders.iter().filter(|(_, sender)| is_absent(sender));
         let rest = departed.map(|(peer, _)| *peer).collect();
-        self.send_retained(RetainedTransfer {
+        self.send_retained_publications(RetainedTransfer {
             feed: feed_id,
             to: identity.run,
             remaining: rest,
@@ -381,10 +419,10 @@ impl Peers {
     }
 
     /// Sends the next queued message to a node. At most one message per node is in flight.
-    fn send_next(&mut self, feed_id: u32) {
+    fn send_next_message(&mut self, feed_id: u32) {
         let found = self.feeds.iter_mut().find(|(_, feed)| feed.number == feed_id);
         let Some((address, feed)) = found else { return };
-        if let Some(message) = feed.next() {
+        if let Some(message) = feed.next_message() {
             self.actions.push_back(PeerAction::Send {
                 feed: feed_id,
                 to: address.clone(),
@@ -422,7 +460,7 @@ impl Peers {
         }
     }
 
-    fn update_members(&mut self, now_ms: u64) {
+    fn update_reachable_members(&mut self, now_ms: u64) {
         let is_reachable = |sender: &&Sender| {
             let feed = self.feeds.get(&sender.address);
             feed.is_some_and(|feed| !feed.is_down()) && sender.is_responsive(now_ms)
@@ -433,7 +471,7 @@ impl Peers {
         nodes.retain(|node| !self.excluded.contains(node));
         nodes.sort_unstable();
         nodes.dedup();
-        let members = Members { local: self.local_node, nodes };
+        let members = LiveNodes { local: self.local_node, nodes };
         if members != self.members {
             self.members = members.clone();
             self.notify_cores(|| Request::Members(members.clone()));
@@ -473,7 +511,7 @@ impl Peers {
             self.senders.iter_mut().filter(|(_, sender)| is_match(sender) && !sender.is_departed);
         let mut departed = Vec::new();
         for (peer, sender) in senders {
-            (sender.is_departed, sender.departure) = (true, Departure::NODE);
+            (sender.is_departed, sender.departure) = (true, PurgeTimer::NODE);
             departed.push(*peer);
         }
         for peer in departed {
@@ -586,12 +624,12 @@ impl Peers {
                 let items: Items = items.into_iter().map(wrap).collect();
                 let rest = next.map(|from| (core, Request::Retained { peer: source.0, from }));
                 waits =
-                    self.send_page(retained_transfer.feed, &items, rest, &mut job.steps, number);
+                    self.queue_page(retained_transfer.feed, &items, rest, &mut job.steps, number);
             }
             (JobKind::Repair { feed, slots }, Reply::Slots { items, next }) => {
                 let slots = self.slots_owned_by(core, slots);
                 let rest = next.map(|after| (core, Request::Slots { slots, after }));
-                waits = self.send_page(*feed, &items, rest, &mut job.steps, number);
+                waits = self.queue_page(*feed, &items, rest, &mut job.steps, number);
             }
             (
                 JobKind::Purge { peer, scope, over_limit, kept },
@@ -615,7 +653,7 @@ impl Peers {
 
     /// Queues one page of a repair or transfer job for a node; ends the job if the node is
     /// unreachable. Returns true if the job must wait for queue capacity.
-    fn send_page(
+    fn queue_page(
         &mut self,
         feed_id: u32,
         items: &Items,
@@ -628,12 +666,12 @@ impl Peers {
             return false;
         };
         if !items.is_empty() {
-            feed.queue(QueueEntry::page(items));
+            feed.queue_entry(QueueEntry::page(items));
         }
         if let Some(step) = rest {
             steps.push_front(step);
         }
-        self.send_next(feed_id);
+        self.send_next_message(feed_id);
         let full = self.feed_mut(feed_id).filter(|feed| feed.is_full());
         full.is_some_and(|feed| {
             feed.waiting_jobs.push(job);
@@ -671,7 +709,7 @@ impl Peers {
             if let Some(feed) = self.feed_mut(number) {
                 feed.queue_changes(changes.clone());
             }
-            self.send_next(number);
+            self.send_next_message(number);
         }
     }
 
@@ -684,13 +722,13 @@ impl Peers {
             | JobKind::ApplyPolled { .. } => {}
             JobKind::Apply { number, peer, digests, mismatched } => {
                 if let (Some(digests), Some(sender)) = (&digests, self.senders.get_mut(&peer)) {
-                    sender.on_compared(digests, &mismatched);
+                    sender.on_digests_compared(digests, &mismatched);
                 }
                 let response = SyncResponse { has_compared: digests.is_some(), slots: mismatched };
                 self.actions.push_back(PeerAction::Respond { number, response: response.encode() });
             }
             JobKind::SendRetained { retained_transfer, .. } => {
-                self.send_retained(retained_transfer)
+                self.send_retained_publications(retained_transfer)
             }
             JobKind::Repair { feed, slots } => {
                 if self.feed_mut(feed).is_some_and(|feed| !feed.end_repair(now_ms)) {

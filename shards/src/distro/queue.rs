@@ -32,7 +32,7 @@ impl QueueEntry {
 }
 
 #[derive(Debug)]
-pub struct Message {
+pub struct OutgoingMessage {
     pub bytes: Bytes,
     pub compared_slots: Option<DigestSlots>,
 }
@@ -47,12 +47,12 @@ pub struct DigestSlots {
 /// Limits how often a repair triggers an immediate digest comparison. Without a limit, two nodes
 /// would loop while they disagree because of a third node's pending changes.
 #[derive(Debug, Default)]
-pub struct RepairRate {
+pub struct RepairLimiter {
     repairs: u32,
     since_ms: u64,
 }
 
-impl RepairRate {
+impl RepairLimiter {
     /// Counts a finished repair. Returns whether to compare the repaired slots again immediately.
     pub fn record_repair(&mut self, now_ms: u64) -> bool {
         if now_ms >= self.since_ms + DISTRO_COMPARE_MS {
@@ -64,14 +64,14 @@ impl RepairRate {
 }
 
 #[derive(Debug, Default)]
-pub struct Queue {
+pub struct PeerQueue {
     entries: VecDeque<(u64, QueueEntry)>,
     bytes: usize,
     last_sequence: u64,
     last_page_sequence: u64,
 }
 
-impl Queue {
+impl PeerQueue {
     pub fn push(&mut self, entry: QueueEntry) {
         self.last_sequence += 1;
         if matches!(entry, QueueEntry::Page(_)) {
@@ -86,11 +86,11 @@ impl Queue {
         self.bytes = 0;
     }
 
-    pub fn bytes(&self) -> usize {
+    pub fn queued_bytes(&self) -> usize {
         self.bytes
     }
 
-    pub fn page_bytes(&self) -> usize {
+    pub fn queued_page_bytes(&self) -> usize {
         let pages = self.entries.iter().filter(|(_, entry)| matches!(entry, QueueEntry::Page(_)));
         pages.map(|(_, page)| page.byte_len()).sum()
     }
@@ -100,7 +100,7 @@ impl Queue {
         compared.sequence < self.last_page_sequence
     }
 
-    pub fn next_message(&mut self) -> Option<Message> {
+    pub fn next_message(&mut self) -> Option<OutgoingMessage> {
         let (mut packed, mut bytes) = (Vec::new(), 0);
         let mut digests: Vec<(Core, u64, EncodedDigests)> = Vec::new();
         while let Some((number, entry)) = self.entries.pop_front() {
@@ -109,7 +109,7 @@ impl Queue {
             match entry {
                 QueueEntry::Page(items) if is_first => {
                     self.bytes -= size;
-                    return Some(Message { bytes: items, compared_slots: None });
+                    return Some(OutgoingMessage { bytes: items, compared_slots: None });
                 }
                 // Do not batch changes that are newer than their core's digests in this message.
                 QueueEntry::Changes { core, items, digests: newer }
@@ -138,7 +138,7 @@ impl Queue {
         let compared = self.keep_consecutive_digests(&mut digests);
         let digests: Vec<EncodedDigests> =
             digests.into_iter().map(|(_, _, digest)| digest).collect();
-        Some(Message { bytes: message::encode(packed, &digests), compared_slots: compared })
+        Some(OutgoingMessage { bytes: message::encode(packed, &digests), compared_slots: compared })
     }
 
     /// Keeps the digests with adjacent slot ranges, and requeues the rest for the next message.
@@ -164,13 +164,13 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::distro::Digests;
+    use crate::distro::DigestSpan;
 
     fn changes(core: u16, slots: &[u16], digests: bool) -> QueueEntry {
         let items: Items = slots.iter().map(|slot| (*slot, Bytes::new())).collect();
         let digests = digests.then(|| {
             let digests = vec![u64::from(slots.len() as u32); 10];
-            EncodedDigests::new(&Digests { first: core * 10, digests })
+            EncodedDigests::new(&DigestSpan { first: core * 10, digests })
         });
         QueueEntry::Changes { core: Core(core), items: item::pack(&items).into(), digests }
     }
@@ -178,8 +178,8 @@ mod tests {
     /// The slots of a message's items, and the first slot and the count of its digests, if any.
     type MessageSummary = (Vec<u16>, Option<(u16, usize)>);
 
-    fn drain_messages(queue: &mut Queue) -> Vec<MessageSummary> {
-        let next = |queue: &mut Queue| queue.next_message().map(|message| message.bytes);
+    fn drain_messages(queue: &mut PeerQueue) -> Vec<MessageSummary> {
+        let next = |queue: &mut PeerQueue| queue.next_message().map(|message| message.bytes);
         std::iter::from_fn(|| next(queue))
             .map(|message| {
                 let (items, digests) = message::decode(message).expect("a whole message");
@@ -224,10 +224,10 @@ mod tests {
             ),
         ];
         for (entries, expected) in cases {
-            let (mut queue, debug) = (Queue::default(), format!("{entries:?}"));
+            let (mut queue, debug) = (PeerQueue::default(), format!("{entries:?}"));
             entries.into_iter().for_each(|entries| queue.push(entries));
             assert_eq!(drain_messages(&mut queue), expected, "{debug}");
-            assert_eq!(queue.bytes(), 0, "{debug}");
+            assert_eq!(queue.queued_bytes(), 0, "{debug}");
         }
     }
 
@@ -235,11 +235,11 @@ mod tests {
     fn batches_are_split_at_the_message_size_limit() {
         let items: Items = vec![(1, vec![0; DISTRO_BATCH_BYTES_MAX / 3].into())];
         let items = Bytes::from(item::pack(&items));
-        let mut queue = Queue::default();
+        let mut queue = PeerQueue::default();
         for core in (0..5).map(Core) {
             queue.push(QueueEntry::Changes { core, items: items.clone(), digests: None });
         }
-        assert_eq!(queue.bytes(), 5 * items.len());
+        assert_eq!(queue.queued_bytes(), 5 * items.len());
         let counts: Vec<usize> =
             drain_messages(&mut queue).iter().map(|(items, _)| items.len()).collect();
         assert_eq!(counts, [2, 2, 1]);
@@ -247,7 +247,7 @@ mod tests {
 
     #[test]
     fn digests_queued_before_a_repair_page_are_outdated() {
-        let mut queue = Queue::default();
+        let mut queue = PeerQueue::default();
         queue.push(changes(0, &[], true));
         let first =
             queue.next_message().and_then(|message| message.compared_slots).expect("digests");

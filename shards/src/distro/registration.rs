@@ -42,14 +42,14 @@ impl Registration {
             }
             ClientKey::Connection { .. } => return None,
         };
-        Self::from_number(u64::from(slot) << 32 | u64::from(generation))
+        Self::from_u64(u64::from(slot) << 32 | u64::from(generation))
     }
 
-    pub fn from_number(number: u64) -> Option<Self> {
+    pub fn from_u64(number: u64) -> Option<Self> {
         (number & MARKER_BIT != 0).then_some(Self(number))
     }
 
-    pub fn number(self) -> u64 {
+    pub fn to_u64(self) -> u64 {
         self.0
     }
 
@@ -59,7 +59,7 @@ impl Registration {
     }
 
     /// The time of the registration in milliseconds, by the cluster-wide clock.
-    pub fn at_ms(self) -> u64 {
+    pub fn time_ms(self) -> u64 {
         (self.0 & !MARKER_BIT) >> TIME_SHIFT
     }
 
@@ -85,7 +85,7 @@ mod tests {
         let ms = 1_800_000_000_000;
         assert!(at(ms, 1) < at(ms + 1, 2) && at(ms, 2) < at(ms + 1, 1) && at(0, 1) < at(1, 1));
         assert_ne!(at(ms, 1), at(ms, 2));
-        assert_eq!(at(ms, 1).at_ms(), ms);
+        assert_eq!(at(ms, 1).time_ms(), ms);
         let client = at(ms, 1).client_key();
         let Origin { core, slot, generation } =
             Origin::from_client(client, Core(3)).expect("a local client");

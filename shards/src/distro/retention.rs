@@ -11,7 +11,7 @@ use crate::naming::version::Flags;
 
 /// How much of the cluster this node can reach. A missing client may be on an unreachable node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Visibility {
+pub enum Reach {
     /// This node has the instances of every member that may have clients.
     #[default]
     Complete,
@@ -55,8 +55,8 @@ pub struct Retained {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Conditions {
-    pub visibility: Visibility,
+pub struct ClusterState {
+    pub visibility: Reach,
     /// Whether this node has the current instances of every voter. May be true while `visibility`
     /// is still degraded by the grace period after an outage.
     pub is_synced: bool,
@@ -73,7 +73,7 @@ pub enum ExpiryDecision {
     Expire,
 }
 
-pub fn decide(retained: Retained, conditions: Conditions) -> ExpiryDecision {
+pub fn decide(retained: Retained, conditions: ClusterState) -> ExpiryDecision {
     let Retained { cause, is_slow_sdk, reconnect_until_ms, elapsed_ms } = retained;
     let for_cause_ms = match cause {
         Cause::Redirect { grace_ms } => grace_ms.max(reconnect_until_ms),
@@ -87,13 +87,12 @@ pub fn decide(retained: Retained, conditions: Conditions) -> ExpiryDecision {
         // The client has timed out on its own node, and no other node has taken it over.
         (_, Cause::Handover { .. } | Cause::Repair) if conditions.is_synced => 0,
         // An isolated node rejects heartbeats, so its HTTP clients fail over to the majority.
-        (Visibility::Complete, _)
-        | (Visibility::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,
-        (Visibility::MemberUnreachable, Cause::Handover { timeout_ms }) => timeout_ms,
-        (Visibility::MemberUnreachable | Visibility::Incomplete | Visibility::Fragmented, _) => {
+        (Reach::Complete, _) | (Reach::MemberUnreachable, Cause::HeartbeatTimeout { .. }) => 0,
+        (Reach::MemberUnreachable, Cause::Handover { timeout_ms }) => timeout_ms,
+        (Reach::MemberUnreachable | Reach::Incomplete | Reach::Fragmented, _) => {
             conditions.retention_ms
         }
-        (Visibility::Isolated, _) => u64::MAX,
+        (Reach::Isolated, _) => u64::MAX,
     };
     let for_sdk_ms = if is_slow_sdk { SLOW_REDO_MS } else { 0 };
     match for_cause_ms.max(for_visibility_ms).max(for_sdk_ms) {
@@ -109,7 +108,7 @@ impl Retained {
         Self { cause, is_slow_sdk: false, reconnect_until_ms: 0, elapsed_ms }
     }
 
-    pub fn has_expired(self, conditions: Conditions) -> bool {
+    pub fn has_expired(self, conditions: ClusterState) -> bool {
         decide(self, conditions) == ExpiryDecision::Expire
     }
 }
@@ -117,7 +116,7 @@ impl Retained {
 /// Schedules the removal of the publications of a departed node, or of this node's previous run.
 /// Times count from the departed node's last message or the end of startup, respectively.
 #[derive(Debug, Clone, Copy)]
-pub struct Departure {
+pub struct PurgeTimer {
     /// Which of the departed node's publications are still listed.
     stage: RetentionStage,
     guards_loss: bool,
@@ -129,7 +128,7 @@ pub struct Departure {
     idle_sweep_ms: Option<u64>,
 }
 
-impl Departure {
+impl PurgeTimer {
     pub const NODE: Self = Self {
         stage: RetentionStage::All,
         guards_loss: true,
@@ -165,7 +164,8 @@ impl Departure {
         let is_returning = self.reconnects.is_some_and(ReconnectProgress::may_extend_retention);
         let extra_ms = if is_returning { DISTRO_EXPIRY_MS + 1 } else { 0 };
         let left_ms =
-            |stage| match decide(self.inputs_for_stage(stage, elapsed_ms), Conditions::default()) {
+            |stage| match decide(self.inputs_for_stage(stage, elapsed_ms), ClusterState::default())
+            {
                 ExpiryDecision::Keep { until_ms } => (until_ms - elapsed_ms + extra_ms) as u32,
                 ExpiryDecision::Expire => extra_ms as u32,
             };
@@ -177,7 +177,7 @@ impl Departure {
         }
     }
 
-    pub fn awaits_clients(&self) -> bool {
+    pub fn has_many_clients(&self) -> bool {
         self.reconnects.is_some_and(ReconnectProgress::has_many_outstanding)
     }
 
@@ -192,9 +192,9 @@ impl Departure {
     }
 
     /// Returns the sweep that is due. Call [`Self::on_swept`] with its result before calling again.
-    pub fn due_sweep(&self, elapsed_ms: u64, conditions: Conditions) -> Option<PurgeScope> {
+    pub fn due_sweep(&self, elapsed_ms: u64, conditions: ClusterState) -> Option<PurgeScope> {
         let Some(returns) = self.reconnects else { return Some(PurgeScope::Moved) };
-        let sees_returns = conditions.visibility != Visibility::Isolated;
+        let sees_returns = conditions.visibility != Reach::Isolated;
         if returns.may_extend_retention() && sees_returns && elapsed_ms >= self.next_count_ms {
             return Some(PurgeScope::Moved);
         }
@@ -238,7 +238,7 @@ impl Departure {
             }
             (PurgeScope::WithinLossLimit, returns) if guarded > 0 => {
                 // Clients may begin to reconnect only now, so resume tracking their progress.
-                returns.iter_mut().for_each(ReconnectProgress::resume);
+                returns.iter_mut().for_each(ReconnectProgress::resume_tracking);
                 self.stage = RetentionStage::LossGuarded;
                 self.next_count_ms =
                     DISTRO_EXPIRY_MS.max(self.reconnect_until_ms) + DISTRO_EXPIRY_MS;

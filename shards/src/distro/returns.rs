@@ -22,7 +22,7 @@ impl ReconnectProgress {
         Self { outstanding, is_waiting: outstanding >= RECONNECTING_MIN }
     }
 
-    pub fn resume(&mut self) {
+    pub fn resume_tracking(&mut self) {
         *self = Self::new(self.outstanding);
     }
 
@@ -52,7 +52,7 @@ mod tests {
     use crate::limits::DISTRO_EXPIRY_MS;
 
     /// Returns the expiry time. `outstanding` maps a time to the number of retained publications.
-    fn expiry_seconds(mut returns: ReconnectProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
+    fn secs_to_expiry(mut returns: ReconnectProgress, outstanding: impl Fn(u32) -> u32) -> u32 {
         let mut times = (1..).map(|interval| interval * DISTRO_EXPIRY_MS);
         let end_ms = times.find(|ms| !returns.record_count(outstanding(*ms as u32 / 1000), *ms));
         assert!(!returns.may_extend_retention());
@@ -61,29 +61,29 @@ mod tests {
 
     #[test]
     fn retention_is_not_extended_unless_many_clients_reconnect() {
-        assert_eq!(expiry_seconds(ReconnectProgress::new(99), |_| 1), 15);
-        assert_eq!(expiry_seconds(ReconnectProgress::new(10_000), |_| 10_000), 15);
-        assert_eq!(expiry_seconds(ReconnectProgress::new(300_000), |_| 0), 15);
+        assert_eq!(secs_to_expiry(ReconnectProgress::new(99), |_| 1), 15);
+        assert_eq!(secs_to_expiry(ReconnectProgress::new(10_000), |_| 10_000), 15);
+        assert_eq!(secs_to_expiry(ReconnectProgress::new(300_000), |_| 0), 15);
     }
 
     #[test]
-    fn retention_ends_one_interval_after_the_last_reconnect() {
+    fn retention_ends_one_interval_after_the_last_client_reconnects() {
         let three_are_dead = |seconds: u32| 6_000u32.saturating_sub(100 * seconds) + 3;
-        assert_eq!(expiry_seconds(ReconnectProgress::new(6_003), three_are_dead), 75);
-        assert_eq!(expiry_seconds(ReconnectProgress::UNCOUNTED, three_are_dead), 75);
+        assert_eq!(secs_to_expiry(ReconnectProgress::new(6_003), three_are_dead), 75);
+        assert_eq!(secs_to_expiry(ReconnectProgress::UNCOUNTED, three_are_dead), 75);
         let slowly = |seconds: u32| 120u32.saturating_sub(seconds) + 1;
-        assert_eq!(expiry_seconds(ReconnectProgress::new(121), slowly), 135);
+        assert_eq!(secs_to_expiry(ReconnectProgress::new(121), slowly), 135);
     }
 
     #[test]
-    fn retention_without_reconnects_scales_with_the_client_count() {
-        assert_eq!(expiry_seconds(ReconnectProgress::new(300_000), |_| 300_000), 300);
+    fn retention_time_grows_with_client_count_even_if_none_reconnects() {
+        assert_eq!(secs_to_expiry(ReconnectProgress::new(300_000), |_| 300_000), 300);
     }
 
     #[test]
-    fn retention_for_reconnecting_clients_is_capped() {
+    fn retention_time_for_reconnecting_clients_is_capped() {
         let seconds =
-            expiry_seconds(ReconnectProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
+            secs_to_expiry(ReconnectProgress::new(300_000), |seconds| 300_000 - 10 * seconds);
         assert_eq!(u64::from(seconds) * 1000, RECONNECT_WAIT_MS_MAX);
     }
 }

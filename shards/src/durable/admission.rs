@@ -9,7 +9,7 @@ use crate::config::sharing::record::{self as sharing, Edit, EditRequest};
 use crate::config::table::Tables;
 use crate::durable::answer::{CommandReply, CommitError};
 use crate::durable::baseline;
-use crate::durable::batch::{Batch, Operation};
+use crate::durable::batch::{Batch, ItemOperation};
 use crate::durable::capacity::{self, ConfigCounts};
 use crate::durable::changes::request::{ChangeCommand, ChangeOperation};
 use crate::durable::changes::{contents, store};
@@ -43,7 +43,7 @@ pub struct AdmissionControl {
     temporary_bytes: u64,
 }
 
-/// The memory and quota that an admitted command holds until [`AdmissionControl::release`].
+/// The memory and quota that an admitted command holds until [`AdmissionControl::release_reservation`].
 #[derive(Debug, Default)]
 pub struct Reservation {
     namespace: Box<str>,
@@ -51,7 +51,7 @@ pub struct Reservation {
     temporary_bytes: u64,
 }
 
-enum Impact<'a> {
+enum UsageImpact<'a> {
     /// The command changes a namespace's usage, and moves `replaced_bytes` to the history.
     Namespace { namespace: &'a str, growth: Amount, replaced_bytes: usize },
     /// The command adds state outside of any namespace.
@@ -72,16 +72,16 @@ impl AdmissionControl {
         let Ok(command) = Command::decode(encoded) else { return Ok(Reservation::default()) };
         let budget = tables.budget();
         let reject = |rejection| Err(CommitError::Rejected(budget.count_rejection(rejection)));
-        let pending_bytes = self.total.bytes() as u64;
+        let pending_bytes = self.total.total_bytes() as u64;
         let mut temporary_bytes = encoded.len() as u64 * COMMAND_COPIES;
         let (namespace, growth) = match command_impact(tables, &command) {
-            Impact::Essential => return Ok(Reservation::default()),
-            Impact::Global => {
+            UsageImpact::Essential => return Ok(Reservation::default()),
+            UsageImpact::Global => {
                 let bytes = OBJECT_BYTES + encoded.len();
                 budget.check_global_growth(pending_bytes + bytes as u64).map_err(reject)?;
                 ("", Amount::stored(bytes))
             }
-            Impact::Namespace { namespace, growth, replaced_bytes } => {
+            UsageImpact::Namespace { namespace, growth, replaced_bytes } => {
                 let pending = self.by_namespace.get(namespace).copied().unwrap_or_default();
                 match &command {
                     Command::Publish(publish) => {
@@ -102,9 +102,9 @@ impl AdmissionControl {
         };
         let all_temporary = self.temporary_bytes + temporary_bytes;
         if !budget.can_apply_command(
-            pending_bytes + growth.without_decreases().bytes() as u64 + all_temporary,
+            pending_bytes + growth.without_decreases().total_bytes() as u64 + all_temporary,
         ) {
-            let is_release = growth.bytes() < 0 || matches!(command, Command::Remove(_));
+            let is_release = growth.total_bytes() < 0 || matches!(command, Command::Remove(_));
             if !is_release {
                 return Err(reject(BudgetRejection::Memory));
             }
@@ -125,7 +125,7 @@ impl AdmissionControl {
     }
 
     /// Releases a reservation. Call it once the tables include the command's effect.
-    pub fn release(&mut self, reservation: Reservation) {
+    pub fn release_reservation(&mut self, reservation: Reservation) {
         self.temporary_bytes -= reservation.temporary_bytes;
         self.add_pending(&reservation.namespace, -reservation.growth);
     }
@@ -179,7 +179,7 @@ fn check_base_md5s(tables: &Tables, batch: &Batch<'_>) -> Result<(), CommandRepl
     batch.check_base_md5s(&|name: ConfigName<'_>| Some(tables.get(name)?.formal.as_ref()?.md5))
 }
 
-fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
+fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> UsageImpact<'a> {
     match command {
         Command::Publish(publish) => publish_impact(tables, publish),
         Command::Remove(remove) => remove_impact(tables, remove),
@@ -187,10 +187,10 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
         Command::Naming(change) => naming_impact(tables, change),
         Command::Change(change) => change_impact(tables, change),
         Command::Sharing { request } => match sharing::decode(request) {
-            Ok(EditRequest { edit: Edit::Delete { .. }, .. }) => Impact::Essential,
-            _ => Impact::Global,
+            Ok(EditRequest { edit: Edit::Delete { .. }, .. }) => UsageImpact::Essential,
+            _ => UsageImpact::Global,
         },
-        Command::Lock(change) if change.may_add_claim() => Impact::Global,
+        Command::Lock(change) if change.may_add_claim() => UsageImpact::Global,
         Command::CreateNamespace(_)
         | Command::UpdateNamespace(_)
         | Command::SetCapacity(_)
@@ -200,92 +200,93 @@ fn command_impact<'a>(tables: &Tables, command: &Command<'a>) -> Impact<'a> {
             IdentityChange::CreateUser { .. }
             | IdentityChange::AddRole { .. }
             | IdentityChange::AddPermission { .. },
-        ) => Impact::Global,
+        ) => UsageImpact::Global,
         Command::Identity(_)
         | Command::Lock(_)
         | Command::RevokeToken { .. }
         | Command::DeleteNamespace { .. }
         | Command::SweepHistory { .. }
         | Command::RaiseVersion { .. }
-        | Command::CheckState => Impact::Essential,
+        | Command::CheckState => UsageImpact::Essential,
     }
 }
 
-fn publish_impact<'a>(tables: &Tables, publish: &Publish<'a>) -> Impact<'a> {
+fn publish_impact<'a>(tables: &Tables, publish: &Publish<'a>) -> UsageImpact<'a> {
     let entry = tables.get_any(publish.name);
-    let mut new = footprint::content(json::escaped_len(publish.content), &publish.details);
+    let mut new = footprint::estimate_content(json::escaped_len(publish.content), &publish.details);
     if entry.is_none() {
-        new = new + footprint::config_name(publish.name);
+        new = new + footprint::estimate_config_name(publish.name);
     }
     let old = match &publish.gray {
-        None => entry.and_then(|entry| entry.formal.as_ref().map(footprint::variant)),
+        None => entry.and_then(|entry| entry.formal.as_ref().map(footprint::estimate_variant)),
         Some(gray) => {
             new = new + Amount::stored(gray.name.len() + gray.rule.expression.len());
-            entry.and_then(|entry| entry.gray(gray.name).map(footprint::gray))
+            entry.and_then(|entry| entry.gray(gray.name).map(footprint::estimate_gray))
         }
     };
     let old = old.unwrap_or_default();
     let (namespace, replaced_bytes) = (publish.name.namespace, old.stored_bytes as usize);
-    Impact::Namespace { namespace, growth: new - old, replaced_bytes }
+    UsageImpact::Namespace { namespace, growth: new - old, replaced_bytes }
 }
 
-fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> Impact<'a> {
+fn remove_impact<'a>(tables: &Tables, remove: &Remove<'a>) -> UsageImpact<'a> {
     let largest = tables.get_any(remove.name).and_then(|entry| match remove.gray.trim() {
         "" => entry.formal.as_ref().map(|formal| formal.escaped.len()),
         _ => entry.grays.iter().map(|gray| gray.variant.escaped.len()).max(),
     });
     let (namespace, replaced_bytes) = (remove.name.namespace, largest.unwrap_or(0));
-    Impact::Namespace { namespace, growth: Amount::default(), replaced_bytes }
+    UsageImpact::Namespace { namespace, growth: Amount::default(), replaced_bytes }
 }
 
 /// Returns a batch's net usage change, so that a namespace at its quota can still replace configs.
-fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> Impact<'a> {
+fn batch_impact<'a>(tables: &Tables, batch: &Batch<'a>) -> UsageImpact<'a> {
     let mut total = batch.apply.map(|apply| apply.footprint(batch.source)).unwrap_or_default();
     let mut replaced = 0;
     for item in batch.items() {
         // The tables omit baselines (last applied contents); assume an updated config has one.
         let adds_baseline = match item.operation {
-            Operation::Publish(publish) => {
-                if let Impact::Namespace { growth, replaced_bytes, .. } =
+            ItemOperation::Publish(publish) => {
+                if let UsageImpact::Namespace { growth, replaced_bytes, .. } =
                     publish_impact(tables, &publish)
                 {
                     (total, replaced) = (total + growth, replaced + replaced_bytes);
                 }
                 item.base.is_none()
             }
-            Operation::Remove(remove) => {
+            ItemOperation::Remove(remove) => {
                 let Some(entry) = tables.get(remove.name) else { continue };
                 let freed = match entry.grays.is_empty() {
-                    true => footprint::config(&entry),
-                    false => entry.formal.iter().map(footprint::variant).sum(),
+                    true => footprint::estimate_config(&entry),
+                    false => entry.formal.iter().map(footprint::estimate_variant).sum(),
                 };
                 (total, replaced) = (total - freed, replaced + freed.stored_bytes as usize);
                 if !batch.source.is_empty() {
-                    total = total - baseline::footprint(remove.name, batch.source);
+                    total = total - baseline::baseline_footprint(remove.name, batch.source);
                 }
                 false
             }
-            Operation::Keep { .. } => item.base.is_some(),
+            ItemOperation::Keep { .. } => item.base.is_some(),
         };
         if adds_baseline && !batch.source.is_empty() {
-            total = total + baseline::footprint(item.name(), batch.source);
+            total = total + baseline::baseline_footprint(item.name(), batch.source);
         }
     }
-    Impact::Namespace { namespace: batch.namespace, growth: total, replaced_bytes: replaced }
+    UsageImpact::Namespace { namespace: batch.namespace, growth: total, replaced_bytes: replaced }
 }
 
 /// Approvals, pauses and rollbacks are always admitted, so rollouts can stop when memory is low.
-fn change_impact<'a>(tables: &Tables, command: &ChangeCommand<'a>) -> Impact<'a> {
+fn change_impact<'a>(tables: &Tables, command: &ChangeCommand<'a>) -> UsageImpact<'a> {
     let (namespace, changes) = (command.namespace(), tables.changes());
     let find = |id| changes.get(namespace, id).cloned().unwrap_or_default();
-    let write = |batch: &[u8]| match contents::decode(batch).map(|it| batch_impact(tables, &it)) {
-        Some(Impact::Namespace { growth, replaced_bytes, .. }) => {
-            (growth, replaced_bytes + batch.len())
-        }
-        _ => Default::default(),
-    };
-    let (growth, replaced_bytes) = match command.request().operation {
-        ChangeOperation::SetPolicy { .. } => return Impact::Global,
+    let write =
+        |batch: &[u8]| match contents::decode_batch(batch).map(|it| batch_impact(tables, &it)) {
+            Some(UsageImpact::Namespace { growth, replaced_bytes, .. }) => {
+                (growth, replaced_bytes + batch.len())
+            }
+            _ => Default::default(),
+        };
+    let (growth, replaced_bytes) = match command.decode_request().operation {
+        ChangeOperation::SetPolicy { .. } => return UsageImpact::Global,
         ChangeOperation::Save { replaces, .. } => {
             // A draft stores both the new contents and those that they replace.
             let (_, bytes) = write(command.batch);
@@ -299,25 +300,25 @@ fn change_impact<'a>(tables: &Tables, command: &ChangeCommand<'a>) -> Impact<'a>
             }
             (ChangeAction::Publish | ChangeAction::Bypass, stored) => write(&stored.batch),
             (ChangeAction::Revert, stored) => write(&stored.undo),
-            _ => return Impact::Essential,
+            _ => return UsageImpact::Essential,
         },
         // The contents were already counted against the budget when the rollout started.
         ChangeOperation::Step { id, step: Step::StartStage { .. } | Step::Complete, .. } => {
             (Amount::default(), store::content_bytes(&find(id)))
         }
         ChangeOperation::Step { .. } | ChangeOperation::DeletePolicy { .. } => {
-            return Impact::Essential;
+            return UsageImpact::Essential;
         }
     };
-    Impact::Namespace { namespace, growth, replaced_bytes }
+    UsageImpact::Namespace { namespace, growth, replaced_bytes }
 }
 
-fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {
-    type Growth<'g> = &'g dyn Fn(&ServiceKey, Option<&replicated::Entry>) -> Amount;
-    let impact = |service: ServiceRef<'a>, growth: Growth<'_>| {
+fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> UsageImpact<'a> {
+    type GrowthFn<'g> = &'g dyn Fn(&ServiceKey, Option<&replicated::Entry>) -> Amount;
+    let impact = |service: ServiceRef<'a>, growth: GrowthFn<'_>| {
         let key = service.key();
         let growth = growth(&key, tables.services().get(&key).as_deref());
-        Impact::Namespace { namespace: service.namespace, growth, replaced_bytes: 0 }
+        UsageImpact::Namespace { namespace: service.namespace, growth, replaced_bytes: 0 }
     };
     match *change {
         NamingChange::Register { service, instance } => impact(service, &|key, entry| {
@@ -327,21 +328,23 @@ fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {
             let old = entry.and_then(|entry| {
                 let at =
                     replicated::find_instance(&entry.instances, host.ip(), host.port()).ok()?;
-                Some(footprint::instance(key, &entry.instances[at].host))
+                Some(footprint::estimate_instance(key, &entry.instances[at].host))
             });
-            footprint::instance(key, &host) - old.unwrap_or_default()
+            footprint::estimate_instance(key, &host) - old.unwrap_or_default()
         }),
         NamingChange::Create { service, settings, .. }
         | NamingChange::Update { service, settings } => impact(service, &|key, entry| {
             let old = entry.and_then(|entry| entry.explicit.as_ref()).map(|old| {
-                footprint::settings(key, &old.settings.metadata, &old.settings.selector)
+                footprint::estimate_settings(key, &old.settings.metadata, &old.settings.selector)
             });
-            footprint::settings(key, settings.metadata, settings.selector) - old.unwrap_or_default()
+            footprint::estimate_settings(key, settings.metadata, settings.selector)
+                - old.unwrap_or_default()
         }),
         NamingChange::SetCluster { service, cluster } => impact(service, &|_, entry| {
             let new: Cluster = services::to_cluster(&cluster);
             let old = entry.and_then(|entry| entry.cluster(cluster.name));
-            footprint::cluster(&new) - old.map(|old| footprint::cluster(old)).unwrap_or_default()
+            footprint::estimate_cluster(&new)
+                - old.map(|old| footprint::estimate_cluster(old)).unwrap_or_default()
         }),
         NamingChange::Edit { service, edit, instances } => {
             impact(service, &|key, entry| override_growth(key, entry, &edit, instances))
@@ -349,7 +352,7 @@ fn naming_impact<'a>(tables: &Tables, change: &NamingChange<'a>) -> Impact<'a> {
         NamingChange::Deregister { .. }
         | NamingChange::SetHealth { .. }
         | NamingChange::Remove { .. }
-        | NamingChange::RemoveOverrides { .. } => Impact::Essential,
+        | NamingChange::RemoveOverrides { .. } => UsageImpact::Essential,
     }
 }
 
@@ -366,9 +369,9 @@ fn override_growth(
         let at =
             replicated::find_override(overrides, instance.ip, instance.port, instance.cluster).ok();
         let old = at.map(|at| &*overrides[at]);
-        let new = services::apply_edit(old, &instance, edit, metadata.as_ref(), 0);
-        let old = old.map(|old| footprint::instance_override(key, old));
-        footprint::instance_override(key, &new) - old.unwrap_or_default()
+        let new = services::with_edit(old, &instance, edit, metadata.as_ref(), 0);
+        let old = old.map(|old| footprint::estimate_override(key, old));
+        footprint::estimate_override(key, &new) - old.unwrap_or_default()
     });
     growth.sum()
 }

@@ -1,7 +1,7 @@
 //! The replicated state of API tokens. It stays in the Raft log even with an external database.
 
 use crate::auth::api_token::{ApiToken, ApiTokens, TOKENS_MAX};
-use crate::codec::fields::Field;
+use crate::codec::fields::Encodable;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
@@ -16,19 +16,19 @@ pub fn encode_create(name: &str, token: &ApiToken) -> Bytes {
     Command::CreateToken { name, token: &writer.finish() }.encode()
 }
 
-pub fn decode(token: &[u8]) -> Result<ApiToken, DecodeError> {
+pub fn decode_token(token: &[u8]) -> Result<ApiToken, DecodeError> {
     let mut reader = Reader::new(token);
     let token = ApiToken::read(&mut reader)?;
     reader.finish().map(|()| token)
 }
 
 #[derive(Debug, Default)]
-pub(super) struct TokenState {
+pub(super) struct ApiTokenState {
     tokens: ApiTokens,
     is_dirty: bool,
 }
 
-impl TokenState {
+impl ApiTokenState {
     fn create(&mut self, name: &str, token: &[u8]) -> Result<(), (Code, String)> {
         if self.tokens.contains_key(name) {
             return Err((Code::ResourceConflict, format!("API token {name} already exists")));
@@ -36,13 +36,13 @@ impl TokenState {
         if self.tokens.len() >= TOKENS_MAX {
             return Err((Code::OverThreshold, format!("the limit is {TOKENS_MAX} API tokens")));
         }
-        let token = decode(token).map_err(|reason| (Code::ServerError, reason.to_owned()))?;
+        let token = decode_token(token).map_err(|reason| (Code::ServerError, reason.to_owned()))?;
         self.tokens.insert(name.to_owned(), token);
         Ok(())
     }
 }
 
-impl ResourceKind for TokenState {
+impl ResourceKind for ApiTokenState {
     const TABLES: &[Table] = &[Table::ApiToken];
     const OPCODES: &[u8] = &[opcode::CREATE_TOKEN, opcode::REVOKE_TOKEN];
     const MIN_VERSION: u16 = version::CHANGES;
@@ -55,7 +55,7 @@ impl ResourceKind for TokenState {
                 if let Err((code, text)) = self.create(name, token) {
                     return CommandReply::rejected(code, text);
                 }
-                let mut value = record::value(token.len());
+                let mut value = record::value_writer(token.len());
                 value.raw(token);
                 record::put(Table::ApiToken, key(name), value)
             }
@@ -64,7 +64,7 @@ impl ResourceKind for TokenState {
                     let text = format!("API token {name} does not exist");
                     return CommandReply::rejected(Code::ResourceNotFound, text);
                 }
-                record::delete(Table::ApiToken, key(name))
+                record::delete_record(Table::ApiToken, key(name))
             }
             _ => return kind::unhandled_reply(),
         });
@@ -81,7 +81,7 @@ impl ResourceKind for TokenState {
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         let name = std::str::from_utf8(key).map_err(|_| "a name that is not UTF-8")?;
-        self.tokens.insert(name.to_owned(), decode(record::read_value(value)?.rest())?);
+        self.tokens.insert(name.to_owned(), decode_token(record::open_value(value)?.rest())?);
         self.is_dirty = true;
         Ok(())
     }

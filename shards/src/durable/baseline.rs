@@ -45,7 +45,7 @@ pub enum BaselinesUnsupported {
 pub(super) struct Baselines(BTreeMap<Box<str>, Arc<NamespaceBaselines>>);
 
 /// The amount that a baseline counts against the memory budget and the storage quota.
-pub(super) fn footprint(name: ConfigName<'_>, source: &str) -> Amount {
+pub(super) fn baseline_footprint(name: ConfigName<'_>, source: &str) -> Amount {
     Amount::stored(OBJECT_BYTES + name.group.len() + name.data_id.len() + source.len())
 }
 
@@ -79,14 +79,14 @@ impl Baselines {
         if old.map_or(&[][..], |old| old) == all {
             return;
         }
-        let mut writer = record::value(128);
+        let mut writer = record::value_writer(128);
         for baseline in &all {
             writer.text(&baseline.source);
             writer.raw(&baseline.md5.0);
             writer.u8(baseline.is_owner.into());
         }
         cx.records.push(match all.is_empty() {
-            true => record::delete(Table::Baseline, record::config_key(name)),
+            true => record::delete_record(Table::Baseline, record::config_key(name)),
             false => record::put(Table::Baseline, record::config_key(name), writer),
         });
         self.replace_entry(key, all, cx);
@@ -99,7 +99,7 @@ impl Baselines {
         cx: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         let name = record::read_config_key(key)?;
-        let (mut reader, mut all) = (record::read_value(value)?, Vec::new());
+        let (mut reader, mut all) = (record::open_value(value)?, Vec::new());
         while !reader.rest().is_empty() {
             let (source, md5) = (reader.text()?.into(), Md5(reader.array()?));
             all.push(Baseline { source, md5, is_owner: reader.u8()? != 0 });
@@ -110,8 +110,9 @@ impl Baselines {
 
     fn replace_entry(&mut self, key: ConfigKey, new: Vec<Baseline>, cx: &mut ApplyContext) {
         let name = key.name();
-        let amount =
-            |all: &[Baseline]| all.iter().map(|it| footprint(name, &it.source)).sum::<Amount>();
+        let amount = |all: &[Baseline]| {
+            all.iter().map(|it| baseline_footprint(name, &it.source)).sum::<Amount>()
+        };
         let added = amount(&new);
         let all = Arc::make_mut(self.0.entry(name.namespace.into()).or_default());
         let old = match new.is_empty() {
@@ -136,7 +137,7 @@ impl ApplyLogs {
         self.0.get(namespace).cloned().unwrap_or_default()
     }
 
-    fn log(&self, namespace: &str, source: &str) -> &[ApplyLogEntry<String>] {
+    fn entries_of_source(&self, namespace: &str, source: &str) -> &[ApplyLogEntry<String>] {
         self.0.get(namespace).and_then(|all| all.get(source)).map_or(&[], |log| log)
     }
 
@@ -147,7 +148,8 @@ impl ApplyLogs {
         source: &str,
         new: ApplyLogEntry<&str>,
     ) -> Result<(), CommandReply> {
-        let unseen = self.log(namespace, source).iter().filter(|it| it.number > new.number);
+        let unseen =
+            self.entries_of_source(namespace, source).iter().filter(|it| it.number > new.number);
         if unseen.filter(|it| it.overlaps(new.group)).all(|it| it.digest == new.digest) {
             return Ok(());
         }
@@ -162,11 +164,11 @@ impl ApplyLogs {
         new: ApplyLogEntry<&str>,
         cx: &mut ApplyContext,
     ) {
-        let old = self.log(namespace, source);
+        let old = self.entries_of_source(namespace, source);
         let number = old.last().map_or(1, |last| last.number + 1);
         let mut log = old[(old.len() + 1).saturating_sub(APPLIES_PER_SOURCE_MAX)..].to_vec();
         log.push(ApplyLogEntry { number, ..new }.to_stored());
-        let mut writer = record::value(128 * log.len());
+        let mut writer = record::value_writer(128 * log.len());
         log.iter().for_each(|apply| apply.write(&mut writer));
         let key = record::config_key(ConfigName { data_id: "", group: source, namespace });
         cx.records.push(record::put(Table::Baseline, key, writer));
@@ -186,7 +188,7 @@ impl ApplyLogs {
     ) -> Result<(), DecodeError> {
         let mut key = Reader::new(key);
         let (_, source, namespace) = (key.text()?, key.text()?, key.text()?);
-        let (mut reader, mut log) = (record::read_value(value)?, Vec::new());
+        let (mut reader, mut log) = (record::open_value(value)?, Vec::new());
         while !reader.rest().is_empty() {
             log.push(ApplyLogEntry::read(&mut reader)?.to_stored());
         }
@@ -203,7 +205,8 @@ impl ApplyLogs {
     ) {
         let amount =
             |log: &[ApplyLogEntry<String>]| log.iter().map(|it| it.footprint(source)).sum();
-        let [new, old]: [Amount; 2] = [amount(&log), amount(self.log(namespace, source))];
+        let [new, old]: [Amount; 2] =
+            [amount(&log), amount(self.entries_of_source(namespace, source))];
         if cx.scope.includes::<super::configs::Configs>() {
             cx.ledger.add(namespace, new - old);
         }

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 const CONFLICTS_LISTED_MAX: usize = 3;
 
-/// The first byte of an encoded [`Operation`].
+/// The first byte of an encoded [`ItemOperation`].
 const WRITE: u8 = 1;
 const KEEP: u8 = 2;
 const CLAIM: u8 = 3;
@@ -35,15 +35,15 @@ pub struct Batch<'a> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Item<'a> {
+pub struct BatchEntry<'a> {
     /// The MD5 that the formal (non-gray) config must have; `None` if the config must not exist.
     pub base: Option<Md5>,
-    pub operation: Operation<'a>,
+    pub operation: ItemOperation<'a>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "it lives on the stack, and is stored encoded")]
-pub enum Operation<'a> {
+pub enum ItemOperation<'a> {
     Publish(Publish<'a>),
     Remove(Remove<'a>),
     /// Leaves the config unchanged, and records its base MD5 as the baseline of the batch's source.
@@ -54,21 +54,21 @@ pub enum Operation<'a> {
     },
 }
 
-impl<'a> Item<'a> {
+impl<'a> BatchEntry<'a> {
     pub fn name(&self) -> ConfigName<'a> {
         match self.operation {
-            Operation::Publish(Publish { name, .. })
-            | Operation::Remove(Remove { name, .. })
-            | Operation::Keep { name, .. } => name,
+            ItemOperation::Publish(Publish { name, .. })
+            | ItemOperation::Remove(Remove { name, .. })
+            | ItemOperation::Keep { name, .. } => name,
         }
     }
 
     /// The equivalent single write; `None` if the item does not change its config.
     pub fn command(&self) -> Option<Command<'a>> {
         match self.operation {
-            Operation::Publish(publish) => Some(Command::Publish(publish)),
-            Operation::Remove(remove) => self.base.map(|_| Command::Remove(remove)),
-            Operation::Keep { .. } => None,
+            ItemOperation::Publish(publish) => Some(Command::Publish(publish)),
+            ItemOperation::Remove(remove) => self.base.map(|_| Command::Remove(remove)),
+            ItemOperation::Keep { .. } => None,
         }
     }
 
@@ -81,14 +81,15 @@ impl<'a> Item<'a> {
         let operation = match reader.u8()? {
             WRITE => match Command::decode_unnested(reader.bytes()?)? {
                 Command::Publish(it) if it.gray.is_none() && it.cas_md5.is_empty() => {
-                    Operation::Publish(it)
+                    ItemOperation::Publish(it)
                 }
-                Command::Remove(it) if it.gray.is_empty() => Operation::Remove(it),
+                Command::Remove(it) if it.gray.is_empty() => ItemOperation::Remove(it),
                 _ => return Err("a batch item is not a write of a formal config"),
             },
-            kind @ (KEEP | CLAIM) => {
-                Operation::Keep { name: command::read_name(reader)?, claims: kind == CLAIM }
-            }
+            kind @ (KEEP | CLAIM) => ItemOperation::Keep {
+                name: command::read_config_name(reader)?,
+                claims: kind == CLAIM,
+            },
             _ => return Err("unknown type of batch item"),
         };
         Ok(Self { base, operation })
@@ -96,9 +97,9 @@ impl<'a> Item<'a> {
 }
 
 impl<'a> Batch<'a> {
-    pub fn items(&self) -> impl Iterator<Item = Item<'a>> + use<'a> {
+    pub fn items(&self) -> impl Iterator<Item = BatchEntry<'a>> + use<'a> {
         let mut reader = Reader::new(self.items);
-        std::iter::from_fn(move || Item::read(&mut reader).ok())
+        std::iter::from_fn(move || BatchEntry::read(&mut reader).ok())
     }
 
     /// The single writes that make up the batch. Each increments the revision by one.
@@ -106,10 +107,10 @@ impl<'a> Batch<'a> {
         self.items().filter_map(|item| item.command())
     }
 
-    pub(super) fn net_creations(&self) -> isize {
-        let change = |item: Item<'_>| match (item.operation, item.base) {
-            (Operation::Publish(_), None) => 1,
-            (Operation::Remove(_), Some(_)) => -1,
+    pub(super) fn net_config_count_change(&self) -> isize {
+        let change = |item: BatchEntry<'_>| match (item.operation, item.base) {
+            (ItemOperation::Publish(_), None) => 1,
+            (ItemOperation::Remove(_), Some(_)) => -1,
             _ => 0,
         };
         self.items().map(change).sum()
@@ -158,7 +159,7 @@ impl<'a> Batch<'a> {
             in_namespace: counts.in_namespace.saturating_add_signed(added - 1),
         };
         for item in self.items() {
-            let Operation::Publish(publish) = &item.operation else { continue };
+            let ItemOperation::Publish(publish) = &item.operation else { continue };
             capacity::check_quotas(capacities, publish, item.base.is_none().then_some(others))?;
         }
         Ok(())
@@ -176,7 +177,7 @@ impl<'a> Batch<'a> {
         let apply = (!reader.rest().is_empty()).then(|| ApplyLogEntry::read(reader)).transpose()?;
         let mut reader = Reader::new(items);
         while !reader.rest().is_empty() {
-            if Item::read(&mut reader)?.name().namespace != namespace {
+            if BatchEntry::read(&mut reader)?.name().namespace != namespace {
                 return Err("a batch item belongs to another namespace");
             }
         }
@@ -195,7 +196,7 @@ impl BatchBuilder {
 
     pub fn add_unchanged(&mut self, base: Option<Md5>, name: ConfigName<'_>, claims: bool) {
         self.write_item_header(base, if claims { CLAIM } else { KEEP });
-        command::write_name(name, &mut self.0);
+        command::write_config_name(name, &mut self.0);
     }
 
     fn write_item_header(&mut self, base: Option<Md5>, kind: u8) {

@@ -53,7 +53,7 @@ impl Capacities {
         let scope = Scope::from_u8(reader.u8()?)?;
         let id = reader.text()?;
         reader.finish()?;
-        let mut reader = record::read_value(value)?;
+        let mut reader = record::open_value(value)?;
         let capacity = Capacity {
             limits: CapacityLimits::read(&mut reader)?,
             created_ms: reader.u64()?,
@@ -64,7 +64,7 @@ impl Capacities {
         Ok(())
     }
 
-    pub(super) fn apply(
+    pub(super) fn apply_limits(
         &mut self,
         draft: &CapacityDraft<'_>,
         cx: &mut ApplyContext,
@@ -76,7 +76,7 @@ impl Capacities {
         let mut key = Writer::with_capacity(draft.id.len() + 4);
         key.u8(draft.scope as u8);
         key.text(draft.id);
-        let mut writer = record::value(40);
+        let mut writer = record::value_writer(40);
         capacity.limits.write(&mut writer);
         writer.u64(capacity.created_ms);
         writer.u64(capacity.modified_ms);

@@ -239,7 +239,7 @@ impl<'a> Command<'a> {
     }
 
     /// Returns the writes of a batch, or the command itself if it is not a batch.
-    pub fn flatten(self) -> Vec<Self> {
+    pub fn unbatch(self) -> Vec<Self> {
         match self {
             Command::Batch(batch) => batch.commands().collect(),
             single => vec![single],
@@ -293,13 +293,13 @@ impl<'a> Command<'a> {
     }
 }
 
-pub(crate) fn write_name(name: ConfigName<'_>, writer: &mut Writer) {
+pub(crate) fn write_config_name(name: ConfigName<'_>, writer: &mut Writer) {
     writer.text(name.data_id);
     writer.text(name.group);
     writer.text(name.namespace);
 }
 
-pub(crate) fn read_name<'a>(reader: &mut Reader<'a>) -> Result<ConfigName<'a>, DecodeError> {
+pub(crate) fn read_config_name<'a>(reader: &mut Reader<'a>) -> Result<ConfigName<'a>, DecodeError> {
     let name =
         ConfigName { data_id: reader.text()?, group: reader.text()?, namespace: reader.text()? };
     if name.is_valid() { Ok(name) } else { Err(INVALID_CONFIG_NAME) }
@@ -309,7 +309,7 @@ impl<'a> Publish<'a> {
     fn write(&self, writer: &mut Writer) {
         writer.u64(self.at_ms);
         self.limits.write(writer);
-        write_name(self.name, writer);
+        write_config_name(self.name, writer);
         match &self.gray {
             None => writer.u8(0),
             Some(gray) => {
@@ -331,7 +331,7 @@ impl<'a> Publish<'a> {
         Ok(Self {
             at_ms: reader.u64()?,
             limits: Limits::read(reader)?,
-            name: read_name(reader)?,
+            name: read_config_name(reader)?,
             gray: match reader.u8()? {
                 0 => None,
                 1 => Some(GrayDraft { name: reader.text()?, rule: Rule::read(reader)? }),
@@ -351,7 +351,7 @@ impl<'a> Remove<'a> {
     fn write(&self, writer: &mut Writer) {
         writer.u64(self.at_ms);
         self.limits.write(writer);
-        write_name(self.name, writer);
+        write_config_name(self.name, writer);
         writer.text(self.gray);
         writer.text(self.source_user);
         writer.text(self.source_ip);
@@ -361,7 +361,7 @@ impl<'a> Remove<'a> {
         Ok(Self {
             at_ms: reader.u64()?,
             limits: Limits::read(reader)?,
-            name: read_name(reader)?,
+            name: read_config_name(reader)?,
             gray: reader.text()?,
             source_user: reader.text()?,
             source_ip: reader.text()?,

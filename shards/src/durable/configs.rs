@@ -18,7 +18,7 @@ use crate::durable::changes::store::ChangeStore;
 use crate::durable::command::{Command, Publish, opcode};
 use crate::durable::history::{History, RowSize};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
-use crate::durable::ownership::PrivateIndex;
+use crate::durable::ownership::PrivateResourceIndex;
 use crate::durable::{Table, footprint, record, version};
 use crate::key::{ConfigKey, SLOTS};
 use crate::naming::fuzzy::NameChange;
@@ -60,18 +60,18 @@ pub(super) struct DirtyConfig {
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct NamespaceCounts {
+pub(super) struct ConfigsPerNamespace {
     pub total: usize,
     by_namespace: BTreeMap<Box<str>, usize>,
 }
 
-impl NamespaceCounts {
+impl ConfigsPerNamespace {
     pub fn get(&self, namespace: &str) -> usize {
         self.by_namespace.get(namespace).copied().unwrap_or(0)
     }
 
     /// Replaces all counts with `total` and the count of one namespace.
-    pub fn set(&mut self, namespace: &str, total: usize, in_namespace: usize) {
+    pub fn reset_to(&mut self, namespace: &str, total: usize, in_namespace: usize) {
         self.total = total;
         self.by_namespace = BTreeMap::from([(namespace.into(), in_namespace)]);
     }
@@ -100,7 +100,7 @@ impl NamespaceCounts {
 #[derive(Debug, Default)]
 pub(super) struct Configs {
     pub entries: TablesWriter,
-    pub counts: NamespaceCounts,
+    pub counts: ConfigsPerNamespace,
     pub history: History,
     pub baselines: Baselines,
     pub applies: ApplyLogs,
@@ -111,8 +111,8 @@ pub(super) struct Configs {
     pub removals: Vec<Removal>,
     /// Loaded history rows, not yet sorted, as (number, time, size, config key).
     unsorted: Vec<(u64, u64, RowSize, ConfigKey)>,
-    preload: preload::Preload,
-    pub private: PrivateIndex,
+    preload: preload::PreloadState,
+    pub private: PrivateResourceIndex,
 }
 
 impl ResourceKind for Configs {
@@ -176,7 +176,7 @@ impl ResourceKind for Configs {
             }
             Command::SetCapacity(draft) => {
                 self.capacities_published = false;
-                self.capacities.apply(draft, cx)
+                self.capacities.apply_limits(draft, cx)
             }
             _ => kind::unhandled_reply(),
         }
@@ -242,7 +242,7 @@ impl ResourceKind for Configs {
         rows.sort_unstable_by_key(|row| row.0);
         self.history.set_usage_accounting(cx.tables.budget().usage());
         for (number, at_ms, weight, key) in rows {
-            self.history.add(number, at_ms, weight, &key);
+            self.history.add_row(number, at_ms, weight, &key);
         }
         let preloaded = std::mem::take(&mut self.preload.dirty);
         if cx.tables.is_ready() && cx.scope == StateScope::All {
@@ -254,7 +254,7 @@ impl ResourceKind for Configs {
     fn clear(&mut self) {
         self.entries.clear();
         self.private.clear();
-        self.counts = NamespaceCounts::default();
+        self.counts = ConfigsPerNamespace::default();
         self.history.clear();
         (self.baselines, self.applies, self.changes) = Default::default();
         (self.capacities, self.capacities_published) = (Capacities::default(), false);
@@ -358,11 +358,11 @@ impl Configs {
         let is_empty = entry.formal.is_none() && entry.grays.is_empty();
         // With an external database, the configs in the Raft log are not served.
         if cx.scope.includes::<Self>() {
-            let old = self.entries.get(name).map(|old| footprint::config(old));
-            let new = if is_empty { Amount::default() } else { footprint::config(&entry) };
+            let old = self.entries.get(name).map(|old| footprint::estimate_config(old));
+            let new = if is_empty { Amount::default() } else { footprint::estimate_config(&entry) };
             cx.ledger.add(name.namespace, new - old.unwrap_or_default());
         }
-        self.private.update(&entry);
+        self.private.on_config_changed(&entry);
         if is_empty { self.entries.remove(name) } else { self.entries.insert(Arc::new(entry)) }
     }
 

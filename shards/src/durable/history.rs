@@ -146,7 +146,7 @@ pub struct History {
 }
 
 /// The memory of one index entry, plus that of the config's row list if this is its only row.
-fn footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
+fn row_footprint(key: &ConfigKey, is_only_row: bool) -> Amount {
     let ConfigName { data_id, group, namespace } = key.name();
     let chain = 2 * size_of::<RowChain>() + data_id.len() + group.len() + namespace.len();
     let bytes = size_of::<IndexEntry>() + if is_only_row { chain } else { 0 };
@@ -231,7 +231,7 @@ impl History {
     }
 
     /// Adds the newest row. Returns its config's index in `chains`, valid until a row is removed.
-    pub fn add(&mut self, number: u64, at_ms: u64, size: RowSize, key: &ConfigKey) -> u32 {
+    pub fn add_row(&mut self, number: u64, at_ms: u64, size: RowSize, key: &ConfigKey) -> u32 {
         let position = self.base + self.items.len() as u64;
         let config = match self.find_chain(key) {
             Some(config) => {
@@ -248,7 +248,7 @@ impl History {
                 config
             }
         };
-        let added = footprint(key, self.chains[config].rows == 1);
+        let added = row_footprint(key, self.chains[config].rows == 1);
         self.ledger.add(key.name().namespace, added);
         self.index_bytes += added.history_bytes;
         self.bytes += u64::from(size.bytes());
@@ -276,11 +276,11 @@ impl History {
             self.drop_oldest_of_config(config, records);
         }
         while self.bytes > bytes_max && self.len() > 1 {
-            self.drop_oldest(records);
+            self.drop_oldest_row(records);
         }
     }
 
-    pub fn remove_all(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {
+    pub fn remove_rows_of_config(&mut self, key: &ConfigKey, records: &mut Vec<Record>) {
         while let Some(config) = self.find_chain(key) {
             self.drop_oldest_of_config(config, records);
         }
@@ -291,7 +291,7 @@ impl History {
         self.ledger.flush();
         for _ in 0..SWEEP_ROWS_MAX {
             match self.items.front() {
-                Some(oldest) if oldest.at_ms < before_ms => self.drop_oldest(records),
+                Some(oldest) if oldest.at_ms < before_ms => self.drop_oldest_row(records),
                 _ => return,
             }
         }
@@ -305,7 +305,7 @@ impl History {
         *self = Self::default();
     }
 
-    fn drop_oldest(&mut self, records: &mut Vec<Record>) {
+    fn drop_oldest_row(&mut self, records: &mut Vec<Record>) {
         // The first entry is never a hole, and the oldest row overall is also its config's oldest.
         if let Some(oldest) = self.items.front() {
             self.drop_oldest_of_config(oldest.config, records);
@@ -319,14 +319,14 @@ impl History {
         if let Some(size) = item.size.take() {
             self.bytes -= u64::from(size.bytes());
             if size.has_own_record() {
-                records.push(record::delete(Table::HistoryRow, key.clone()));
+                records.push(record::delete_record(Table::HistoryRow, key.clone()));
             }
         }
-        records.push(record::delete(Table::History, key));
+        records.push(record::delete_record(Table::History, key));
         self.holes += 1;
         chain.first = item.next;
         chain.rows -= 1;
-        let freed = footprint(&chain.key, chain.rows == 0);
+        let freed = row_footprint(&chain.key, chain.rows == 0);
         self.ledger.add(chain.key.name().namespace, -freed);
         self.index_bytes -= freed.history_bytes;
         if chain.rows == 0 {

@@ -99,7 +99,7 @@ impl ResourceKind for IdentityState {
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         let mut key = Reader::new(key);
-        let mut value = record::read_value(value)?;
+        let mut value = record::open_value(value)?;
         let kind = key.u8()?;
         self.is_dirty = true;
         match kind {
@@ -159,7 +159,7 @@ impl ResourceKind for IdentityState {
 
 impl IdentityState {
     /// Decodes a record key into a name and a flag that is true for a user and false for a role.
-    pub(super) fn read_key(key: &[u8]) -> Result<(bool, &str), DecodeError> {
+    pub(super) fn decode_record_key(key: &[u8]) -> Result<(bool, &str), DecodeError> {
         let mut key = Reader::new(key);
         match key.u8()? {
             USER => Ok((true, key.text()?)),
@@ -169,13 +169,13 @@ impl IdentityState {
     }
 
     fn put_user(&mut self, name: &str, user: User, records: &mut Vec<Record>) {
-        let mut value = record::value(user.hash.len() + 32 * user.roles.len() + 16);
+        let mut value = record::value_writer(user.hash.len() + 32 * user.roles.len() + 16);
         value.text(&user.hash);
         value.u64(user.roles.len() as u64);
         for role in &user.roles {
             value.text(role);
         }
-        records.push(record::put(Table::Identity, record_key(USER, name), value));
+        records.push(record::put(Table::Identity, encode_record_key(USER, name), value));
         self.working.users.insert(name.into(), Arc::new(user));
         self.is_dirty = true;
     }
@@ -184,16 +184,16 @@ impl IdentityState {
         self.is_dirty = true;
         if rows.is_empty() {
             self.working.permissions.remove(role);
-            records.push(record::delete(Table::Identity, record_key(ROLE, role)));
+            records.push(record::delete_record(Table::Identity, encode_record_key(ROLE, role)));
             return;
         }
-        let mut value = record::value(64 * rows.len());
+        let mut value = record::value_writer(64 * rows.len());
         value.u64(rows.len() as u64);
         for row in &rows {
             value.text(row.pattern.stored_text());
             value.u8(row.action as u8);
         }
-        records.push(record::put(Table::Identity, record_key(ROLE, role), value));
+        records.push(record::put(Table::Identity, encode_record_key(ROLE, role), value));
         self.working.permissions.insert(role.into(), Arc::new(rows));
     }
 
@@ -202,7 +202,7 @@ impl IdentityState {
     }
 }
 
-fn record_key(kind: u8, name: &str) -> Bytes {
+fn encode_record_key(kind: u8, name: &str) -> Bytes {
     let mut writer = Writer::with_capacity(name.len() + 4);
     writer.u8(kind);
     writer.text(name);
@@ -281,7 +281,7 @@ impl IdentityState {
         }
         self.working.users.remove(name);
         self.is_dirty = true;
-        records.push(record::delete(Table::Identity, record_key(USER, name)));
+        records.push(record::delete_record(Table::Identity, encode_record_key(USER, name)));
         Ok(())
     }
 
@@ -389,7 +389,7 @@ impl IdentityState {
         if self.working.signing_key.is_some() {
             return;
         }
-        let mut value = record::value(offered.len() + 4);
+        let mut value = record::value_writer(offered.len() + 4);
         value.bytes(offered);
         records.push(record::put(Table::Identity, Bytes::from_static(&[SIGNING_KEY]), value));
         self.working.signing_key = Some(SigningKey(offered.into()));

@@ -97,14 +97,14 @@ macro_rules! kinds {
 
 // Resource kinds are published to readers in this order.
 kinds! {
-    services: services::Services,
+    services: services::DurableServices,
     switches: switches::SwitchState,
     configs: configs::Configs,
     namespaces: namespace::Namespaces,
     identity: identity::IdentityState,
     version: version::ClusterVersion,
     locks: locks::Locks,
-    api_tokens: api_tokens::TokenState,
+    api_tokens: api_tokens::ApiTokenState,
     sharing: sharing::SharingState,
 }
 

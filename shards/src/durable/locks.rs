@@ -14,11 +14,11 @@ use crate::codec::DecodeError;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::record::{put, read_value, value};
+use crate::durable::record::{open_value, put, value_writer};
 use crate::durable::{Record, Table};
 use bytes::Bytes;
 use change::{Acquire, LockOperation, LockOutcome, LockTarget};
-use claim::{Claim, LockApi, LockKey, LockType, Session};
+use claim::{Claim, LockApi, LockKey, LockSession, LockType};
 use table::{ClaimSelector, LockTable};
 
 /// How long a free lock is reserved for a waiting Nacos client. Java's `LockService` polls every 2
@@ -45,9 +45,9 @@ pub struct LockHeader {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LockEvent {
     /// A client of the typed API that waited for the lock has acquired it.
-    Granted { session: Session, outcome: LockOutcome },
+    Granted { session: LockSession, outcome: LockOutcome },
     /// The lock is reserved for a waiting Nacos client. `version` identifies its queue entry.
-    Offered { session: Session, key: LockKey, owner: Box<str>, version: u64 },
+    Offered { session: LockSession, key: LockKey, owner: Box<str>, version: u64 },
 }
 
 #[derive(Debug, Default)]
@@ -156,7 +156,7 @@ impl Transaction<'_> {
         let (is_duplicate, session) = match acquire.api {
             // The holder repeated its call. Detach the lock from the session, so that cancelling
             // one call does not release a lock that the other call has granted to the client.
-            LockApi::Typed => (true, Session::NONE),
+            LockApi::Typed => (true, LockSession::NONE),
             // A waiter that lost its connection before the response may not know it is the holder.
             LockApi::Nacos => {
                 let has_reconnected = holder.session != acquire.session;
@@ -188,10 +188,10 @@ impl Transaction<'_> {
         LockOutcome::Released { hold_count }
     }
 
-    fn end_session(&mut self, session: Session) -> LockOutcome {
+    fn end_session(&mut self, session: LockSession) -> LockOutcome {
         // Remove all claims first, or a freed lock could pass to the session that is ending.
         let mut keys = Vec::new();
-        for version in self.locks.table.session_versions(session) {
+        for version in self.locks.table.claim_versions_of_session(session) {
             if let Some(key) = self.locks.table.key_by_version(version).cloned() {
                 self.take_claim(&key, ClaimSelector::Version(version));
                 keys.push(key);
@@ -279,7 +279,7 @@ impl Transaction<'_> {
 
 impl LockHeader {
     fn to_record(self) -> Record {
-        let mut writer = value(24);
+        let mut writer = value_writer(24);
         writer.u64(self.counter);
         writer.u64(self.cluster);
         writer.u64(self.longest_lease_ms.into());
@@ -287,7 +287,7 @@ impl LockHeader {
     }
 
     fn read_record(value: &[u8]) -> Result<Self, DecodeError> {
-        let mut reader = read_value(value)?;
+        let mut reader = open_value(value)?;
         let header = Self {
             counter: reader.u64()?,
             cluster: reader.u64()?,
@@ -344,7 +344,7 @@ impl ResourceKind for Locks {
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {
-        examples::commands()
+        examples::example_commands()
     }
 
     #[cfg(any(test, feature = "sim"))]

@@ -71,7 +71,7 @@ impl Namespaces {
         cx: &mut ApplyContext,
     ) -> CommandReply {
         cx.revision += 1;
-        let mut writer = record::value(draft.name.len() + draft.description.len() + 24);
+        let mut writer = record::value_writer(draft.name.len() + draft.description.len() + 24);
         writer.text(draft.name);
         writer.text(draft.description);
         writer.u64(created_ms);
@@ -93,7 +93,7 @@ impl Namespaces {
         if self.0.remove(id).is_some() {
             cx.revision += 1;
             let key = Bytes::copy_from_slice(id.as_bytes());
-            cx.records.push(record::delete(Table::Namespace, key));
+            cx.records.push(record::delete_record(Table::Namespace, key));
         }
         cx.done_reply()
     }
@@ -123,7 +123,7 @@ impl ResourceKind for Namespaces {
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
         let id = std::str::from_utf8(key).map_err(|_| "an id that is not UTF-8")?;
-        let mut reader = record::read_value(value)?;
+        let mut reader = record::open_value(value)?;
         let namespace = Namespace {
             name: reader.text()?.into(),
             description: reader.text()?.into(),

@@ -26,11 +26,11 @@ pub enum NamingChange<'a> {
         service: ServiceRef<'a>,
         if_revision: u64,
         ephemeral: bool,
-        settings: SettingsDraft<'a>,
+        settings: ServiceSettingsDraft<'a>,
     },
     Update {
         service: ServiceRef<'a>,
-        settings: SettingsDraft<'a>,
+        settings: ServiceSettingsDraft<'a>,
     },
     /// Removes a service's settings if they are at `if_revision` and the service has no instances.
     Remove {
@@ -66,7 +66,7 @@ pub struct ServiceRef<'a> {
 pub struct EncodedInstance<'a>(pub &'a [u8]);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SettingsDraft<'a> {
+pub struct ServiceSettingsDraft<'a> {
     /// The service's protection threshold, as the bits of an `f32`.
     pub protect_threshold_bits: u32,
     /// The metadata, as a JSON object with string values.
@@ -271,7 +271,7 @@ pub(crate) fn read_bool(reader: &mut Reader<'_>) -> Result<bool, DecodeError> {
     }
 }
 
-impl<'a> SettingsDraft<'a> {
+impl<'a> ServiceSettingsDraft<'a> {
     pub(crate) fn write(&self, writer: &mut Writer) {
         writer.raw(&self.protect_threshold_bits.to_le_bytes());
         writer.text(self.metadata);
@@ -455,9 +455,9 @@ impl<'a> NamingChange<'a> {
                 service,
                 if_revision: reader.u64()?,
                 ephemeral: read_bool(reader)?,
-                settings: SettingsDraft::read(reader)?,
+                settings: ServiceSettingsDraft::read(reader)?,
             },
-            5 => NamingChange::Update { service, settings: SettingsDraft::read(reader)? },
+            5 => NamingChange::Update { service, settings: ServiceSettingsDraft::read(reader)? },
             6 => NamingChange::Remove { service, if_revision: reader.u64()? },
             7 => NamingChange::SetCluster { service, cluster: ClusterDraft::read(reader)? },
             8 => {

@@ -1,6 +1,6 @@
 //! Tracks the owners of AI resources inside the store. `src/ai/README.md` has the record format.
 
-use crate::auth::private::{DataIdMatcher, PrivateClaim, PrivateConfigs};
+use crate::auth::private::{DataIdMatcher, PrivateClaim, PrivateResources};
 use crate::auth::resource::ResourceKind;
 use crate::config::class::{AI_RECORD_GROUP, MCP_SERVICE_GROUP};
 use crate::config::entry::{Entry, Variant};
@@ -20,17 +20,17 @@ const RECORD_HEAD_BYTES: usize = 4_096;
 
 /// In-memory index of the configs and services of private AI resources, built from their records.
 #[derive(Debug, Default)]
-pub(super) struct PrivateIndex {
+pub(super) struct PrivateResourceIndex {
     /// The private configs and services, by namespace and by the key of their resource's record.
     claims: BTreeMap<Box<str>, BTreeMap<ConfigKey, Vec<Arc<PrivateClaim>>>>,
     /// The namespaces that have changed since the index was last published.
     changed: BTreeSet<Box<str>>,
-    published: PrivateConfigs,
+    published: PrivateResources,
 }
 
-impl PrivateIndex {
+impl PrivateResourceIndex {
     /// Updates the index. Must be called for every config change.
-    pub fn update(&mut self, entry: &Entry) {
+    pub fn on_config_changed(&mut self, entry: &Entry) {
         let name = entry.key.name();
         if name.group != AI_RECORD_GROUP {
             return;
@@ -60,7 +60,7 @@ impl PrivateIndex {
         }
         for namespace in std::mem::take(&mut self.changed) {
             let records = self.claims.get(&namespace).into_iter().flat_map(BTreeMap::values);
-            self.published.set(&namespace, records.flatten());
+            self.published.set_namespace_claims(&namespace, records.flatten());
         }
         tables.identities().set_private_configs(self.published.clone());
     }
@@ -68,7 +68,7 @@ impl PrivateIndex {
 
 /// Returns the configs and services a private AI resource owns, including those being removed.
 fn private_claims(data_id: &str, record: &Variant) -> Option<Vec<Arc<PrivateClaim>>> {
-    memchr::memmem::find(record_head(record), b"PRIVATE")?;
+    memchr::memmem::find(record_leading_bytes(record), b"PRIVATE")?;
     let record: Value = serde_json::from_str(&record.content()).ok()?;
     if record["scope"] != "PRIVATE" {
         return None;
@@ -126,7 +126,7 @@ fn array_items(array: &Value) -> &[Value] {
     array.as_array().map_or(&[], Vec::as_slice)
 }
 
-fn record_head(record: &Variant) -> &[u8] {
+fn record_leading_bytes(record: &Variant) -> &[u8] {
     &record.escaped[..record.escaped.len().min(RECORD_HEAD_BYTES)]
 }
 
@@ -137,8 +137,8 @@ pub fn records_owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
     let is_owned = |entry: &&Arc<Entry>| {
         entry.key.name().group == AI_RECORD_GROUP
             && entry.formal.as_ref().is_some_and(|record| {
-                finder.find(record_head(record)).is_some()
-                    && without_owner(&record.content(), user).is_some()
+                finder.find(record_leading_bytes(record)).is_some()
+                    && record_without_owner(&record.content(), user).is_some()
             })
     };
     let mut keys = Vec::new();
@@ -153,7 +153,7 @@ pub fn records_owned_by(tables: &Tables, user: &str) -> Vec<ConfigKey> {
 pub fn clear_owner_command(tables: &Tables, key: &ConfigKey, user: &str) -> Option<Bytes> {
     let entry = tables.get_any(key.name())?;
     let record = entry.formal.as_ref()?;
-    let (content, md5) = (without_owner(&record.content(), user)?, record.md5.hex_bytes());
+    let (content, md5) = (record_without_owner(&record.content(), user)?, record.md5.hex_bytes());
     let publish = Publish {
         at_ms: record.modified_ms,
         limits: Limits {
@@ -175,7 +175,7 @@ pub fn clear_owner_command(tables: &Tables, key: &ConfigKey, user: &str) -> Opti
 }
 
 /// Blanks the record's owner by editing the text, which preserves padding and unknown fields.
-fn without_owner(record: &str, user: &str) -> Option<String> {
+fn record_without_owner(record: &str, user: &str) -> Option<String> {
     const KEY: &str = "\"owner\":";
     let start = record.find(KEY)? + KEY.len();
     let rest = record[start..].trim_start().strip_prefix(&Value::from(user).to_string())?;

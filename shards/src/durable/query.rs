@@ -64,7 +64,7 @@ impl StateQuery {
     /// Returns an empty history reply if the query is about a config that only the AI registry
     /// writes. Such configs have no history, although an older release or an external database may
     /// have stored rows for them.
-    pub fn reply_without_history(&self) -> Option<StateReply> {
+    pub fn empty_reply_if_internal(&self) -> Option<StateReply> {
         let (key, reply) = match self {
             Self::Page { key, .. } => (key, StateReply::Page { total: 0, rows: Vec::new() }),
             Self::Row { key, .. } | Self::Previous { key, .. } => (key, StateReply::Row(None)),
@@ -118,7 +118,7 @@ pub struct HistoryRow {
     pub source_user: Box<str>,
     pub source_ip: Box<str>,
     pub comment: Box<str>,
-    pub gray: Option<HistoryGray>,
+    pub gray: Option<GrayRuleInfo>,
     pub id: u64,
     pub md5: Md5,
     pub details: PackedDetails,
@@ -128,7 +128,7 @@ pub struct HistoryRow {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HistoryGray {
+pub struct GrayRuleInfo {
     pub name: Box<str>,
     pub kind: RuleKind,
     pub expression: Box<str>,
@@ -151,7 +151,7 @@ impl HistoryRow {
     /// Decodes a history record. `with_content` also returns the content if it is stored inline.
     pub fn read(number: u64, value: &[u8], with_content: bool) -> Result<Self, DecodeError> {
         let (row, location, _) = record::read_history(value)?;
-        let gray = |(name, rule): (&str, Rule<'_>)| HistoryGray {
+        let gray = |(name, rule): (&str, Rule<'_>)| GrayRuleInfo {
             name: name.into(),
             kind: rule.kind,
             expression: rule.expression.into(),
@@ -196,8 +196,8 @@ impl HistoryRow {
     }
 }
 
-impl HistoryGray {
-    pub const fn version(&self) -> &'static str {
+impl GrayRuleInfo {
+    pub const fn rule_version(&self) -> &'static str {
         self.kind.version()
     }
 }
@@ -248,9 +248,9 @@ impl ReplicatedState {
                 let mut numbers = newest_first(key);
                 let at = numbers.iter().position(|other| other == number);
                 numbers.truncate(at.map_or(0, |at| at + 1));
-                self.row_lookup(key, numbers)
+                self.rows_to_read(key, numbers)
             }
-            StateQuery::Previous { key, .. } => self.row_lookup(key, newest_first(key)),
+            StateQuery::Previous { key, .. } => self.rows_to_read(key, newest_first(key)),
             // The replica has already waited to catch up before it passes these queries on.
             StateQuery::ReadIndex | StateQuery::SyncConfigs(_) => {
                 Lookup::StateReply(StateReply::UpToDate)
@@ -269,7 +269,7 @@ impl ReplicatedState {
         }
     }
 
-    fn row_lookup(&self, key: &ConfigKey, numbers: Vec<u64>) -> Lookup {
+    fn rows_to_read(&self, key: &ConfigKey, numbers: Vec<u64>) -> Lookup {
         let entry = self.kinds.configs.entries.get(key.name()).cloned();
         Lookup::Rows(RowsToRead { total: numbers.len(), numbers, entry, ..RowsToRead::default() })
     }

@@ -6,7 +6,7 @@ use crate::config::details::Details;
 use crate::config::entry::{Gray, Variant, VariantParams};
 use crate::config::gray::Rule;
 use crate::config::md5::Md5;
-use crate::durable::command::{read_name, write_name};
+use crate::durable::command::{read_config_name, write_config_name};
 use crate::durable::history::{ContentLocation, Operation, Row, RowSize};
 use crate::durable::{Record, Table};
 use crate::key::ConfigName;
@@ -25,13 +25,13 @@ const COMMENTED_HISTORY_VERSION: u8 = 3;
 pub const REVISION_KEY: &[u8] = b"revision";
 
 /// Starts a record value by writing the version byte. `bytes` is a capacity hint.
-pub fn value(bytes: usize) -> Writer {
+pub fn value_writer(bytes: usize) -> Writer {
     let mut writer = Writer::with_capacity(bytes + 1);
     writer.u8(VERSION);
     writer
 }
 
-pub fn read_value(bytes: &[u8]) -> Result<Reader<'_>, DecodeError> {
+pub fn open_value(bytes: &[u8]) -> Result<Reader<'_>, DecodeError> {
     let mut reader = Reader::new(bytes);
     match reader.u8()? {
         VERSION => Ok(reader),
@@ -43,41 +43,41 @@ pub fn put(table: Table, key: Bytes, value: Writer) -> Record {
     Record { table, key, value: Some(value.finish().into()) }
 }
 
-pub fn delete(table: Table, key: Bytes) -> Record {
+pub fn delete_record(table: Table, key: Bytes) -> Record {
     Record { table, key, value: None }
 }
 
 pub fn config_key(name: ConfigName<'_>) -> Bytes {
     let bytes = name.data_id.len() + name.group.len() + name.namespace.len() + 9;
     let mut writer = Writer::with_capacity(bytes);
-    write_name(name, &mut writer);
+    write_config_name(name, &mut writer);
     writer.finish().into()
 }
 
 /// Key of a gray variant: the config's key, then the variant's name.
 pub fn gray_key(name: ConfigName<'_>, gray: &str) -> Bytes {
     let mut writer = Writer::with_capacity(64 + gray.len());
-    write_name(name, &mut writer);
+    write_config_name(name, &mut writer);
     writer.text(gray);
     writer.finish().into()
 }
 
 pub fn read_config_key(key: &[u8]) -> Result<ConfigName<'_>, DecodeError> {
     let mut reader = Reader::new(key);
-    let name = read_name(&mut reader)?;
+    let name = read_config_name(&mut reader)?;
     reader.finish()?;
     Ok(name)
 }
 
 pub fn read_gray_key(key: &[u8]) -> Result<(ConfigName<'_>, &str), DecodeError> {
     let mut reader = Reader::new(key);
-    let name = read_name(&mut reader)?;
+    let name = read_config_name(&mut reader)?;
     let gray = reader.text()?;
     reader.finish()?;
     Ok((name, gray))
 }
 
-fn write_header(draft: &VariantParams<'_>, writer: &mut Writer) {
+fn write_variant_header(draft: &VariantParams<'_>, writer: &mut Writer) {
     writer.u64(draft.id);
     writer.u64(draft.created_ms);
     writer.u64(draft.modified_ms);
@@ -85,12 +85,12 @@ fn write_header(draft: &VariantParams<'_>, writer: &mut Writer) {
     draft.details.write(writer);
 }
 
-fn write_draft(draft: &VariantParams<'_>, writer: &mut Writer) {
-    write_header(draft, writer);
+fn write_variant(draft: &VariantParams<'_>, writer: &mut Writer) {
+    write_variant_header(draft, writer);
     writer.text(draft.content);
 }
 
-fn read_header<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeError> {
+fn read_variant_header<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeError> {
     Ok(VariantParams {
         id: reader.u64()?,
         created_ms: reader.u64()?,
@@ -101,35 +101,35 @@ fn read_header<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeE
     })
 }
 
-fn read_draft<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeError> {
-    let header = read_header(reader)?;
+fn read_variant<'a>(reader: &mut Reader<'a>) -> Result<VariantParams<'a>, DecodeError> {
+    let header = read_variant_header(reader)?;
     Ok(VariantParams { content: reader.text()?, ..header })
 }
 
 pub fn config_record(name: ConfigName<'_>, draft: &VariantParams<'_>) -> Record {
-    let mut writer = value(draft.content.len() + draft.details.schema.len() + 128);
-    write_draft(draft, &mut writer);
+    let mut writer = value_writer(draft.content.len() + draft.details.schema.len() + 128);
+    write_variant(draft, &mut writer);
     put(Table::Config, config_key(name), writer)
 }
 
 pub fn read_config(value: &[u8]) -> Result<Variant, DecodeError> {
-    let mut reader = read_value(value)?;
-    let draft = read_draft(&mut reader)?;
+    let mut reader = open_value(value)?;
+    let draft = read_variant(&mut reader)?;
     reader.finish()?;
     Ok(Variant::new(&draft, None))
 }
 
 pub fn gray(name: ConfigName<'_>, gray: &str, rule: Rule<'_>, draft: &VariantParams<'_>) -> Record {
-    let mut writer = value(draft.content.len() + draft.details.schema.len() + 192);
+    let mut writer = value_writer(draft.content.len() + draft.details.schema.len() + 192);
     rule.write(&mut writer);
-    write_draft(draft, &mut writer);
+    write_variant(draft, &mut writer);
     put(Table::Gray, gray_key(name, gray), writer)
 }
 
 pub fn read_gray(name: &str, value: &[u8]) -> Result<Gray, DecodeError> {
-    let mut reader = read_value(value)?;
+    let mut reader = open_value(value)?;
     let rule = Rule::read(&mut reader)?;
-    let draft = read_draft(&mut reader)?;
+    let draft = read_variant(&mut reader)?;
     reader.finish()?;
     Ok(Gray::new(name, rule, &draft))
 }
@@ -152,7 +152,7 @@ pub fn history_records(number: u64, row: &Row<'_>) -> (Record, Option<Record>, R
     writer.u8(if row.comment.is_empty() { HISTORY_VERSION } else { COMMENTED_HISTORY_VERSION });
     writer.u8(row.operation as u8);
     writer.u64(row.at_ms);
-    write_name(row.name, &mut writer);
+    write_config_name(row.name, &mut writer);
     writer.text(row.source_user);
     writer.text(row.source_ip);
     match &row.gray {
@@ -163,7 +163,7 @@ pub fn history_records(number: u64, row: &Row<'_>) -> (Record, Option<Record>, R
             rule.write(&mut writer);
         }
     }
-    write_header(draft, &mut writer);
+    write_variant_header(draft, &mut writer);
     let key = history_key(number);
     let content_record = match row.operation {
         Operation::Insert => {
@@ -173,7 +173,7 @@ pub fn history_records(number: u64, row: &Row<'_>) -> (Record, Option<Record>, R
         Operation::Update | Operation::Delete => {
             writer.u8(1);
             writer.u64(draft.content.len() as u64);
-            let mut content = value(draft.content.len());
+            let mut content = value_writer(draft.content.len());
             content.raw(draft.content.as_bytes());
             Some(put(Table::HistoryRow, key.clone(), content))
         }
@@ -204,7 +204,7 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, RowSize),
     let mut row = Row {
         operation: Operation::from_u8(reader.u8()?)?,
         at_ms: reader.u64()?,
-        name: read_name(&mut reader)?,
+        name: read_config_name(&mut reader)?,
         source_user: reader.text()?,
         source_ip: reader.text()?,
         comment: "",
@@ -213,7 +213,7 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, RowSize),
             1 => Some((reader.text()?, Rule::read(&mut reader)?)),
             _ => return Err("an invalid flag for the gray variant of a history row"),
         },
-        draft: read_header(&mut reader)?,
+        draft: read_variant_header(&mut reader)?,
     };
     let (location, content_bytes) = if version == VERSION {
         row.draft.content = reader.text()?;
@@ -237,18 +237,18 @@ pub fn read_history(value: &[u8]) -> Result<(Row<'_>, ContentLocation, RowSize),
 }
 
 pub fn read_content(value: &[u8]) -> Result<&str, DecodeError> {
-    let reader = read_value(value)?;
+    let reader = open_value(value)?;
     std::str::from_utf8(reader.rest()).map_err(|_| "invalid UTF-8")
 }
 
-pub fn revision(revision: u64) -> Record {
-    let mut writer = value(10);
-    writer.u64(revision);
+pub fn revision_record(revision_record: u64) -> Record {
+    let mut writer = value_writer(10);
+    writer.u64(revision_record);
     put(Table::Global, Bytes::from_static(REVISION_KEY), writer)
 }
 
 pub fn read_revision(value: &[u8]) -> Result<u64, DecodeError> {
-    let mut reader = read_value(value)?;
+    let mut reader = open_value(value)?;
     let revision = reader.u64()?;
     reader.finish()?;
     Ok(revision)

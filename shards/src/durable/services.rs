@@ -17,7 +17,7 @@ use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::naming::{
     ClusterDraft, EditMode, EncodedInstance, HealthChanges, InstanceRef, InstanceRefs,
-    NamingChange, OverrideEdit, ServiceRef, SettingsDraft,
+    NamingChange, OverrideEdit, ServiceRef, ServiceSettingsDraft,
 };
 use crate::durable::{Table, footprint};
 use crate::key::{SLOTS, ServiceKey};
@@ -56,9 +56,9 @@ pub const OVERRIDE_KEYS_MAX: usize = 1_024;
 
 /// The mutable state of services and persistent instances, owned by the core that runs Raft.
 #[derive(Debug)]
-pub(super) struct Services {
+pub(super) struct DurableServices {
     slots: Box<[Vec<Arc<Entry>>]>,
-    /// Services changed since the last [`Services::publish_tables`].
+    /// Services changed since the last [`DurableServices::publish_tables`].
     drafts: BTreeMap<ServiceKey, ServiceDraft>,
     unpublished_slots: BTreeSet<u32>,
     /// Table slots whose changes were published, and whose owner cores must still be notified.
@@ -68,7 +68,7 @@ pub(super) struct Services {
     overrides: usize,
 }
 
-impl Default for Services {
+impl Default for DurableServices {
     fn default() -> Self {
         Self {
             slots: (0..SLOTS).map(|_| Vec::new()).collect(),
@@ -129,7 +129,7 @@ impl ServiceDraft {
     }
 }
 
-impl Services {
+impl DurableServices {
     fn draft_mut(&mut self, key: &ServiceKey) -> &mut ServiceDraft {
         if !self.drafts.contains_key(key) {
             let slot = &self.slots[key.slot() as usize];
@@ -183,7 +183,7 @@ fn over_limit_reply(text: String) -> CommandReply {
     CommandReply::rejected(Code::OverThreshold, text)
 }
 
-impl ResourceKind for Services {
+impl ResourceKind for DurableServices {
     const TABLES: &[Table] = &[Table::Instance, Table::Metadata];
     const OPCODES: &[u8] = &[opcode::NAMING];
     const MIN_VERSION: u16 = 1;
@@ -211,10 +211,10 @@ impl ResourceKind for Services {
                 self.remove_service(service, if_revision, cx)
             }
             NamingChange::SetCluster { service, cluster } => {
-                self.set_cluster(service, &cluster, cx)
+                self.set_cluster_settings(service, &cluster, cx)
             }
             NamingChange::Edit { service, edit, instances } => {
-                self.edit_instances(service, &edit, instances, cx)
+                self.edit_instance_overrides(service, &edit, instances, cx)
             }
             NamingChange::RemoveOverrides { service, instances } => {
                 self.remove_overrides(service, instances, cx);
@@ -253,8 +253,8 @@ impl ResourceKind for Services {
             let entries = &mut self.slots[slot as usize];
             let entry = draft.into_entry(key);
             let found = shared::find_entry(entries, &entry.key);
-            let old = found.map(|at| footprint::service(&entries[at])).unwrap_or_default();
-            cx.ledger.add(entry.key.namespace(), footprint::service(&entry) - old);
+            let old = found.map(|at| footprint::estimate_service(&entries[at])).unwrap_or_default();
+            cx.ledger.add(entry.key.namespace(), footprint::estimate_service(&entry) - old);
             match (found, entry.is_empty()) {
                 (Ok(at), true) => _ = entries.remove(at),
                 (Ok(at), false) if *entries[at] == entry => continue,
@@ -277,7 +277,7 @@ impl ResourceKind for Services {
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<bytes::Bytes> {
-        examples::commands()
+        examples::example_commands()
     }
 
     #[cfg(any(test, feature = "sim"))]
@@ -286,7 +286,7 @@ impl ResourceKind for Services {
     }
 }
 
-impl Services {
+impl DurableServices {
     fn register(
         &mut self,
         service: ServiceRef<'_>,
@@ -348,7 +348,7 @@ impl Services {
         draft.instances.remove(at);
         self.instances -= 1;
         cx.revision += 1;
-        cx.records.push(record::delete_instance(&key, ip, port));
+        cx.records.push(record::instance_deletion_record(&key, ip, port));
     }
 
     /// Applies health check results, except for instances that re-registered since the check.
@@ -376,7 +376,7 @@ impl Services {
         service: ServiceRef<'_>,
         if_revision: u64,
         ephemeral: bool,
-        new: &SettingsDraft<'_>,
+        new: &ServiceSettingsDraft<'_>,
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
@@ -394,7 +394,7 @@ impl Services {
     fn update_service(
         &mut self,
         service: ServiceRef<'_>,
-        new: &SettingsDraft<'_>,
+        new: &ServiceSettingsDraft<'_>,
         cx: &mut ApplyContext,
     ) -> CommandReply {
         let key = service.key();
@@ -402,7 +402,7 @@ impl Services {
         self.put_settings(&key, ExplicitSettings { settings: to_settings(new), ..explicit }, cx)
     }
 
-    fn set_cluster(
+    fn set_cluster_settings(
         &mut self,
         service: ServiceRef<'_>,
         cluster: &ClusterDraft<'_>,
@@ -442,7 +442,7 @@ impl Services {
         }
         cx.revision += 1;
         let explicit = ExplicitSettings { revision: cx.revision, ..explicit };
-        cx.records.push(record::service(key, &explicit));
+        cx.records.push(record::service_record(key, &explicit));
         draft.explicit = Some(Arc::new(explicit));
         self.explicit_count += usize::from(is_new);
         cx.done_reply()
@@ -472,11 +472,11 @@ impl Services {
         draft.explicit = None;
         self.explicit_count -= 1;
         cx.revision += 1;
-        cx.records.push(record::delete_service(&key));
+        cx.records.push(record::service_deletion_record(&key));
         cx.done_reply()
     }
 
-    fn edit_instances(
+    fn edit_instance_overrides(
         &mut self,
         service: ServiceRef<'_>,
         edit: &OverrideEdit<'_>,
@@ -506,7 +506,7 @@ impl Services {
         for instance in instances.iter() {
             let before = find(draft, &instance).ok().map(|at| &*draft.overrides[at]);
             new += usize::from(before.is_none());
-            all.push((instance, apply_edit(before, &instance, edit, metadata.as_ref(), revision)));
+            all.push((instance, with_edit(before, &instance, edit, metadata.as_ref(), revision)));
         }
         if all.iter().any(|(_, edited)| edited.metadata.len() > OVERRIDE_KEYS_MAX) {
             let max = OVERRIDE_KEYS_MAX;
@@ -550,7 +550,7 @@ impl Services {
             }
             let removed = draft.overrides.remove(at);
             self.overrides -= 1;
-            cx.records.push(record::delete_override(&key, &removed));
+            cx.records.push(record::override_deletion_record(&key, &removed));
             has_changed = true;
         }
         cx.revision += u64::from(has_changed);
@@ -562,7 +562,7 @@ impl Services {
     }
 }
 
-fn to_settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
+fn to_settings(draft: &ServiceSettingsDraft<'_>) -> ServiceSettings {
     ServiceSettings {
         protect_threshold: f32::from_bits(draft.protect_threshold_bits),
         metadata: draft.metadata.into(),
@@ -570,7 +570,7 @@ fn to_settings(draft: &SettingsDraft<'_>) -> ServiceSettings {
     }
 }
 
-pub(super) fn apply_edit(
+pub(super) fn with_edit(
     before: Option<&Override>,
     instance: &InstanceRef<'_>,
     edit: &OverrideEdit<'_>,

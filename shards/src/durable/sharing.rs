@@ -4,10 +4,10 @@
 pub mod examples;
 pub(super) mod guard;
 
-use crate::codec::fields::Field;
+use crate::codec::fields::Encodable;
 use crate::codec::{DecodeError, Writer};
 use crate::config::sharing::record::{Edit, EditRequest, Header, Side, decode};
-use crate::config::sharing::rules::{ByNamespace, Rules};
+use crate::config::sharing::rules::{ByNamespace, RuleSet};
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind, StateScope};
@@ -15,7 +15,7 @@ use crate::durable::{Table, record, version};
 use bytes::Bytes;
 use std::sync::Arc;
 
-pub fn command(if_revision: Option<u64>, edit: Edit) -> Bytes {
+pub fn edit_command(if_revision: Option<u64>, edit: Edit) -> Bytes {
     let mut writer = Writer::default();
     EditRequest { if_revision, edit }.write(&mut writer);
     Command::Sharing { request: &writer.finish() }.encode()
@@ -23,7 +23,7 @@ pub fn command(if_revision: Option<u64>, edit: Edit) -> Bytes {
 
 #[derive(Debug, Default)]
 pub(super) struct SharingState {
-    pub rules: Rules,
+    pub rules: RuleSet,
     is_dirty: bool,
 }
 
@@ -33,7 +33,7 @@ fn replace_record<T: Clone>(
     new: Option<&T>,
     header: fn(&T) -> &Header,
 ) {
-    let (_, namespace, name) = edit.target();
+    let (_, namespace, name) = edit.target_record();
     let list = all.entry(namespace.to_owned()).or_default();
     list.retain(|other| header(other).name != name);
     list.extend(new.cloned().map(Arc::new));
@@ -45,7 +45,7 @@ fn replace_record<T: Clone>(
 
 impl SharingState {
     fn apply_edit(&mut self, edit: &Edit) {
-        let Rules { exports, sharing_links: links, .. } = &mut self.rules;
+        let RuleSet { exports, sharing_links: links, .. } = &mut self.rules;
         match edit {
             Edit::PutExport { export } => {
                 replace_record(exports, edit, Some(export), |it| &it.header)
@@ -80,14 +80,14 @@ impl ResourceKind for SharingState {
             Edit::PutLink { link } => link.header.revision = cx.revision,
             Edit::Delete { .. } => {}
         }
-        let ((side, namespace, name), mut key) = (edit.target(), Writer::default());
+        let ((side, namespace, name), mut key) = (edit.target_record(), Writer::default());
         side.write(&mut key);
         key.text(namespace);
         key.text(name);
         cx.records.push(if matches!(edit, Edit::Delete { .. }) {
-            record::delete(Table::Sharing, key.finish().into())
+            record::delete_record(Table::Sharing, key.finish().into())
         } else {
-            let mut value = record::value(request.len());
+            let mut value = record::value_writer(request.len());
             edit.write(&mut value);
             record::put(Table::Sharing, key.finish().into(), value)
         });
@@ -102,7 +102,7 @@ impl ResourceKind for SharingState {
         value: &[u8],
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
-        self.apply_edit(&decode(record::read_value(value)?.rest())?);
+        self.apply_edit(&decode(record::open_value(value)?.rest())?);
         Ok(())
     }
 
@@ -121,7 +121,7 @@ impl ResourceKind for SharingState {
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {
-        examples::edits().into_iter().map(|edit| command(None, edit)).collect()
+        examples::edits().into_iter().map(|edit| edit_command(None, edit)).collect()
     }
 
     #[cfg(any(test, feature = "sim"))]

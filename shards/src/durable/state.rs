@@ -52,7 +52,7 @@ impl ReplicatedState {
         Self { kinds: Kinds::default(), cx }
     }
 
-    /// Applies one committed command, which must have passed [`super::version::check_supported`],
+    /// Applies one committed command, which must have passed [`super::version::check_command_supported`],
     /// and appends the changed records to `records`. Takes about 5 µs for a 1 KiB command.
     pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> CommandReply {
         self.cx.index = index;
@@ -64,7 +64,7 @@ impl ReplicatedState {
         };
         records.append(&mut self.cx.records);
         if self.cx.revision != before {
-            records.push(record::revision(self.cx.revision));
+            records.push(record::revision_record(self.cx.revision));
         }
         reply
     }
@@ -94,7 +94,7 @@ impl ReplicatedState {
     }
 
     /// Takes the removed configs with their authors. [`Self::publish_tables`] discards them.
-    pub fn take_removals(&mut self) -> Vec<Removal> {
+    pub fn take_removed_configs(&mut self) -> Vec<Removal> {
         std::mem::take(&mut self.kinds.configs.removals)
     }
 
@@ -113,7 +113,7 @@ impl ReplicatedState {
     /// hold both the old and the new state. Call before [`Self::clear`]; while it returns `true`,
     /// pass every snapshot record to [`Self::preload_record`].
     pub fn next_preload_pass(&mut self) -> bool {
-        self.cx.scope == StateScope::All && self.kinds.configs.next_preload_pass(&self.cx.tables)
+        self.cx.scope == StateScope::All && self.kinds.configs.advance_preload_pass(&self.cx.tables)
     }
 
     /// Replaces a served config or gray release with its snapshot record, freeing the old content.

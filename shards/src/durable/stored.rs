@@ -153,12 +153,12 @@ impl Configs {
         }
         let key = old.map_or_else(|| key.clone(), |old| old.key.clone());
         cx.revision += 1;
-        self.put(Entry { key, formal, grays }, existed, notifies, cx);
+        self.upsert(Entry { key, formal, grays }, existed, notifies, cx);
     }
 }
 
 #[derive(Debug, PartialEq)]
-pub struct Evaluation {
+pub struct DryRun {
     pub reply: CommandReply,
     /// The rows that the command changes. The database assigns the ids and times of new rows.
     pub rows: Vec<StoredRow>,
@@ -194,7 +194,7 @@ impl ScratchState {
         command: &Command<'_>,
         rows: Vec<StoredRow>,
         usage: QuotaUsage,
-    ) -> Result<Evaluation, ScratchError> {
+    ) -> Result<DryRun, ScratchError> {
         for row in rows {
             self.0.load_row(row);
         }
@@ -204,12 +204,12 @@ impl ScratchState {
             _ => None,
         };
         if let Some(namespace) = namespace {
-            self.0.kinds.configs.counts.set(namespace, usage.total, usage.in_namespace);
+            self.0.kinds.configs.counts.reset_to(namespace, usage.total, usage.in_namespace);
         }
         let mut records = Vec::new();
         let reply = self.0.apply(0, &command.encode(), &mut records);
         let result =
-            self.changed_rows(&records).map(|(rows, history)| Evaluation { reply, rows, history });
+            self.changed_rows(&records).map(|(rows, history)| DryRun { reply, rows, history });
         self.reset();
         result.map_err(ScratchError)
     }
@@ -253,7 +253,7 @@ impl ScratchState {
             }
         }
         for row in &mut history {
-            self.fill_content(row);
+            self.fill_history_content(row);
         }
         Ok((rows, history))
     }
@@ -268,7 +268,7 @@ impl ScratchState {
     }
 
     /// Copies the config's content into an insert's history row, which is stored without content.
-    fn fill_content(&self, row: &mut HistoryRow) {
+    fn fill_history_content(&self, row: &mut HistoryRow) {
         if row.content.is_none() {
             let entry = self.0.kinds.configs.entries.get(row.key.name());
             row.content =
@@ -278,7 +278,7 @@ impl ScratchState {
 
     fn identity_row(&self, key: &[u8]) -> Result<StoredRow, DecodeError> {
         let identities = &self.0.kinds.identity.working;
-        Ok(match IdentityState::read_key(key)? {
+        Ok(match IdentityState::decode_record_key(key)? {
             (true, name) => {
                 let user = identities.users.get(name).map(|user| (**user).clone());
                 StoredRow::User { name: name.into(), user }

@@ -4,7 +4,7 @@ use crate::codec::DecodeError;
 use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
-use crate::durable::record::{put, read_value, value};
+use crate::durable::record::{open_value, put, value_writer};
 use crate::durable::{Record, Table};
 use crate::naming::switches::SwitchValues;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ pub(super) struct SwitchState {
 
 impl SwitchState {
     fn load_record(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
-        let mut reader = read_value(bytes)?;
+        let mut reader = open_value(bytes)?;
         let mut values = SwitchValues::default();
         for _ in 0..reader.u64()? {
             values.push_unchecked(reader.text()?, reader.text()?);
@@ -33,7 +33,7 @@ impl SwitchState {
     }
 
     fn to_record(&self) -> Record {
-        let mut writer = value(64);
+        let mut writer = value_writer(64);
         writer.u64(self.values.iter().count() as u64);
         for (entry, value) in self.values.iter() {
             writer.text(entry);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn encoding_matches_released_format() {
+    fn switch_encoding_matches_released_format() {
         let command = Command::SetSwitch { entry: "check", value: "false" }.encode();
         assert_eq!(&command[..], b"\x01\x20\x05check\x05false");
         assert_eq!(

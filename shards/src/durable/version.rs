@@ -10,7 +10,7 @@ use crate::durable::answer::CommandReply;
 use crate::durable::command::{Command, INVALID_CONFIG_NAME, opcode};
 use crate::durable::kind::{self, ApplyContext, ResourceKind};
 use crate::durable::naming::INVALID_SERVICE_NAME;
-use crate::durable::record::{put, read_value, value};
+use crate::durable::record::{open_value, put, value_writer};
 use bytes::Bytes;
 
 /// The cluster version of a state without a version record.
@@ -46,7 +46,7 @@ pub enum UnsupportedError {
 
 /// Checks that this binary can apply a committed command exactly as its proposer does. On error the
 /// node must halt, because skipping the command would make its state diverge.
-pub fn check_supported(command: &[u8]) -> Result<(), UnsupportedError> {
+pub fn check_command_supported(command: &[u8]) -> Result<(), UnsupportedError> {
     match Command::decode(command) {
         Ok(Command::RaiseVersion { version }) if version > SUPPORTED => {
             Err(UnsupportedError::Version(version))
@@ -82,7 +82,7 @@ impl ResourceKind for ClusterVersion {
         match *command {
             Command::RaiseVersion { version } if version > self.0 => {
                 self.0 = version;
-                let mut writer = value(3);
+                let mut writer = value_writer(3);
                 writer.u64(version.into());
                 cx.records.push(put(Table::Cluster, Bytes::from_static(KEY), writer));
                 cx.done_reply()
@@ -99,7 +99,7 @@ impl ResourceKind for ClusterVersion {
         value: &[u8],
         _: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
-        self.0 = read_record(key, value)?;
+        self.0 = decode_version_record(key, value)?;
         Ok(())
     }
 
@@ -121,11 +121,11 @@ impl ResourceKind for ClusterVersion {
     }
 }
 
-fn read_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
+fn decode_version_record(key: &[u8], value: &[u8]) -> Result<u16, DecodeError> {
     if key != KEY {
         return Err("unknown key");
     }
-    let mut reader = read_value(value)?;
+    let mut reader = open_value(value)?;
     let version = u16::try_from(reader.u64()?).ok().filter(|version| *version <= SUPPORTED);
     reader.finish()?;
     version.ok_or("the cluster version is higher than this binary supports")
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn encoding_matches_released_format() {
+    fn version_commands_and_record_keep_their_released_encoding() {
         assert_eq!(Command::RaiseVersion { version: 2 }.encode(), &b"\x01\x21\x02"[..]);
         assert_eq!(Command::CheckState.encode(), &b"\x01\x22"[..]);
         let [record] = &raise_version(&mut ReplicatedState::new(Arc::default()), 2)[..] else {
@@ -176,18 +176,18 @@ mod tests {
         let unknown: [&[u8]; 6] =
             [b"", b"\x02\x01", b"\x01\x7f", b"\x01\x10\x7f", b"\x01\x11\x7f", b"\x01\x22\x00"];
         for command in unknown {
-            let checked = check_supported(command);
+            let checked = check_command_supported(command);
             assert!(matches!(checked, Err(UnsupportedError::Encoding(_))), "{command:?}");
         }
         let newer = SUPPORTED + 1;
         let command = Command::RaiseVersion { version: newer }.encode();
-        assert_eq!(check_supported(&command), Err(UnsupportedError::Version(newer)));
-        assert!(read_record(KEY, &[1, newer as u8]).is_err());
-        assert!(read_record(b"other", &[1, 2]).is_err());
+        assert_eq!(check_command_supported(&command), Err(UnsupportedError::Version(newer)));
+        assert!(decode_version_record(KEY, &[1, newer as u8]).is_err());
+        assert!(decode_version_record(b"other", &[1, 2]).is_err());
     }
 
     #[test]
-    fn an_invalid_name_does_not_halt_a_node() {
+    fn command_with_an_invalid_config_name_does_not_halt_a_node() {
         use crate::config::rules::Limits;
         use crate::durable::command::Remove;
         use crate::key::ConfigName;
@@ -197,6 +197,6 @@ mod tests {
         let remove = Remove { at_ms: 1, limits, name, gray: "", source_user: "", source_ip: "" };
         let command = Command::Remove(remove).encode();
         assert!(Command::decode(&command).is_err());
-        assert_eq!(check_supported(&command), Ok(()));
+        assert_eq!(check_command_supported(&command), Ok(()));
     }
 }

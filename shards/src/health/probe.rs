@@ -101,7 +101,7 @@ impl HttpProbe {
         for header in headers.split('|').filter(|header| !header.trim().is_empty()) {
             let (name, value) = header.split_once(':').ok_or(ProbeError::HeaderSyntax)?;
             let (name, value) = (name.trim(), value.trim());
-            if !is_token(name) || value.chars().any(|c| c.is_control() && c != '\t') {
+            if !is_http_token(name) || value.chars().any(|c| c.is_control() && c != '\t') {
                 return Err(ProbeError::InvalidHeader(header.into()));
             }
             if name.eq_ignore_ascii_case("host") {
@@ -131,7 +131,7 @@ fn request_target(path: &str) -> Result<Box<str>, ProbeError> {
     Ok(out.into())
 }
 
-fn is_token(name: &str) -> bool {
+fn is_http_token(name: &str) -> bool {
     let is_token_char =
         |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
     !name.is_empty() && name.bytes().all(is_token_char)

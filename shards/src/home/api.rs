@@ -70,7 +70,7 @@ impl HomeState {
                 return self.watchers.watch_next(&mut self.cx, ticket, key, after, turn);
             }
             Call::CancelWatch => {
-                self.watchers.cancel(ticket, &mut self.cx.env.wheel, turn);
+                self.watchers.cancel_watch(ticket, &mut self.cx.env.wheel, turn);
                 return Ok(());
             }
             call => call,
@@ -103,7 +103,7 @@ impl HomeState {
     /// Passes an owner core's reply to the API caller, or proposes the command that it approved.
     pub(crate) fn on_api_reply(&mut self, waiter: Waiter, result: CallResult, turn: &mut Turn<'_>) {
         if waiter == Waiter::for_verification(self.cx.env.home) {
-            return self.listeners.on_round_result(&mut self.cx, &result);
+            return self.listeners.on_verification_result(&mut self.cx, &result);
         }
         let result = match result {
             CallResult::Lock(reply) => return self.cx.conns.on_lock_reply(waiter, reply, turn),
@@ -204,9 +204,11 @@ mod tests {
         // The home core also accepts a `CoreReply::Response` for an API call's ticket.
         call(&mut fixture, 9, delete_call());
         let waiter = Waiter::for_ticket(Home(Core(0)), 9);
-        let effects =
-            fixture.deliver_reply(CoreReply::Response { waiter, body: response::naming::health() });
-        let answer = CallResult::Body(response::naming::health());
+        let effects = fixture.deliver_reply(CoreReply::Response {
+            waiter,
+            body: response::naming::health_check_response(),
+        });
+        let answer = CallResult::Body(response::naming::health_check_response());
         assert_eq!(effects, [Effect::ApiReply { ticket: 9, result: answer }]);
     }
 
@@ -215,7 +217,7 @@ mod tests {
         let mut fixture = Fixture::new(Settings::default());
         let nameless = Call::Delete { name: RawName::default() };
         assert_eq!(expect_rejection(&call(&mut fixture, 1, nameless)), (1, ErrorKind::Invalid));
-        let mut starting = Fixture::starting(Settings::default());
+        let mut starting = Fixture::new_unstarted(Settings::default());
         assert_eq!(expect_rejection(&call(&mut starting, 2, delete_call())), (2, ErrorKind::Busy));
     }
 

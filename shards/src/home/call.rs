@@ -78,7 +78,7 @@ impl Connections {
     }
 
     /// Sends the error response for a rejected request. Error code 503 is delayed by a second.
-    pub(crate) fn reject(
+    pub(crate) fn reject_call(
         &mut self,
         env: &mut Env,
         waiter: Waiter,
@@ -160,7 +160,7 @@ impl HomeState {
             Ok(Some(body)) => self.cx.conns.respond(waiter, body, turn),
             Ok(None) => {}
             Err(rejection) => {
-                self.cx.conns.reject(&mut self.cx.env, waiter, kind, &rejection, turn)
+                self.cx.conns.reject_call(&mut self.cx.env, waiter, kind, &rejection, turn)
             }
         }
     }
@@ -173,7 +173,7 @@ impl HomeState {
         write: fn(CallResult) -> Body,
         turn: &mut Turn<'_>,
     ) -> Outcome {
-        let to = self.check_capacity(self.target_core(&call), turn)?;
+        let to = self.check_queue_capacity(self.target_core(&call), turn)?;
         let (call, write) = (Box::new(call), ResponseEncoder(write));
         self.cx.env.queues.send(to, CoreRequest::Read { waiter, call, write }, turn);
         Ok(None)
@@ -183,7 +183,7 @@ impl HomeState {
         match call {
             CheckedCall::Names { namespace, .. }
             | CheckedCall::Search { namespace, .. }
-            | CheckedCall::FindByLabels { namespace, .. } => self.cx.env.map.directory(namespace),
+            | CheckedCall::FindByLabels { namespace, .. } => self.cx.env.map.dir_owner(namespace),
             other => {
                 self.cx.env.map.owner(other.service().expect("all other calls name a service"))
             }
@@ -191,15 +191,15 @@ impl HomeState {
     }
 
     /// Returns the service's owner core, or rejects the request if the queue to that core is full.
-    pub(crate) fn checked_owner(
+    pub(crate) fn owner_unless_busy(
         &mut self,
         service: &ServiceKey,
         turn: &mut Turn<'_>,
     ) -> Result<Owner, GrpcRejection> {
-        self.check_capacity(self.cx.env.map.owner(service), turn)
+        self.check_queue_capacity(self.cx.env.map.owner(service), turn)
     }
 
-    pub(crate) fn check_capacity(
+    pub(crate) fn check_queue_capacity(
         &mut self,
         to: Owner,
         turn: &mut Turn<'_>,

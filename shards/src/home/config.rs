@@ -18,8 +18,8 @@ pub mod watch;
 
 use crate::budget::usage::Ledger;
 use crate::durable::state::ConfigChange;
-use crate::home::config::poll::Polls;
-use crate::home::config::verify::{UnverifiedRecord, Verifier};
+use crate::home::config::poll::PollTable;
+use crate::home::config::verify::{FreshnessVerifier, UnverifiedWatcher};
 use crate::home::context::Context;
 use crate::home::fuzzy::Configs;
 use crate::home::push::Subscriptions;
@@ -31,16 +31,16 @@ use ahash::RandomState;
 
 pub struct ConfigListeners {
     listeners: Subscriptions<Configs>,
-    polls: Polls,
-    verifier: Verifier,
+    polls: PollTable,
+    verifier: FreshnessVerifier,
 }
 
 impl ConfigListeners {
     pub(crate) fn new(hasher: RandomState) -> Self {
         Self {
             listeners: Subscriptions::new(hasher.clone(), ()),
-            polls: Polls::new(hasher),
-            verifier: Verifier::default(),
+            polls: PollTable::new(hasher),
+            verifier: FreshnessVerifier::default(),
         }
     }
 
@@ -52,16 +52,16 @@ impl ConfigListeners {
         &mut self.listeners
     }
 
-    pub(crate) fn polls(&self) -> &Polls {
+    pub(crate) fn polls(&self) -> &PollTable {
         &self.polls
     }
 
-    pub(crate) fn ledgers(&mut self) -> [&mut Ledger; 2] {
-        [self.listeners.ledger(), &mut self.polls.ledger]
+    pub(crate) fn budget_ledgers(&mut self) -> [&mut Ledger; 2] {
+        [self.listeners.ledger_mut(), &mut self.polls.ledger]
     }
 
     pub(crate) fn has_work(&self) -> bool {
-        self.listeners.has_work() || self.polls.has_work() || self.verifier.has_work()
+        self.listeners.has_work() || self.polls.has_pending_checks() || self.verifier.has_work()
     }
 
     /// Registers or updates a listener; the caller has checked the limits. Returns false if change
@@ -74,12 +74,12 @@ impl ConfigListeners {
         client: Listener,
         is_current: bool,
     ) -> bool {
-        let is_verified = is_current || !self.may_be_newer(cx, client.md5);
+        let is_verified = is_current || !self.client_copy_may_be_newer(cx, client.md5);
         let Some(connection) = cx.conns.get_mut(conn) else { return is_verified };
         let (index, is_verified) =
-            self.listeners.register(conn, connection, key, client, is_verified);
+            self.listeners.register_listener(conn, connection, key, client, is_verified);
         if !is_verified {
-            self.queue_for_verification(cx, UnverifiedRecord::Listener(index), [key.clone()]);
+            self.queue_for_verification(cx, UnverifiedWatcher::Listener(index), [key.clone()]);
         }
         is_verified
     }

@@ -2,7 +2,7 @@
 //! clients, and the abilities that the server announces. Invariants:
 //!
 //! - A record holds one reference to its interned setup and user until it becomes `Closing`.
-//! - No component closes a connection itself. It returns a `Close`, and `HomeState` removes the
+//! - No component closes a connection itself. It returns a `MustClose`, and `HomeState` removes the
 //!   connection from every component before it handles anything else.
 
 pub mod ability;
@@ -47,7 +47,7 @@ pub struct Connections {
 
 /// Tells the caller to close a connection first, because closing affects every component.
 #[derive(Debug)]
-pub(crate) struct Close(pub ConnKey, pub CloseReason);
+pub(crate) struct MustClose(pub ConnKey, pub CloseReason);
 
 impl Connections {
     pub(crate) fn new(home: Home, storm: StormDetector, hasher: RandomState) -> Self {
@@ -71,11 +71,11 @@ impl Connections {
     }
 
     pub(crate) fn at(&self, slot: u32) -> Option<&Connection> {
-        self.table.at(slot)
+        self.table.at_slot(slot)
     }
 
     pub(crate) fn at_mut(&mut self, slot: u32) -> Option<&mut Connection> {
-        self.table.at_mut(slot)
+        self.table.at_slot_mut(slot)
     }
 
     pub(crate) fn table(&self) -> &ConnectionTable {
@@ -115,7 +115,7 @@ impl Connections {
         self.setup_rate.is_storm(now_ms)
     }
 
-    pub(crate) fn set_stall_window(&mut self, until_ms: u64) {
+    pub(crate) fn set_stall_window_end(&mut self, until_ms: u64) {
         self.stall_window_until_ms = until_ms;
     }
 
@@ -158,6 +158,6 @@ impl Connections {
 
     /// Whether the connection has an authenticated user, whose permissions restrict its pushes.
     pub(crate) fn has_user(&self, slot: u32) -> bool {
-        self.table.at(slot).is_some_and(|connection| connection.user != END)
+        self.table.at_slot(slot).is_some_and(|connection| connection.user != END)
     }
 }

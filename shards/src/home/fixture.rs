@@ -29,12 +29,12 @@ pub struct Fixture {
 
 impl Fixture {
     pub fn new(settings: Settings) -> Self {
-        let mut core = Self::starting(settings);
+        let mut core = Self::new_unstarted(settings);
         assert_eq!(core.handle(Message::Started), []);
         core
     }
 
-    pub fn starting(settings: Settings) -> Self {
+    pub fn new_unstarted(settings: Settings) -> Self {
         let hasher = RandomState::with_seed(7);
         let home = HomeState::new(Core(0), CoreMap { cores: 2 }, settings, hasher);
         Self { home, now_ms: 1_000, stalled_ms: 0 }
@@ -130,7 +130,7 @@ impl Fixture {
         })
     }
 
-    pub fn notify_change(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {
+    pub fn notify_service_changed(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {
         self.deliver_reply(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
     }
 
@@ -138,7 +138,7 @@ impl Fixture {
     pub fn connect_subscriber(&mut self, slot: u32, service: &ServiceKey) -> ConnKey {
         let conn = self.connect_client(slot);
         self.subscribe(conn, service, true);
-        only_reply(&self.confirm_subscribe(conn, service, 1));
+        single_reply(&self.confirm_subscribe(conn, service, 1));
         let id = pushes(&self.send_first_push(conn, service))[0].0;
         assert_eq!(self.ack(conn, id, true), []);
         conn
@@ -151,7 +151,7 @@ impl Fixture {
         let subscription = subscriptions.record_mut(index);
         assert_eq!((subscription.must_push, subscription.stage), (true, Stage::Delayed));
         subscription.stage = Stage::Idle;
-        subscriptions.schedule(index);
+        subscriptions.queue_push_check(index);
         self.drain()
     }
 }
@@ -210,7 +210,7 @@ pub fn view(service: &ServiceKey, revision: u64) -> Arc<View> {
     Arc::new(View::build(&frame, std::iter::empty()))
 }
 
-pub fn text(body: &Body) -> String {
+pub fn body_text(body: &Body) -> String {
     String::from_utf8(body.json.chunks().concat()).unwrap()
 }
 
@@ -218,7 +218,7 @@ pub fn text(body: &Body) -> String {
 pub fn pushes(effects: &[Effect]) -> Vec<(u64, ConnKey, u64)> {
     let push = |effect: &Effect| match effect {
         Effect::Push { conn, body } => {
-            let text = text(body);
+            let text = body_text(body);
             Some((
                 number_after(&text, "\"requestId\":\""),
                 *conn,
@@ -249,9 +249,9 @@ pub fn requests(effects: &[Effect]) -> Vec<&CoreRequest> {
 }
 
 /// Returns the type, text and delay of the single response in `effects`.
-pub fn only_reply(effects: &[Effect]) -> (&'static str, String, u32) {
+pub fn single_reply(effects: &[Effect]) -> (&'static str, String, u32) {
     match effects {
-        [Effect::Reply { body, delay_ms, .. }] => (body.kind, text(body), *delay_ms),
+        [Effect::Reply { body, delay_ms, .. }] => (body.kind, body_text(body), *delay_ms),
         other => panic!("expected one response, not {other:?}"),
     }
 }

@@ -17,7 +17,7 @@ use crate::auth::request::for_watch_pattern;
 use crate::auth::resource::for_service;
 use crate::containers::slab::END;
 use crate::home::conns::connection::ConnectionResources;
-use crate::home::conns::{Close, Connections};
+use crate::home::conns::{Connections, MustClose};
 use crate::home::context::Context;
 use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming, PatternWatch, Payload};
 use crate::home::fuzzy::patterns::WatchedPatterns;
@@ -93,7 +93,7 @@ impl FuzzyModule for Services {
 
     fn on_watch_ended(cx: &mut Context, conn: ConnKey, pattern: Box<str>, turn: &mut Turn<'_>) {
         let Some(parsed) = Pattern::parse(&pattern) else { return };
-        let directory = cx.env.map.directory(parsed.namespace());
+        let directory = cx.env.map.dir_owner(parsed.namespace());
         let waiter = Waiter::without_response(conn);
         cx.env.queues.send_mandatory(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
     }
@@ -141,7 +141,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
     }
 
     pub(crate) fn stop(&mut self) {
-        self.patterns.stop();
+        self.patterns.cancel_notifications();
     }
 
     /// Adds a fuzzy watch that is not active yet. Call it before the matching names are looked up.
@@ -200,7 +200,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         watch: &Watch,
         differences: Vec<(M::Name, NameChange)>,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         if cx.env.phase == Phase::Stopping || cx.conns.get(conn).is_none() {
             return Ok(());
         }
@@ -210,14 +210,14 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             return Ok(());
         }
         fuzzy.queue_sync(watch, differences, &timing, turn.run_time_ms);
-        self.activate(cx, conn, &watch.pattern);
+        self.activate_watch(cx, conn, &watch.pattern);
         self.close_on_overflow(cx, conn.slot)?;
         self.schedule_next(cx, conn.slot, turn.run_time_ms);
         Ok(())
     }
 
     /// From now on, the watcher is notified of added and removed names that match `pattern`.
-    pub(crate) fn activate(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
+    pub(crate) fn activate_watch(&mut self, cx: &mut Context, conn: ConnKey, pattern: &str) {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, conn.slot) else { return };
         if let Some(at) = fuzzy.watch_index(pattern)
             && !std::mem::replace(&mut fuzzy.watches[at].active, true)
@@ -251,7 +251,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         cx: &mut Context,
         left: &mut usize,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         while *left > 0
             && let Some((slot, name, change)) = self.patterns.next_change()
         {
@@ -261,30 +261,30 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             {
                 fuzzy.queue_change(&name, change, turn.run_time_ms);
                 self.close_on_overflow(cx, slot)?;
-                self.deliver(cx, slot, left, turn)?;
+                self.send_due_to_connection(cx, slot, left, turn)?;
             }
         }
         while *left > 0
-            && let Some(slot) = self.patterns.pop_ready()
+            && let Some(slot) = self.patterns.pop_ready_slot()
         {
             if let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) {
                 fuzzy.queued = false;
-                self.deliver(cx, slot, left, turn)?;
+                self.send_due_to_connection(cx, slot, left, turn)?;
             }
         }
         Ok(())
     }
 
     /// Sends the due messages of one connection, unless it is congested.
-    fn deliver(
+    fn send_due_to_connection(
         &mut self,
         cx: &mut Context,
         slot: u32,
         left: &mut usize,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let now_ms = turn.run_time_ms;
-        let Some(conn) = cx.conns.table().key_at(slot) else { return Ok(()) };
+        let Some(conn) = cx.conns.table().key_at_slot(slot) else { return Ok(()) };
         self.end_forbidden_watches(cx, conn, turn);
         self.update_visibility(cx, slot, left, now_ms)?;
         let connection = cx.conns.at_mut(slot).expect("looked at above");
@@ -315,16 +315,16 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
             delivery.number = NonZeroU64::new(requests);
             delivery.due_ms = now_ms + timing.ack_timeout_ms;
             cx.env.counters.fuzzy_pushes += 1;
-            let request_id = id::for_connection(requests);
+            let request_id = id::for_connection_push(requests);
             let body = match &delivery.payload {
                 Payload::Change { name, change } => M::change_message(request_id, name, *change),
-                Payload::Sync(sync) => M::sync_message(request_id, &sync.message()),
+                Payload::Sync(sync) => M::sync_message(request_id, &sync.to_message()),
             };
             turn.effects.push(Effect::Push { conn, body });
         }
         connection.requests_sent = requests;
         if is_exhausted {
-            return Err(Close(conn, CloseReason::TooSlow));
+            return Err(MustClose(conn, CloseReason::TooSlow));
         }
         self.schedule_next(cx, slot, now_ms);
         Ok(())
@@ -335,17 +335,17 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if fuzzy.timer == tick {
             fuzzy.timer = NO_TICK;
-            self.mark_ready(cx, slot);
+            self.queue_for_sending(cx, slot);
         }
     }
 
-    pub(crate) fn mark_ready(&mut self, cx: &mut Context, slot: u32) {
+    pub(crate) fn queue_for_sending(&mut self, cx: &mut Context, slot: u32) {
         if cx.env.phase == Phase::Stopping {
             return;
         }
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         if !std::mem::replace(&mut fuzzy.queued, true) {
-            self.patterns.push_ready(slot);
+            self.patterns.push_ready_slot(slot);
         }
     }
 
@@ -368,21 +368,25 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return };
         let Some(due) = fuzzy.next_due_ms() else { return };
         if due <= now_ms {
-            return self.mark_ready(cx, slot);
+            return self.queue_for_sending(cx, slot);
         }
         let timer = fuzzy.timer;
-        if !cx.env.wheel.expires_by(timer, due) {
+        if !cx.env.wheel.entry_fires_by(timer, due) {
             let tick = cx.env.wheel.insert(due, M::timer(slot));
             watches_mut::<M>(&mut cx.conns, slot).expect("looked at above").timer = tick;
         }
     }
 
-    pub(crate) fn close_on_overflow(&mut self, cx: &mut Context, slot: u32) -> Result<(), Close> {
+    pub(crate) fn close_on_overflow(
+        &mut self,
+        cx: &mut Context,
+        slot: u32,
+    ) -> Result<(), MustClose> {
         let Some(fuzzy) = watches_mut::<M>(&mut cx.conns, slot) else { return Ok(()) };
         if fuzzy.deliveries.len() > FUZZY_DELIVERIES_PER_CONNECTION_MAX
-            && let Some(conn) = cx.conns.table().key_at(slot)
+            && let Some(conn) = cx.conns.table().key_at_slot(slot)
         {
-            return Err(Close(conn, CloseReason::TooSlow));
+            return Err(MustClose(conn, CloseReason::TooSlow));
         }
         Ok(())
     }

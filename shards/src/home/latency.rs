@@ -22,7 +22,7 @@ impl AckedPush {
 }
 
 #[derive(Debug, Clone, Copy, Default)]
-struct ChangeTime {
+struct ChangeTimestamp {
     tag: u32,
     at_us: u32,
 }
@@ -34,7 +34,7 @@ pub(crate) struct PushLatency {
     /// The latest acknowledgement, until the event loop takes it for the metrics.
     pub delivery: Option<AckedPush>,
     /// The direct-mapped table of change times; allocated on the first change.
-    times: Vec<ChangeTime>,
+    times: Vec<ChangeTimestamp>,
 }
 
 impl PushLatency {
@@ -46,19 +46,19 @@ impl PushLatency {
     /// Records the time of a topic's new revision. `topic` is the topic's hash.
     pub fn record_change(&mut self, topic: u64, revision: u64) {
         if self.times.is_empty() {
-            self.times = vec![ChangeTime::default(); CHANGE_TIMES_MAX];
+            self.times = vec![ChangeTimestamp::default(); CHANGE_TIMES_MAX];
         }
-        let (index, tag) = index_and_tag(topic, revision);
-        self.times[index] = ChangeTime { tag, at_us: self.turn_us };
+        let (index, tag) = table_index_and_tag(topic, revision);
+        self.times[index] = ChangeTimestamp { tag, at_us: self.turn_us };
     }
 
     fn change_time_us(&self, topic: u64, revision: u64) -> Option<u32> {
-        let (index, tag) = index_and_tag(topic, revision);
+        let (index, tag) = table_index_and_tag(topic, revision);
         self.times.get(index).filter(|time| time.tag == tag).map(|time| time.at_us)
     }
 }
 
-fn index_and_tag(topic: u64, revision: u64) -> (usize, u32) {
+fn table_index_and_tag(topic: u64, revision: u64) -> (usize, u32) {
     let hash = splitmix64(topic ^ revision);
     (hash as usize % CHANGE_TIMES_MAX, (hash >> 32) as u32)
 }
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn latency_survives_clock_wraparound() {
+    fn push_latency_is_correct_across_clock_wraparound() {
         let delivery = AckedPush { module: Module::Naming, changed_us: Some(u32::MAX - 9) };
         assert_eq!(delivery.latency_us((1 << 32) + 5), Some(15));
     }

@@ -117,7 +117,7 @@ impl CoreQueues {
     }
 
     /// Counts a `CoreRequest::UpdateName` sent by this core's `OwnerState` as in flight.
-    pub fn count_owner_request(&mut self, to: Owner) {
+    pub fn count_owner_request_in_flight(&mut self, to: Owner) {
         if to.0 != self.core {
             self.in_flight[usize::from(to.0.0)] += 1;
         }
@@ -132,7 +132,7 @@ impl CoreQueues {
         self.in_flight.iter().zip(&self.queue_len).map(credit)
     }
 
-    pub fn flush(&mut self, turn: &mut Turn<'_>) {
+    pub fn flush_queues(&mut self, turn: &mut Turn<'_>) {
         if self.queued == 0 {
             return;
         }

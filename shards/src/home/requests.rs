@@ -70,7 +70,7 @@ pub(crate) fn handler<'r>(request: &'r Request<'_>) -> &'r dyn UnaryRequest {
 }
 
 /// The permission that a request needs, if any. For a batch listen, this covers only the first
-/// config; [`config_batch_listen::retain_allowed`] checks all of them.
+/// config; [`config_batch_listen::retain_authorized_configs`] checks all of them.
 pub fn permission<'r>(request: &'r Request<'_>) -> Option<(Action, Resource<'r>)> {
     handler(request).permission()
 }
@@ -91,7 +91,7 @@ impl UnaryRequest for HealthCheck {
     }
 
     fn handle(&self, _: &mut HomeState, _: &UnaryCall<'_>, _: &mut Turn<'_>) -> Outcome {
-        Ok(Some(response::naming::health()))
+        Ok(Some(response::naming::health_check_response()))
     }
 }
 

@@ -16,8 +16,8 @@ use crate::key::{ClientKey, ConnKey, ServiceKey};
 use crate::limits::{CLIENT_SEARCH_VISITS_MAX, INSPECTION_ROWS_MAX, INSPECTION_VISITS_MAX};
 use crate::message::inspection::InspectionReply;
 use crate::message::inspection::clients::{
-    Address, AddressRole, AddressRow, Client, ConnectionRow, Cursor, PublisherRow, ServiceFilter,
-    SubscriberRow,
+    Address, AddressRow, Client, ConnectionRow, Cursor, HttpClientRole, PublisherRow,
+    ServiceFilter, SubscriberRow,
 };
 use crate::naming::host::{Host, Publication};
 use crate::owner::OwnerState;
@@ -154,7 +154,7 @@ impl Subscriptions<Services> {
         })
     }
 
-    fn subscribers_at(&self, filter: &ServiceFilter, number: u32) -> Option<&[u32]> {
+    fn matching_subscribers_at(&self, filter: &ServiceFilter, number: u32) -> Option<&[u32]> {
         let service = self.topics().get(number)?;
         filter.matches(&service.key).then_some(&service.subscribers[..])
     }
@@ -233,7 +233,7 @@ impl OwnerState {
             }
             at.start_next_part();
         }
-        let stored = service.stored_entry().map_or(&[][..], |entry| &entry.instances[..]);
+        let stored = service.replicated_entry().map_or(&[][..], |entry| &entry.instances[..]);
         for stored in stored.get(at.slot as usize..).unwrap_or_default() {
             if rows.len() >= INSPECTION_ROWS_MAX {
                 return InspectionReply::Publishers { rows, next: Some(at) };
@@ -284,19 +284,19 @@ impl OwnerState {
         address: Option<&Address>,
         at: u32,
     ) -> Option<AddressRow> {
-        let instance = heartbeats.row(at)?;
+        let instance = heartbeats.inspection_row(at)?;
         let is_match =
             |address: &Address| address.port == instance.port && *address.ip == *instance.ip;
         if !address.is_none_or(is_match) {
             return None;
         }
-        let service = self.services().peek(instance.service)?;
-        let publication = service.publishers.get(heartbeats.publisher(at))?;
+        let service = self.services().get_ref(instance.service)?;
+        let publication = service.publishers.get(heartbeats.publisher_key(at))?;
         let cluster = publication.hosts().first()?.cluster().into();
         Some(AddressRow {
             service: service.key.clone(),
             address: Address { ip: instance.ip.into(), port: instance.port },
-            role: AddressRole::Publishes { cluster },
+            role: HttpClientRole::Publishes { cluster },
             active_ms: clock.to_unix_ms(instance.last_ms),
         })
     }
@@ -317,9 +317,9 @@ impl OwnerState {
             return None;
         }
         Some(AddressRow {
-            service: self.services().peek(poller.service)?.key.clone(),
+            service: self.services().get_ref(poller.service)?.key.clone(),
             address: Address { ip: ip.into(), port },
-            role: AddressRole::Polls { agent: poller.agent.into() },
+            role: HttpClientRole::Polls { agent: poller.agent.into() },
             active_ms: clock.to_unix_ms(poller.seen_ms),
         })
     }
@@ -327,7 +327,7 @@ impl OwnerState {
     fn poller_row(&self, at: u32) -> Option<SubscriberRow> {
         let poller = self.pollers().info(at)?;
         Some(SubscriberRow {
-            service: self.services().peek(poller.service)?.key.clone(),
+            service: self.services().get_ref(poller.service)?.key.clone(),
             id: format!("{}#true", poller.to),
             ip: poller.to.ip().to_string(),
             port: poller.to.port(),
@@ -338,7 +338,8 @@ impl OwnerState {
     }
 
     fn pollers_at(&self, filter: &ServiceFilter, slot: u32) -> Option<&[u32]> {
-        let service = self.services().at(slot).filter(|service| filter.matches(&service.key))?;
+        let service =
+            self.services().at_slot(slot).filter(|service| filter.matches(&service.key))?;
         Some(&service.pollers.as_ref()?.0)
     }
 
@@ -393,8 +394,8 @@ pub(crate) fn list_subscribers(
         RowPage { rows: Vec::new(), rows_max: rows_max.min(INSPECTION_ROWS_MAX), visit_count: 0 };
     if at.part == 0 {
         let range = home.subscriptions.subscription_slot_range(filter);
-        let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
-        if !page.fill(&mut at, range, lists, |index| {
+        let lists = |slot| home.subscriptions.matching_subscribers_at(filter, slot);
+        if !page.collect_rows(&mut at, range, lists, |index| {
             home.subscriptions.subscriber_row(&home.cx.conns, index)
         }) {
             return InspectionReply::SubscriberRows { rows: page.rows, next: Some(at) };
@@ -403,7 +404,7 @@ pub(crate) fn list_subscribers(
     }
     let range = owner.poller_slot_range(filter);
     let lists = |slot| owner.pollers_at(filter, slot);
-    let done = page.fill(&mut at, range, lists, |at| owner.poller_row(at));
+    let done = page.collect_rows(&mut at, range, lists, |at| owner.poller_row(at));
     InspectionReply::SubscriberRows { rows: page.rows, next: (!done).then_some(at) }
 }
 
@@ -415,7 +416,7 @@ struct RowPage {
 
 impl RowPage {
     /// Collects rows from the lists of a range of slots. Returns false if the response is full.
-    fn fill<'a>(
+    fn collect_rows<'a>(
         &mut self,
         at: &mut Cursor,
         (first, end): (u32, u32),
@@ -444,7 +445,7 @@ impl RowPage {
     }
 }
 
-pub(crate) fn count(
+pub(crate) fn count_matching_subscribers(
     home: &HomeState,
     owner: &OwnerState,
     filter: &ServiceFilter,
@@ -453,7 +454,7 @@ pub(crate) fn count(
     let (mut count, mut visit_count) = (0, INSPECTION_VISITS_MAX);
     if at.part == 0 {
         let range = home.subscriptions.subscription_slot_range(filter);
-        let lists = |slot| home.subscriptions.subscribers_at(filter, slot);
+        let lists = |slot| home.subscriptions.matching_subscribers_at(filter, slot);
         if !sum_list_lengths(&mut count, &mut visit_count, &mut at, range, lists) {
             return InspectionReply::Count { count, next: Some(at) };
         }

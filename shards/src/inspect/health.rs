@@ -37,18 +37,19 @@ impl OwnerState {
             visits += publication.hosts().len().max(1);
             for host in publication.hosts() {
                 if let Some(number) = positions.get(&(host.ip(), host.port(), host.cluster())) {
-                    found.push((*number, self.client_health(clock, key, client, host)));
+                    found.push((*number, self.health_source_of_client(clock, key, client, host)));
                 }
             }
         }
         if service.has_persistent() {
-            let source = |address: &InstanceAddr| self.persistent_health(clock, key, address);
+            let source =
+                |address: &InstanceAddr| self.persistent_health_source(clock, key, address);
             found.extend(addresses.iter().map(source).enumerate());
         }
         InspectionReply::Health { found, next: None }
     }
 
-    fn client_health(
+    fn health_source_of_client(
         &self,
         clock: UnixTimeConverter,
         key: &ServiceKey,
@@ -70,7 +71,7 @@ impl OwnerState {
         }
     }
 
-    fn persistent_health(
+    fn persistent_health_source(
         &self,
         clock: UnixTimeConverter,
         key: &ServiceKey,
@@ -79,7 +80,7 @@ impl OwnerState {
         if self.is_checked_by_peer(&address.ip, address.port) {
             return HealthSource::Remote;
         }
-        match self.checks().state(key, &address.ip, address.port) {
+        match self.check_scheduler().check_state(key, &address.ip, address.port) {
             Some(state) => HealthSource::Checked {
                 unchecked: state.unchecked,
                 last: state.last.map(|(outcome, at_ms)| (outcome, clock.to_unix_ms(at_ms))),

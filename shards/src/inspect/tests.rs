@@ -9,14 +9,14 @@ use crate::message::effect::Effect;
 use crate::message::inspection::Inspection;
 use crate::settings::Settings;
 
-fn other_core_service(name: &str) -> ServiceKey {
+fn service_on_other_core(name: &str) -> ServiceKey {
     let names =
         (0..).map(|number| ServiceKey::from_valid("public", "G", &format!("{name}{number}")));
     let mut others = names.into_iter().filter(|key| CoreMap { cores: 2 }.owner(key).0 == Core(1));
     others.next().expect("the sequence is infinite")
 }
 
-fn push_ids(effects: &[Effect]) -> Vec<u64> {
+fn push_request_ids(effects: &[Effect]) -> Vec<u64> {
     let mut ids = Vec::new();
     for effect in effects {
         if let Effect::Push { body, .. } = effect {
@@ -42,7 +42,7 @@ fn connect_subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnK
     let conn = bench.connect_client(slot);
     bench.subscribe(conn, key, true);
     bench.confirm_subscribe(conn, key, 5);
-    let id = push_ids(&bench.send_first_push(conn, key))[0];
+    let id = push_request_ids(&bench.send_first_push(conn, key))[0];
     bench.now_ms += 3;
     bench.ack(conn, id, true);
     conn
@@ -51,14 +51,14 @@ fn connect_subscriber(bench: &mut Fixture, slot: u32, key: &ServiceKey) -> ConnK
 #[test]
 fn trace_lists_pushes_and_their_outcomes() {
     let mut bench = Fixture::new(Settings::default());
-    let key = other_core_service("s");
+    let key = service_on_other_core("s");
     let topic = Topic::Service(key.clone());
     assert_eq!(topic_trace(&bench, &topic), TopicTrace::default());
     let conn = connect_subscriber(&mut bench, 1, &key);
     let (first, second) = (bench.now_ms, bench.now_ms + 40);
     bench.now_ms = second;
-    bench.notify_change(&key, 6);
-    let ids = push_ids(&bench.drain());
+    bench.notify_service_changed(&key, 6);
+    let ids = push_request_ids(&bench.drain());
     let seen = topic_trace(&bench, &topic);
     assert_eq!((seen.revision, seen.subscribers.len()), (6, 1));
     let one = &seen.subscribers[0];
@@ -87,13 +87,13 @@ fn trace_lists_pushes_and_their_outcomes() {
 #[test]
 fn trace_shows_latest_pushes_and_counts_overwritten_events() {
     let mut bench = Fixture::new(Settings::default());
-    let key = other_core_service("loud");
+    let key = service_on_other_core("loud");
     let topic = Topic::Service(key.clone());
     let conn = connect_subscriber(&mut bench, 1, &key);
     for revision in 6..6 + TRACE_RING_EVENTS as u64 {
         bench.now_ms += 1;
-        bench.notify_change(&key, revision);
-        let ids = push_ids(&bench.drain());
+        bench.notify_service_changed(&key, revision);
+        let ids = push_request_ids(&bench.drain());
         bench.ack(conn, ids[0], true);
     }
     let seen = topic_trace(&bench, &topic);
@@ -108,7 +108,7 @@ fn trace_shows_latest_pushes_and_counts_overwritten_events() {
 #[test]
 fn trace_includes_disconnected_clients() {
     let mut bench = Fixture::new(Settings::default());
-    let key = other_core_service("s");
+    let key = service_on_other_core("s");
     let topic = Topic::Service(key.clone());
     let conn = connect_subscriber(&mut bench, 1, &key);
     bench.handle(Message::Disconnected { conn });
@@ -129,7 +129,7 @@ fn listener_trace_shows_reported_md5() {
     let change =
         crate::durable::state::ConfigChange { key: key.clone(), notifies: true, presence: None };
     bench.home.on_configs_changed(&[change]);
-    let ids = push_ids(&bench.drain());
+    let ids = push_request_ids(&bench.drain());
     bench.now_ms += 7;
     bench.ack(conn, ids[0], true);
     assert!(matches!(
@@ -147,7 +147,7 @@ fn listener_trace_shows_reported_md5() {
 #[test]
 fn client_list_is_paginated_and_filtered() {
     let mut bench = Fixture::new(Settings::default());
-    let key = other_core_service("s");
+    let key = service_on_other_core("s");
     for slot in 0..INSPECTION_ROWS_MAX as u32 + 10 {
         let conn = bench.connect_client(slot * 3);
         if slot < 2 {
@@ -184,7 +184,7 @@ fn client_list_is_paginated_and_filtered() {
         assert!(matches!(reply, InspectionReply::Clients { rows, .. } if rows.len() == found));
     }
     assert_eq!(
-        bench.home.subscriptions.count_subscribers(&[key, other_core_service("t")]),
+        bench.home.subscriptions.count_subscribers(&[key, service_on_other_core("t")]),
         InspectionReply::Numbers(vec![2, 0])
     );
 }
@@ -246,7 +246,7 @@ fn services_are_listed_with_instance_counts() {
         RowFilter { namespace: Some("dev".to_owned()), limit: 10, ..RowFilter::default() };
     let none = InspectionReply::Services { rows: Vec::new(), next: None };
     assert_eq!(query(Inspection::Services { from: 0, filter: elsewhere }), none);
-    assert_eq!(query(Inspection::Service { service: other_core_service("absent") }), none);
+    assert_eq!(query(Inspection::Service { service: service_on_other_core("absent") }), none);
     let InspectionReply::Counts(counts) = query(Inspection::Counts) else { panic!() };
     assert_eq!(counts.owner.instances, 4);
 }
@@ -411,7 +411,7 @@ fn publishers_and_pollers_are_paginated_without_duplicates() {
 #[test]
 fn connection_is_found_only_by_its_full_id() {
     let mut bench = Fixture::new(Settings::default());
-    let key = other_core_service("s");
+    let key = service_on_other_core("s");
     let conn = bench.connect_client(5_000);
     bench.subscribe(conn, &key, true);
     bench.connect(5_001);

@@ -24,7 +24,11 @@ pub enum Json {
     Static(&'static str),
     Owned(Vec<u8>),
     /// Shared JSON (a `ServiceInfo` or a config's content) with a per-message prefix and suffix.
-    Shared { before: InlineBytes, shared: Bytes, after: Cow<'static, [u8]> },
+    Shared {
+        before: InlineBytes,
+        shared: Bytes,
+        after: Cow<'static, [u8]>,
+    },
 }
 
 /// A small inline buffer for the per-client prefix that precedes a push's shared body.

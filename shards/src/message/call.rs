@@ -56,17 +56,17 @@ pub enum ExistenceCheck {
 
 /// The ASCII case sensitivity of a search. Nacos' searches are case-sensitive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Case {
+pub enum CaseSensitivity {
     Sensitive,
     Insensitive,
 }
 
-impl Case {
+impl CaseSensitivity {
     pub fn contains(self, name: &str, text: &str) -> bool {
         let is_text = |part: &[u8]| part.eq_ignore_ascii_case(text.as_bytes());
         match self {
-            Case::Sensitive => name.contains(text),
-            Case::Insensitive => {
+            CaseSensitivity::Sensitive => name.contains(text),
+            CaseSensitivity::Insensitive => {
                 text.is_empty() || name.as_bytes().windows(text.len()).any(is_text)
             }
         }
@@ -82,7 +82,7 @@ pub struct Page {
 
 impl Page {
     /// Returns the offset of the page's first item, and the number of items.
-    pub fn range(self) -> (usize, usize) {
+    pub fn offset_and_count(self) -> (usize, usize) {
         let start = self.page_no.saturating_sub(1).saturating_mul(self.page_size).max(0);
         let items = self.page_size.max(0);
         (usize::try_from(start).unwrap_or(usize::MAX), usize::try_from(items).unwrap_or(usize::MAX))
@@ -134,7 +134,7 @@ pub enum Call {
     },
     SetCluster {
         name: RawName,
-        cluster: Cluster,
+        cluster: RawCluster,
     },
     GetInstance {
         name: RawName,
@@ -175,7 +175,7 @@ pub enum Call {
     /// Finds the services of a namespace whose group and name contain the given substrings.
     Search {
         name: RawName,
-        case: Case,
+        case: CaseSensitivity,
         page_no: i64,
         page_size: i64,
     },
@@ -231,7 +231,7 @@ pub struct RawSettings {
 
 /// A cluster's settings as given by the caller. Strings are JSON; empty means not set.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Cluster {
+pub struct RawCluster {
     pub name: String,
     /// Not checked yet; must be in 0..=65535.
     pub check_port: i64,

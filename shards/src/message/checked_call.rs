@@ -1,7 +1,7 @@
 use crate::auth::private::HiddenItems;
 use crate::durable::naming::EditMode;
 use crate::key::ServiceKey;
-use crate::message::call::{Case, ExistenceCheck, Poller, RawName};
+use crate::message::call::{CaseSensitivity, ExistenceCheck, Poller, RawName};
 use crate::message::waiter::Purpose;
 use crate::naming::host::{Edit, HeartbeatTimes, Host};
 use crate::naming::services::ServiceSettings;
@@ -80,7 +80,7 @@ pub enum CheckedCall {
     Search {
         namespace: Box<str>,
         name: RawName,
-        case: Case,
+        case: CaseSensitivity,
         page_no: i64,
         page_size: i64,
     },

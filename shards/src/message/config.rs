@@ -19,7 +19,7 @@ pub enum Call {
     },
     /// An atomic batch. A dry run that passes returns `CallResult::Done`.
     Batch {
-        batch: Box<BatchRequest>,
+        batch: Box<ConfigBatchRequest>,
         source: WriteSource,
     },
     /// A config write by the AI registry. It may change reserved configs and leaves no history.
@@ -33,7 +33,7 @@ pub enum Call {
     },
     PublishGray {
         request: Box<ConfigPublishRequest<'static>>,
-        gray: Box<NamedGray>,
+        gray: Box<RawGrayRelease>,
         source: WriteSource,
     },
     /// Removes the gray release that the request's `tag` names.
@@ -65,13 +65,13 @@ pub enum Call {
     },
     QueryClients {
         core: Core,
-        query: ClientQuery,
+        query: MetricsQuery,
     },
 }
 
 /// A batch of config changes to apply atomically, not validated yet.
 #[derive(Debug, Clone, PartialEq)]
-pub struct BatchRequest {
+pub struct ConfigBatchRequest {
     /// The namespace of all items; never blank.
     pub namespace: String,
     /// The sync source (e.g. a Git directory) whose last-synced MD5s are recorded; empty for none.
@@ -120,7 +120,7 @@ impl BatchItem {
 
 /// The name and the rule of a gray release, not validated yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NamedGray {
+pub struct RawGrayRelease {
     pub name: Box<str>,
     pub rule_type: Box<str>,
     pub version: Box<str>,
@@ -162,7 +162,7 @@ impl ChangedConfig {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ClientQuery {
+pub struct MetricsQuery {
     pub client_ip: Box<str>,
     /// The `dataId+group+tenant` key of a config whose cached copy the clients must also report.
     pub config: Option<Box<str>>,

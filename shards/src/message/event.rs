@@ -73,9 +73,9 @@ impl Event {
     }
 
     /// The bytes used by the event and its strings, excluding keys, which the tables share.
-    pub fn bytes(&self) -> usize {
+    pub fn size_bytes(&self) -> usize {
         let string_bytes = match &self.subject {
-            Subject::Instance { host, .. } => host.text_bytes(),
+            Subject::Instance { host, .. } => host.text_len(),
             Subject::Config { gray, author, .. } => {
                 gray.len() + author.user.len() + author.ip.len()
             }

@@ -132,7 +132,7 @@ pub struct RowFilter {
 }
 
 impl RowFilter {
-    pub(crate) fn limit(&self) -> usize {
+    pub(crate) fn capped_limit(&self) -> usize {
         self.limit.min(INSPECTION_ROWS_MAX)
     }
 }

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_setup_is_truncated() {
+    fn oversized_connection_setup_fields_are_truncated() {
         let value = "x".repeat(PROFILE_BYTES_MAX / 2);
         let labels = (0..5).map(|_| (text("app_x"), text(&value))).collect();
         let setup = ConnectionSetupRequest { labels: Pairs(labels), ..Default::default() };

@@ -137,7 +137,7 @@ impl CallError {
         Self::new(ErrorKind::Invalid, Code::ParameterValidateError, text)
     }
 
-    pub fn invalid_param(text: String) -> Self {
+    pub fn invalid_plain(text: String) -> Self {
         Self { is_plain_text: true, ..Self::invalid(text) }
     }
 

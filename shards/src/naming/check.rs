@@ -192,7 +192,7 @@ mod tests {
         validate_params(&input, 1_024).err().map(|error| error.to_string())
     }
 
-    fn illegal_chars_text(name: &str) -> Option<String> {
+    fn illegal_chars_message(name: &str) -> Option<String> {
         Some(format!("Param '{name}' is illegal, {ILLEGAL}"))
     }
 
@@ -220,7 +220,7 @@ mod tests {
         ];
         for (service, legal) in table {
             let input = Params { service: Some(service), ..Params::default() };
-            let expected = if legal { None } else { illegal_chars_text("serviceName") };
+            let expected = if legal { None } else { illegal_chars_message("serviceName") };
             assert_eq!(error_text(input), expected, "{service:?}");
         }
     }
@@ -256,12 +256,12 @@ mod tests {
             (ip, "一", Some("ip")),
         ];
         for (set, text, name) in table {
-            assert_eq!(error_text(set(text)), name.and_then(illegal_chars_text), "{text:?}");
+            assert_eq!(error_text(set(text)), name.and_then(illegal_chars_message), "{text:?}");
         }
     }
 
     #[test]
-    fn lengths_count_utf16_units() {
+    fn length_limits_are_measured_in_utf16_code_units() {
         let table: &[(&str, usize, &str)] = &[
             ("namespaceId/tenant", 64, "a"),
             ("serviceName", 512, "a"),
@@ -318,14 +318,14 @@ mod tests {
             port: Some(-1),
             ..Params::default()
         };
-        assert_eq!(error_text(input), illegal_chars_text("namespaceId/tenant"));
+        assert_eq!(error_text(input), illegal_chars_message("namespaceId/tenant"));
         assert_eq!(
             error_text(Params { namespace: None, ..input }),
-            illegal_chars_text("serviceName")
+            illegal_chars_message("serviceName")
         );
         assert_eq!(
             error_text(Params { namespace: None, service: None, ..input }),
-            illegal_chars_text("group")
+            illegal_chars_message("group")
         );
     }
 }

@@ -25,7 +25,7 @@ pub struct ServiceDetail {
 
 impl ServiceDetail {
     pub(crate) fn new(service: &Service, with_hosts: bool) -> Self {
-        let entry: Option<&Entry> = service.stored_entry().map(|entry| &**entry);
+        let entry: Option<&Entry> = service.replicated_entry().map(|entry| &**entry);
         let explicit = entry.and_then(|entry| entry.explicit.as_deref());
         let cluster = |name: &str| match entry.and_then(|entry| entry.cluster(name)) {
             Some(cluster) => Cluster::clone(cluster),

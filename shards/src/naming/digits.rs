@@ -1,12 +1,12 @@
 //! Formats a number without a heap allocation, for callers that need its length before writing it.
 
 #[derive(Debug, Clone, Copy)]
-pub struct Digits {
+pub struct Decimal {
     bytes: [u8; 20],
     start: u8,
 }
 
-impl Digits {
+impl Decimal {
     pub fn new(mut value: u64) -> Self {
         let mut digits = Self { bytes: [b'0'; 20], start: 20 };
         loop {
@@ -31,7 +31,7 @@ mod tests {
     #[test]
     fn digits_match_to_string_up_to_u64_max() {
         for value in [0, 9, 10, 12_345, u64::MAX] {
-            assert_eq!(Digits::new(value).as_str(), value.to_string());
+            assert_eq!(Decimal::new(value).as_str(), value.to_string());
         }
     }
 }

@@ -12,7 +12,7 @@ pub mod mirror;
 use crate::budget::usage::Amount;
 use crate::key::{Core, ServiceKey};
 use crate::naming::check::is_blank;
-use crate::naming::digits::Digits;
+use crate::naming::digits::Decimal;
 use crate::time::Now;
 use checked::CheckOptIn;
 pub use checked::{CheckStatus, KUBERNETES_METADATA_KEYS};
@@ -57,7 +57,7 @@ impl Publication {
     }
 
     /// The publication's inline size plus the heap bytes that it requested from the allocator.
-    pub fn bytes(&self) -> usize {
+    pub fn memory_bytes(&self) -> usize {
         let heap: usize = self.hosts().iter().map(|host| host.text.len()).sum();
         let listed = match self {
             Publication::One(_) => 0,
@@ -160,9 +160,9 @@ const FIXED_BYTES: usize = r#"{"instanceId":"","ip":"","port":","metadata":}"#.l
 
 /// `group@@service`, escaped for a JSON string; built once per view.
 #[derive(Debug)]
-pub struct GroupedName(Vec<u8>);
+pub struct EscapedName(Vec<u8>);
 
-impl GroupedName {
+impl EscapedName {
     pub fn new(service: &ServiceKey) -> Self {
         let mut text = Vec::with_capacity(service.grouped().len());
         json::write_escaped(&mut text, service.grouped());
@@ -262,7 +262,7 @@ impl Host {
         self.port
     }
 
-    pub fn text_bytes(&self) -> usize {
+    pub fn text_len(&self) -> usize {
         self.text.len()
     }
 
@@ -306,37 +306,37 @@ impl Host {
         self.healthy() && self.enabled() && self.weight() > 0.0
     }
 
-    fn id_text(&self) -> &str {
+    fn stored_id(&self) -> &str {
         let start = usize::from(self.ip_bytes) + usize::from(self.cluster_bytes);
         &self.text[start..start + self.id_bytes as usize]
     }
 
     /// The metadata as a JSON object of strings; empty if there is none.
     pub fn metadata(&self) -> &str {
-        let start = self.id_end();
+        let start = self.id_end_offset();
         &self.text[start..start + self.metadata_bytes as usize]
     }
 
     fn custom_json_fields(&self) -> &str {
-        &self.text[self.id_end() + self.metadata_bytes as usize..]
+        &self.text[self.id_end_offset() + self.metadata_bytes as usize..]
     }
 
-    fn id_end(&self) -> usize {
+    fn id_end_offset(&self) -> usize {
         usize::from(self.ip_bytes) + usize::from(self.cluster_bytes) + self.id_bytes as usize
     }
 
     /// The size of [`Self::write_json`]'s output without escapes. An upper bound unless
     /// `is_common`.
-    pub fn json_len_hint(&self, grouped: &GroupedName) -> usize {
+    pub fn json_len_hint(&self, grouped: &EscapedName) -> usize {
         let cluster = self.cluster().len();
         let id = match self.id {
-            IdForm::Text => self.id_text().len(),
+            IdForm::Text => self.stored_id().len(),
             // The derived id is `ip#port#cluster#group@@service`.
             IdForm::Null => self.ip().len() + 4 + grouped.0.len(),
             IdForm::Empty => self.ip().len() + grouped.0.len(),
             IdForm::Cluster => self.ip().len() + cluster + grouped.0.len(),
         };
-        let port = Digits::new(u64::from(self.port.unsigned_abs())).as_str().len();
+        let port = Decimal::new(u64::from(self.port.unsigned_abs())).as_str().len();
         let port = if self.id == IdForm::Text { port } else { 2 * port + 3 };
         // Headroom for non-default values: a weight of up to 24 characters, a null ip, a negative
         // port.
@@ -355,7 +355,7 @@ impl Host {
 
     /// Appends this host as a `hosts[]` JSON element, typically in 50 ns. Returns the offset of the
     /// `healthy` value in the element, so that a copy can show an unhealthy host as healthy.
-    pub fn write_json(&self, grouped: &GroupedName, out: &mut Vec<u8>) -> usize {
+    pub fn write_json(&self, grouped: &EscapedName, out: &mut Vec<u8>) -> usize {
         let start = out.len();
         out.extend_from_slice(b"{\"instanceId\":\"");
         self.write_id(grouped, out);
@@ -402,9 +402,9 @@ impl Host {
         }
     }
 
-    fn write_id(&self, grouped: &GroupedName, out: &mut Vec<u8>) {
+    fn write_id(&self, grouped: &EscapedName, out: &mut Vec<u8>) {
         if self.id == IdForm::Text {
-            return self.write_escaped(out, self.id_text());
+            return self.write_escaped(out, self.stored_id());
         }
         let ip = if self.has_ip { self.ip() } else { "null" };
         self.write_escaped(out, ip);

@@ -16,16 +16,16 @@ pub const LABEL_BYTES_MAX: usize = 63;
 /// Maximum names returned for one label; two suffice to detect that the label is ambiguous.
 pub const MATCHES_MAX: usize = 2;
 
-pub const fn label_byte(byte: u8) -> u8 {
+pub const fn to_label_byte(byte: u8) -> u8 {
     if byte.is_ascii_alphanumeric() { byte.to_ascii_lowercase() } else { b'-' }
 }
 
-fn label(name: &str) -> impl Iterator<Item = u8> {
-    name.bytes().take(LABEL_BYTES_MAX).map(label_byte)
+fn label_bytes(name: &str) -> impl Iterator<Item = u8> {
+    name.bytes().take(LABEL_BYTES_MAX).map(to_label_byte)
 }
 
 pub fn has_same_label(one: &str, other: &str) -> bool {
-    label(one).eq(label(other))
+    label_bytes(one).eq(label_bytes(other))
 }
 
 /// Hash key of a namespace, group and service. Names with equal labels hash equally.
@@ -37,7 +37,7 @@ impl Hash for LabelKey<'_> {
         namespace.hash(state);
         for name in [group, service] {
             let (mut bytes, mut count) = ([0; LABEL_BYTES_MAX], 0);
-            for byte in label(name) {
+            for byte in label_bytes(name) {
                 bytes[count] = byte;
                 count += 1;
             }
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_found_by_their_labels() {
+    fn service_names_are_found_by_their_dns_labels() {
         let long = "x".repeat(80);
         let names = ["orders", "OrderService", "com.example.Api:1.0", "é", long.as_str()];
         let mut labels = build_index(&names);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn lookup_returns_colliding_names_up_to_a_limit() {
+    fn label_lookup_returns_names_with_the_same_label_up_to_a_limit() {
         let mut labels = build_index(&["a.b", "A.B", "a-b"]);
         assert_eq!(lookup_sorted(&labels, "a-b").len(), MATCHES_MAX);
         labels.remove(&ServiceKey::from_valid("public", "A_GROUP", "a.b"));

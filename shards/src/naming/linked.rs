@@ -55,7 +55,7 @@ impl SourceSelection {
         &self.sources[..self.included]
     }
 
-    pub fn is_active(&self) -> bool {
+    pub fn uses_sources(&self) -> bool {
         self.included_sources().iter().any(|source| source.copy.is_some())
     }
 
@@ -65,11 +65,11 @@ impl SourceSelection {
         fallback.map(|fallback| fallback.stable_ms)
     }
 
-    pub fn is_recovering(&self) -> bool {
+    pub fn is_failback_pending(&self) -> bool {
         self.recovery.is_some()
     }
 
-    pub fn mark_served(&mut self) {
+    pub fn mark_sources_served(&mut self) {
         let last = self.included_sources().iter().rposition(|source| source.copy.is_some());
         self.served = last.map_or(0, |at| at + 1);
     }
@@ -93,7 +93,7 @@ impl SourceSelection {
 
     /// Sets the number of included sources to `needed`; returns true on a change. Additions apply
     /// immediately, but sources that clients have seen are removed only once `needed` is stable.
-    pub fn update(&mut self, now_ms: u64, needed: usize) -> bool {
+    pub fn update_included_count(&mut self, now_ms: u64, needed: usize) -> bool {
         let unchanged = self.recovery.take().filter(|(count, _)| *count == needed);
         let since_ms = unchanged.map_or(now_ms, |(_, since_ms)| since_ms);
         let stable_ms = self.fallback.map_or(0, |fallback| fallback.stable_ms);

@@ -28,7 +28,7 @@ pub struct ServiceNames {
 #[derive(Debug, Default)]
 struct Block {
     keys: Vec<ServiceKey>,
-    search_text: Option<BlockText>,
+    search_text: Option<BlockSearchText>,
 }
 
 impl Block {
@@ -45,24 +45,24 @@ impl Block {
 
 /// The names of a block in ASCII lower case, joined in one text for searching.
 #[derive(Debug)]
-struct BlockText {
+struct BlockSearchText {
     text: Box<[u8]>,
-    names: Box<[NameEnd]>,
+    names: Box<[NameBoundary]>,
 }
 
 /// The end of one name in the joined text, and the lengths of the prefix and suffix it shares with
 /// the previous name.
 #[derive(Debug, Clone, Copy)]
-struct NameEnd {
+struct NameBoundary {
     end: u32,
     prefix_len: u16,
     suffix_len: u16,
 }
 
 // The search text costs the bytes of the names, plus 8 for each name.
-const _: () = assert!(size_of::<NameEnd>() == 8);
+const _: () = assert!(size_of::<NameBoundary>() == 8);
 
-impl BlockText {
+impl BlockSearchText {
     fn new(keys: &[ServiceKey]) -> Self {
         let (mut text, mut last) = (Vec::new(), &[][..]);
         let name = |key| {
@@ -74,7 +74,7 @@ impl BlockText {
             text.extend_from_slice(name);
             // Saturating is safe: a length that is too small only slows down the search.
             let count = |bytes| u16::try_from(bytes).unwrap_or(u16::MAX);
-            NameEnd {
+            NameBoundary {
                 end: text.len() as u32,
                 prefix_len: count(prefix_len),
                 suffix_len: count(suffix_len),
@@ -85,7 +85,7 @@ impl BlockText {
         Self { text: text.into(), names }
     }
 
-    fn search(&self, text: &Finder<'_>, mut found: impl FnMut(usize)) {
+    fn for_each_match(&self, text: &Finder<'_>, mut found: impl FnMut(usize)) {
         let (len, mut at, mut start) = (text.needle().len(), 0, 0);
         while let Some(offset) = text.find(&self.text[start..]).map(|offset| start + offset) {
             while self.names[at].end as usize <= offset {
@@ -124,7 +124,7 @@ impl ServiceNames {
     }
 
     /// Returns the index of a name's block, and the result of a binary search in that block.
-    fn locate(&self, service: &str) -> (usize, Result<usize, usize>) {
+    fn locate_name(&self, service: &str) -> (usize, Result<usize, usize>) {
         let after = self.blocks.partition_point(|block| block.keys[0].service() <= service);
         let at = after.saturating_sub(1);
         let Some(block) = self.blocks.get(at) else { return (0, Err(0)) };
@@ -132,7 +132,7 @@ impl ServiceNames {
     }
 
     pub fn insert(&mut self, key: ServiceKey) -> bool {
-        let (at, position) = self.locate(key.service());
+        let (at, position) = self.locate_name(key.service());
         let Err(position) = position else { return false };
         self.count += 1;
         let Some(block) = self.blocks.get_mut(at) else {
@@ -149,7 +149,7 @@ impl ServiceNames {
     }
 
     pub fn remove(&mut self, service: &str) -> bool {
-        let (at, Ok(position)) = self.locate(service) else { return false };
+        let (at, Ok(position)) = self.locate_name(service) else { return false };
         self.count -= 1;
         self.blocks[at].keys_mut().remove(position);
         if self.blocks[at].keys.is_empty() {
@@ -183,11 +183,11 @@ impl ServiceNames {
         self.blocks[at..].iter().flat_map(|block| &block.keys).skip(left)
     }
 
-    pub fn starting_at<'a>(
+    pub fn iter_from_name<'a>(
         &'a self,
         service: &str,
     ) -> impl Iterator<Item = &'a ServiceKey> + use<'a> {
-        let (at, position) = self.locate(service);
+        let (at, position) = self.locate_name(service);
         let (Ok(skip) | Err(skip)) = position;
         let blocks = &self.blocks[at.min(self.blocks.len())..];
         blocks.iter().flat_map(|block| &block.keys).skip(skip)
@@ -210,10 +210,10 @@ impl ServiceNames {
         for Block { keys, search_text: joined } in &mut self.blocks {
             if joined.is_none() && *joins > 0 {
                 *joins -= 1;
-                *joined = Some(BlockText::new(keys));
+                *joined = Some(BlockSearchText::new(keys));
             }
             match joined {
-                Some(joined) => joined.search(text, |at| found(&keys[at])),
+                Some(joined) => joined.for_each_match(text, |at| found(&keys[at])),
                 None => {
                     let is_match = |key: &&ServiceKey| {
                         folded.clear();
@@ -233,11 +233,11 @@ mod tests {
     use proptest::prelude::*;
     use std::collections::BTreeSet;
 
-    fn key(name: &str) -> ServiceKey {
+    fn test_key(name: &str) -> ServiceKey {
         ServiceKey::from_valid("n", "g", name)
     }
 
-    fn names<'a>(keys: impl Iterator<Item = &'a ServiceKey>) -> Vec<&'a str> {
+    fn service_names<'a>(keys: impl Iterator<Item = &'a ServiceKey>) -> Vec<&'a str> {
         keys.map(ServiceKey::service).collect()
     }
 
@@ -246,14 +246,14 @@ mod tests {
         let names = ServiceNames::default();
         assert_eq!(names.iter_from(0).count(), 0);
         assert_eq!(names.iter_from(9).count(), 0);
-        assert_eq!(names.starting_at("x").count(), 0);
+        assert_eq!(names.iter_from_name("x").count(), 0);
     }
 
     #[test]
     fn search_ignores_case_with_and_without_cached_search_text() {
         let mut list = ServiceNames::default();
         for name in ["OrderQuery", "Pay", "orderquery"] {
-            list.insert(key(name));
+            list.insert(test_key(name));
         }
         for mut joins in [0, 1] {
             let mut found = Vec::new();
@@ -266,7 +266,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
         #[test]
-        fn service_names_match_btree_set(
+        fn service_names_behave_like_a_btree_set(
             steps in proptest::collection::vec((0u16..1_200, 0u8..5), 1..6_000),
             start in 0usize..1_300,
         ) {
@@ -276,18 +276,18 @@ mod tests {
                 let name = format!("s{number:04}");
                 // Four inserts for each removal, on average.
                 if step < 4 {
-                    prop_assert_eq!(list.insert(key(&name)), model.insert(name.clone()));
+                    prop_assert_eq!(list.insert(test_key(&name)), model.insert(name.clone()));
                 } else {
                     prop_assert_eq!(list.remove(&name), model.remove(&name));
                 }
             }
             prop_assert_eq!(list.len(), model.len());
-            prop_assert_eq!(names(list.iter()), model.iter().collect::<Vec<_>>());
+            prop_assert_eq!(service_names(list.iter()), model.iter().collect::<Vec<_>>());
             let page: Vec<_> = model.iter().skip(start).take(10).collect();
-            prop_assert_eq!(names(list.iter_from(start).take(10)), page);
+            prop_assert_eq!(service_names(list.iter_from(start).take(10)), page);
             let from = format!("s{start:04}");
             let after: Vec<_> = model.range(from.clone()..).collect();
-            prop_assert_eq!(names(list.starting_at(&from)), after);
+            prop_assert_eq!(service_names(list.iter_from_name(&from)), after);
             // Search with none, some or all blocks' search texts cached, also by earlier cases.
             for (text, joins) in [("7", 0), ("7", 1), ("s00", 9), ("07", 9), ("70s", 9), (&from, 0)] {
                 let (mut matches, mut joins) = (Vec::new(), joins);
@@ -310,12 +310,12 @@ mod tests {
         }
 
         #[test]
-        fn search_is_exact_for_names_with_shared_affixes(
+        fn substring_search_is_exact_for_names_sharing_a_prefix_or_suffix(
             all in proptest::collection::btree_set("[ab]{0,3}-?[ab]{1,3}", 1..300),
             text in "[ab-]{1,3}",
         ) {
             let mut list = ServiceNames::default();
-            all.iter().for_each(|name| assert!(list.insert(key(name))));
+            all.iter().for_each(|name| assert!(list.insert(test_key(name))));
             let mut matches = Vec::new();
             list.search(&Finder::new(&text), &mut 9, |key| matches.push(key.service()));
             let expected: Vec<_> = all.iter().filter(|name| name.contains(&*text)).collect();
@@ -326,7 +326,7 @@ mod tests {
         fn removal_merges_small_blocks(keep in 1usize..40) {
             let mut list = ServiceNames::default();
             for number in 0..10_000 {
-                list.insert(key(&format!("s{number:05}")));
+                list.insert(test_key(&format!("s{number:05}")));
             }
             for number in (0..10_000).filter(|number| number % (keep * 50) != 0) {
                 list.remove(&format!("s{number:05}"));

@@ -16,12 +16,12 @@ pub struct Publishers {
     live_count: u32,
     retained_count: u32,
     /// The position of each client's entry; only built beyond [`LINEAR_SEARCH_MAX`] publishers.
-    index: Option<Box<Index>>,
+    index: Option<Box<ClientIndex>>,
 }
 
 /// Maps clients to entry positions. Boxed in [`Publishers`], because most services need no index.
 #[derive(Debug)]
-struct Index(HashMap<ClientKey, u32, RandomState>);
+struct ClientIndex(HashMap<ClientKey, u32, RandomState>);
 
 #[derive(Debug)]
 struct Entry {
@@ -56,7 +56,7 @@ impl Publishers {
         self.retained_count as usize
     }
 
-    pub fn versions(&self) -> impl Iterator<Item = (ClientKey, u32, &Publication)> {
+    pub fn versioned(&self) -> impl Iterator<Item = (ClientKey, u32, &Publication)> {
         let entries = self.entries.iter();
         entries
             .filter_map(|entry| Some((entry.client, entry.version, entry.publication.as_deref()?)))
@@ -75,30 +75,30 @@ impl Publishers {
     }
 
     pub fn get(&self, client: ClientKey) -> Option<&Publication> {
-        self.entries[self.find(client)?].publication.as_deref()
+        self.entries[self.position_of(client)?].publication.as_deref()
     }
 
     pub fn get_mut(&mut self, client: ClientKey) -> Option<&mut Publication> {
-        let at = self.find(client)?;
+        let at = self.position_of(client)?;
         self.entries[at].publication.as_deref_mut()
     }
 
     pub fn get_with_version(&self, client: ClientKey) -> Option<(u32, &Publication)> {
-        let entry = &self.entries[self.find(client)?];
+        let entry = &self.entries[self.position_of(client)?];
         Some((entry.version, entry.publication.as_deref()?))
     }
 
     /// Sets the version of a client's publication, and returns the previous version.
     pub fn set_version(&mut self, client: ClientKey, version: u32) -> u32 {
-        let Some(at) = self.find(client) else { return 0 };
+        let Some(at) = self.position_of(client) else { return 0 };
         let before = std::mem::replace(&mut self.entries[at].version, version);
         self.retained_count += u32::from(Flags::RETAINED.are_set_in(version));
         self.retained_count -= u32::from(Flags::RETAINED.are_set_in(before));
         before
     }
 
-    pub fn rekey(&mut self, client: ClientKey, to: ClientKey) {
-        let Some(at) = self.find(client) else { return };
+    pub fn change_client_key(&mut self, client: ClientKey, to: ClientKey) {
+        let Some(at) = self.position_of(client) else { return };
         self.entries[at].client = to;
         if let Some(index) = &mut self.index {
             index.0.remove(&client);
@@ -106,7 +106,7 @@ impl Publishers {
         }
     }
 
-    fn find(&self, client: ClientKey) -> Option<usize> {
+    fn position_of(&self, client: ClientKey) -> Option<usize> {
         match &self.index {
             Some(index) => index.0.get(&client).map(|at| *at as usize),
             None => self
@@ -122,7 +122,7 @@ impl Publishers {
         publication: Box<Publication>,
         hasher: &RandomState,
     ) -> PutOutcome {
-        if let Some(at) = self.find(client) {
+        if let Some(at) = self.position_of(client) {
             let stored = &mut self.entries[at].publication;
             if stored.as_ref() == Some(&publication) {
                 return PutOutcome::Unchanged;
@@ -149,7 +149,7 @@ impl Publishers {
 
     /// Removes a client's publication, and returns how many instances it had; `None` if absent.
     pub fn withdraw(&mut self, client: ClientKey, hasher: &RandomState) -> Option<usize> {
-        let at = self.find(client)?;
+        let at = self.position_of(client)?;
         let before = self.entries[at].publication.take();
         self.live_count -= 1;
         self.retained_count -= u32::from(Flags::RETAINED.are_set_in(self.entries[at].version));
@@ -181,7 +181,7 @@ impl Publishers {
                 index.insert(entry.client, at as u32);
             }
         }
-        self.index = Some(Box::new(Index(index)));
+        self.index = Some(Box::new(ClientIndex(index)));
     }
 }
 
@@ -194,11 +194,11 @@ mod tests {
     use nacre_proto::naming::Instance;
     use proptest::prelude::*;
 
-    fn client(slot: u32) -> ClientKey {
+    fn client_key(slot: u32) -> ClientKey {
         ClientKey::Connection { home: Home(Core(0)), slot, generation: 0 }
     }
 
-    fn publication(port: i64) -> Box<Publication> {
+    fn test_publication(port: i64) -> Box<Publication> {
         let instance = Instance { ip: Some("1".into()), port, ..Instance::default() };
         let now = Now { tick_ms: 0, unix_ms: 0 };
         let service = ServiceKey::from_valid("n", "g", "s");
@@ -223,7 +223,7 @@ mod tests {
                 let at = model.iter().position(|(other, _)| *other == slot);
                 if port == 0 {
                     let removed = at.map(|at| model.remove(at)).is_some();
-                    prop_assert_eq!(publishers.withdraw(client(slot), &hasher).is_some(), removed);
+                    prop_assert_eq!(publishers.withdraw(client_key(slot), &hasher).is_some(), removed);
                 } else {
                     let expected = match at {
                         Some(at) if model[at].1 == port => PutOutcome::Unchanged,
@@ -236,7 +236,7 @@ mod tests {
                             PutOutcome::Inserted
                         }
                     };
-                    let put = publishers.put(client(slot), publication(port), &hasher);
+                    let put = publishers.put(client_key(slot), test_publication(port), &hasher);
                     prop_assert_eq!(put, expected);
                 }
                 prop_assert_eq!(publishers.len(), model.len());

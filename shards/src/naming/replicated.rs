@@ -218,7 +218,7 @@ impl Entry {
         if host.is_from_kubernetes() { (Checker::None, None) } else { self.checker(host.cluster()) }
     }
 
-    pub fn check_target(&self, instance: &PersistentInstance) -> CheckTarget {
+    pub fn probe_target(&self, instance: &PersistentInstance) -> CheckTarget {
         let host = &instance.host;
         let (checker, port) = self.host_checker(host);
         let grpc = host.grpc_check_target().filter(|_| checker == Checker::Tcp);
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn only_imported_instances_are_exempt_from_checks() {
+    fn only_instances_imported_from_kubernetes_skip_health_checks() {
         let key = ServiceKey::from_valid("n", "g", "s");
         let entry = Entry { key, explicit: None, instances: [].into(), overrides: [].into() };
         for (mark, expected) in [("kubernetes.service", Checker::None), ("zone", Checker::Tcp)] {
@@ -361,7 +361,7 @@ mod tests {
             let now = Now { tick_ms: 0, unix_ms: 0 };
             let host = Host::new(&instance, &entry.key, &mut IdGenerator::new(Core(0)), now)
                 .into_persistent();
-            assert_eq!(entry.check_target(&PersistentInstance::new(1, host)).checker, expected);
+            assert_eq!(entry.probe_target(&PersistentInstance::new(1, host)).checker, expected);
         }
     }
 

@@ -153,15 +153,15 @@ impl Service {
         }
     }
 
-    pub fn stored_entry(&self) -> Option<&Arc<Entry>> {
+    pub fn replicated_entry(&self) -> Option<&Arc<Entry>> {
         self.replicated.as_ref()?.entry.as_ref()
     }
 
     pub fn has_persistent(&self) -> bool {
-        self.stored_entry().is_some_and(|entry| !entry.instances.is_empty())
+        self.replicated_entry().is_some_and(|entry| !entry.instances.is_empty())
     }
 
-    pub fn is_published(&self) -> bool {
+    pub fn has_instances(&self) -> bool {
         !self.publishers.is_empty() || self.has_persistent()
     }
 
@@ -172,10 +172,10 @@ impl Service {
 
     /// All instances, with operators' overrides applied.
     pub fn hosts(&self) -> impl Iterator<Item = Cow<'_, Host>> {
-        let entry = self.stored_entry();
+        let entry = self.replicated_entry();
         let stored = entry.into_iter().flat_map(|entry| entry.instances.iter());
         let hosts = self.publishers.hosts().chain(stored.map(|stored| &stored.host));
-        hosts.map(|host| self.with_override(host))
+        hosts.map(|host| self.apply_override(host))
     }
 
     pub fn cached_counts(&self) -> Option<InstanceCounts> {
@@ -195,9 +195,9 @@ impl Service {
         })
     }
 
-    pub fn with_override<'a>(&'a self, host: &'a Host) -> Cow<'a, Host> {
+    pub fn apply_override<'a>(&'a self, host: &'a Host) -> Cow<'a, Host> {
         let over = self
-            .stored_entry()
+            .replicated_entry()
             .filter(|entry| !entry.overrides.is_empty())
             .and_then(|entry| entry.instance_override(host.ip(), host.port(), host.cluster()));
         over.map_or(Cow::Borrowed(host), |over| Cow::Owned(over.apply(host)))
@@ -208,14 +208,16 @@ impl Service {
     }
 
     pub fn has_active_source(&self) -> bool {
-        self.linked.as_ref().is_some_and(|part| part.selection.is_active())
+        self.linked.as_ref().is_some_and(|part| part.selection.uses_sources())
     }
 
     /// Adjusts how many other namespaces supplement the service. Returns true if that changed.
-    pub fn select_sources(&mut self, now_ms: u64) -> bool {
+    pub fn update_linked_sources(&mut self, now_ms: u64) -> bool {
         let Some(part) = &self.linked else { return false };
         let needed = part.selection.sources_needed(self.hosts());
-        self.linked.as_mut().is_some_and(|part| part.selection.update(now_ms, needed))
+        self.linked
+            .as_mut()
+            .is_some_and(|part| part.selection.update_included_count(now_ms, needed))
     }
 
     /// Returns the instance list for clients, with active linked sources; cached until a change.
@@ -224,7 +226,7 @@ impl Service {
             return view.clone();
         }
         if let Some(part) = &mut self.linked {
-            part.selection.mark_served();
+            part.selection.mark_sources_served();
         }
         let selection = self.linked.as_ref().map(|part| &part.selection);
         let view = self.build_view(context, selection);
@@ -232,8 +234,8 @@ impl Service {
     }
 
     /// Returns the service's own instances, without those of linked sources, for operator tools.
-    pub fn own_view(&mut self, context: ViewContext<'_>) -> Arc<View> {
-        let Some(mut part) = self.linked.take_if(|part| part.selection.is_active()) else {
+    pub fn view_without_sources(&mut self, context: ViewContext<'_>) -> Arc<View> {
+        let Some(mut part) = self.linked.take_if(|part| part.selection.uses_sources()) else {
             return self.view(context);
         };
         let view = part.own_view.get_or_insert_with(|| self.build_view(context, None)).clone();
@@ -242,12 +244,12 @@ impl Service {
     }
 
     pub fn view_metadata(&self) -> Option<ServiceMetadata> {
-        let explicit = self.stored_entry()?.explicit.as_deref()?;
+        let explicit = self.replicated_entry()?.explicit.as_deref()?;
         Some(ServiceMetadata { protect_threshold: explicit.settings.protect_threshold })
     }
 
     fn build_view(&self, context: ViewContext<'_>, sources: Option<&SourceSelection>) -> Arc<View> {
-        let entry = self.stored_entry();
+        let entry = self.replicated_entry();
         let inherited =
             || sources?.included_sources().iter().find_map(|it| it.copy.as_ref()?.metadata);
         let frame = ViewParams {
@@ -320,7 +322,7 @@ impl Service {
 #[derive(Debug)]
 pub struct Services {
     by_key: RecordIndex,
-    slot_count: Vec<Slot>,
+    slot_count: Vec<ServiceSlabEntry>,
     free: Vec<u32>,
     /// The highest revision served so far for a service that was missing or has been removed.
     revision_floor: u64,
@@ -328,7 +330,7 @@ pub struct Services {
 }
 
 #[derive(Debug)]
-struct Slot {
+struct ServiceSlabEntry {
     generation: u32,
     service: Option<Box<Service>>,
 }
@@ -354,7 +356,7 @@ impl Services {
         self.revision_floor
     }
 
-    pub fn created_revision(&self) -> u64 {
+    pub fn max_creation_revision(&self) -> u64 {
         self.created_revision
     }
 
@@ -369,7 +371,7 @@ impl Services {
     }
 
     pub fn ids(&self) -> Vec<ServiceId> {
-        let to_id = |(slot, entry): (usize, &Slot)| {
+        let to_id = |(slot, entry): (usize, &ServiceSlabEntry)| {
             entry.service.as_ref()?;
             Some(ServiceId { slot: slot as u32, generation: entry.generation })
         };
@@ -380,12 +382,12 @@ impl Services {
         self.slot_count.len() as u32
     }
 
-    pub fn at(&self, slot: u32) -> Option<&Service> {
+    pub fn at_slot(&self, slot: u32) -> Option<&Service> {
         self.slot_count.get(slot as usize)?.service.as_deref()
     }
 
     pub fn find(&self, key: &ServiceKey) -> Option<ServiceId> {
-        let has_key = |slot| self.at(slot).is_some_and(|service| service.key == *key);
+        let has_key = |slot| self.at_slot(slot).is_some_and(|service| service.key == *key);
         let slot = self.by_key.find(key, has_key)?;
         Some(self.id_at(slot))
     }
@@ -399,7 +401,7 @@ impl Services {
         slot.service.as_deref_mut().filter(|_| slot.generation == id.generation)
     }
 
-    pub fn peek(&self, id: ServiceId) -> Option<&Service> {
+    pub fn get_ref(&self, id: ServiceId) -> Option<&Service> {
         let slot = self.slot_count.get(id.slot as usize)?;
         slot.service.as_deref().filter(|_| slot.generation == id.generation)
     }
@@ -412,7 +414,7 @@ impl Services {
 
     fn insert(&mut self, key: ServiceKey, unix_ms: u64) -> ServiceId {
         let slot = self.free.pop().unwrap_or_else(|| {
-            self.slot_count.push(Slot { generation: 0, service: None });
+            self.slot_count.push(ServiceSlabEntry { generation: 0, service: None });
             u32::try_from(self.slot_count.len() - 1).expect("fewer than 2^32 services")
         });
         self.by_key.insert(&key, slot);
@@ -425,7 +427,7 @@ impl Services {
 
     /// Removes a service if it is idle, which invalidates any copies of its ID in queues.
     pub fn remove_if_idle(&mut self, id: ServiceId) {
-        if !self.peek(id).is_some_and(Service::is_idle) {
+        if !self.get_ref(id).is_some_and(Service::is_idle) {
             return;
         }
         let entry = &mut self.slot_count[id.slot as usize];

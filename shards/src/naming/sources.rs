@@ -31,19 +31,19 @@ impl Default for SourceCopies {
     }
 }
 
-fn position(bucket: &Bucket, key: &ServiceKey) -> Result<usize, usize> {
+fn search_bucket(bucket: &Bucket, key: &ServiceKey) -> Result<usize, usize> {
     bucket.binary_search_by(|copy| copy.key.cmp(key))
 }
 
 impl SourceCopies {
     pub fn get(&self, key: &ServiceKey) -> Option<&Arc<SourceCopy>> {
         let bucket = &self.0[key.slot() as usize % BUCKETS];
-        position(bucket, key).ok().map(|at| &bucket[at])
+        search_bucket(bucket, key).ok().map(|at| &bucket[at])
     }
 
     pub fn set(&mut self, key: &ServiceKey, copy: Option<Arc<SourceCopy>>) {
         let bucket = Arc::make_mut(&mut self.0[key.slot() as usize % BUCKETS]);
-        match (position(bucket, key), copy) {
+        match (search_bucket(bucket, key), copy) {
             (Ok(at), Some(copy)) => bucket[at] = copy,
             (Ok(at), None) => _ = bucket.remove(at),
             (Err(at), Some(copy)) => bucket.insert(at, copy),
@@ -64,7 +64,7 @@ impl SourceCopies {
 
     /// Returns the services whose copies differ between two tables. The flag is true if the service
     /// is in only one of them.
-    pub fn differences<'a>(&'a self, other: &'a Self) -> Vec<(&'a ServiceKey, bool)> {
+    pub fn differing_services<'a>(&'a self, other: &'a Self) -> Vec<(&'a ServiceKey, bool)> {
         let mut found = Vec::new();
         for (left, right) in self.0.iter().zip(&other.0).filter(|(a, b)| !Arc::ptr_eq(a, b)) {
             let (mut left, mut right) = (&left[..], &right[..]);

@@ -142,7 +142,7 @@ impl Switches {
                 Ok(())
             }
             "distroThreshold" => {
-                let threshold: f32 = value.trim().parse().map_err(|_| not_a_number(value))?;
+                let threshold: f32 = value.trim().parse().map_err(|_| not_a_number_error(value))?;
                 if threshold.is_nan() || threshold <= 0.0 {
                     return Err(invalid_value(format!(
                         "distroThreshold can not be zero or negative: {value}"
@@ -263,12 +263,12 @@ fn invalid_value(reason: impl Into<String>) -> SwitchError {
     SwitchError::InvalidValue(reason.into())
 }
 
-fn not_a_number(value: &str) -> SwitchError {
+fn not_a_number_error(value: &str) -> SwitchError {
     SwitchError::NotANumber(truncate_text(value))
 }
 
 fn parse_integer(value: &str, min: i64, too_small: &str) -> Result<i64, SwitchError> {
-    let number: i64 = value.trim().parse().map_err(|_| not_a_number(value))?;
+    let number: i64 = value.trim().parse().map_err(|_| not_a_number_error(value))?;
     if number < min { Err(invalid_value(too_small)) } else { Ok(number) }
 }
 
@@ -311,7 +311,7 @@ pub struct SwitchValues(Vec<(Box<str>, Box<str>)>);
 impl SwitchValues {
     /// Sets a switch, replacing its previous value. An invalid name or value changes nothing.
     pub fn put(&mut self, entry: &str, value: &str) -> Result<(), SwitchError> {
-        self.effective().set(entry, value)?;
+        self.to_switches().set(entry, value)?;
         self.0.retain(|(old_entry, old_value)| !is_same_switch(old_entry, old_value, entry, value));
         self.0.push((entry.into(), value.into()));
         Ok(())
@@ -321,7 +321,7 @@ impl SwitchValues {
         self.0.iter().map(|(entry, value)| (&**entry, &**value))
     }
 
-    pub fn effective(&self) -> Switches {
+    pub fn to_switches(&self) -> Switches {
         let mut switches = Switches::default();
         for (entry, value) in self.iter() {
             // Ignore unknown switches, which a newer nacre release may have stored.
@@ -354,7 +354,7 @@ pub struct SwitchSnapshot {
 
 impl SwitchSnapshot {
     /// The replicated value of [`BASELINES_ENTRY`]; empty if it was never set.
-    pub fn baselines(&self) -> &str {
+    pub fn credential_baselines(&self) -> &str {
         let found = self.replicated.iter().find(|(entry, _)| *entry == BASELINES_ENTRY);
         found.map_or("", |(_, value)| value)
     }
@@ -370,7 +370,7 @@ impl Deref for SwitchSnapshot {
 
 impl SwitchSnapshot {
     fn new(replicated: SwitchValues, local: SwitchValues) -> Self {
-        let mut effective = replicated.effective();
+        let mut effective = replicated.to_switches();
         for (entry, value) in local.iter() {
             let _ = effective.set(entry, value);
         }

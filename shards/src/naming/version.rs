@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counters_have_no_flags_and_flags_survive_any_counter() {
+    fn plain_counter_has_no_flags_and_flags_round_trip_with_any_counter() {
         for counter in [0, 1, COUNTER_MASK, 1 << 24, 1 << 31, FLAGS_MARKER - 1] {
             assert_eq!(Flags::from_version(counter), Flags::NONE);
             assert_eq!(Flags::from_version(next_counter(counter)), Flags::NONE);

@@ -7,8 +7,8 @@
 use crate::key::ServiceKey;
 use crate::limits::{FILTERED_BODIES_MAX, FILTERED_BYTES_MAX, VIEW_BYTES_MAX};
 use crate::naming::check::is_blank;
-use crate::naming::digits::Digits;
-use crate::naming::host::{GroupedName, Host};
+use crate::naming::digits::Decimal;
+use crate::naming::host::{EscapedName, Host};
 use ahash::RandomState;
 use bytes::Bytes;
 use nacre_proto::json;
@@ -83,15 +83,15 @@ const _: () = assert!(size_of::<HostSpan>() == 16);
 const _: () = assert!(VIEW_BYTES_MAX < u32::MAX as usize / 2);
 
 impl HostSpan {
-    fn healthy(self) -> bool {
+    fn is_healthy(self) -> bool {
         self.cluster & HEALTHY_BIT != 0
     }
 
-    fn enabled(self) -> bool {
+    fn is_enabled(self) -> bool {
         self.cluster & ENABLED_BIT != 0
     }
 
-    fn cluster(self) -> usize {
+    fn cluster_number(self) -> usize {
         (self.cluster & !(HEALTHY_BIT | ENABLED_BIT)) as usize
     }
 }
@@ -174,7 +174,7 @@ impl View {
     /// Returns the JSON prebuilt for [`Filter::all`], if `filter` would produce the same JSON.
     fn prebuilt_body(&self, filter: &Filter) -> Option<Bytes> {
         let is_unfiltered = filter.clusters.as_deref() == Some("");
-        let unhealthy = |span: &HostSpan| span.enabled() && !span.healthy();
+        let unhealthy = |span: &HostSpan| span.is_enabled() && !span.is_healthy();
         let same = is_unfiltered && !(filter.healthy_only && self.hosts.iter().any(unhealthy));
         same.then(|| self.body.clone())
     }
@@ -185,7 +185,7 @@ impl View {
         let protected = self.reaches_protect_threshold(&selected, filter.healthy_only);
         let bytes = selected.iter().map(|span| span.bytes as usize + 1).sum::<usize>();
         let clusters = filter.clusters.as_deref();
-        let frame = head_and_tail_bytes(&self.service, clusters, self.cache_ms, self.revision);
+        let frame = envelope_json_len(&self.service, clusters, self.cache_ms, self.revision);
         let mut out = Vec::with_capacity(bytes.saturating_sub(1) + frame);
         write_head(&mut out, &self.service, clusters, self.cache_ms);
         for (at, span) in selected.iter().enumerate() {
@@ -205,9 +205,9 @@ impl View {
             self.clusters.iter().map(|name| parts.contains(&**name)).collect()
         });
         let is_selected = |span: &&HostSpan| {
-            (!enabled_only || span.enabled())
-                && (!filter.healthy_only || span.healthy())
-                && clusters.as_ref().is_none_or(|clusters| clusters[span.cluster()])
+            (!enabled_only || span.is_enabled())
+                && (!filter.healthy_only || span.is_healthy())
+                && clusters.as_ref().is_none_or(|clusters| clusters[span.cluster_number()])
         };
         self.hosts.iter().filter(is_selected).copied().collect()
     }
@@ -217,7 +217,7 @@ impl View {
     /// `healthy_only`, all selected instances are healthy anyway.
     fn reaches_protect_threshold(&self, selected: &[HostSpan], healthy_only: bool) -> bool {
         let Some(metadata) = self.metadata else { return false };
-        let healthy = selected.iter().filter(|span| span.healthy()).count();
+        let healthy = selected.iter().filter(|span| span.is_healthy()).count();
         debug_assert!(!healthy_only || healthy == selected.len());
         // Without selected instances the ratio is NaN, so the comparison is false.
         healthy as f32 / selected.len() as f32 <= metadata.protect_threshold.max(0.0)
@@ -225,7 +225,7 @@ impl View {
 
     fn write_host(&self, out: &mut Vec<u8>, span: HostSpan, protected: bool) {
         let text = &self.text[span.start as usize..][..span.bytes as usize];
-        if span.healthy() || !protected {
+        if span.is_healthy() || !protected {
             return out.extend_from_slice(text);
         }
         let (before, after) = text.split_at(span.healthy_at as usize);
@@ -236,7 +236,7 @@ impl View {
 }
 
 struct ViewWriter<'a> {
-    grouped: GroupedName,
+    grouped: EscapedName,
     text: Vec<u8>,
     spans: Vec<HostSpan>,
     clusters: Vec<Box<str>>,
@@ -246,11 +246,11 @@ struct ViewWriter<'a> {
 
 impl<'a> ViewWriter<'a> {
     fn new(frame: &ViewParams<'a>, hosts: &[&Host]) -> Self {
-        let grouped = GroupedName::new(frame.service);
+        let grouped = EscapedName::new(frame.service);
         // Reserve one comma per instance, although the last instance needs none.
         let bytes = hosts.iter().map(|host| host.json_len_hint(&grouped) + 1).sum::<usize>();
         let bytes = bytes.saturating_sub(1).min(VIEW_BYTES_MAX)
-            + head_and_tail_bytes(frame.service, Some(""), frame.cache_ms, frame.revision);
+            + envelope_json_len(frame.service, Some(""), frame.cache_ms, frame.revision);
         let mut text = Vec::with_capacity(bytes);
         write_head(&mut text, frame.service, Some(""), frame.cache_ms);
         Self {
@@ -321,12 +321,12 @@ fn write_head(out: &mut Vec<u8>, service: &ServiceKey, clusters: Option<&str>, c
         json::write_string(out, clusters);
     }
     out.extend_from_slice(b",\"cacheMillis\":");
-    out.extend_from_slice(Digits::new(cache_ms).as_str().as_bytes());
+    out.extend_from_slice(Decimal::new(cache_ms).as_str().as_bytes());
     out.extend_from_slice(b",\"hosts\":[");
 }
 
 fn write_tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
-    out.extend_from_slice(Digits::new(revision).as_str().as_bytes());
+    out.extend_from_slice(Decimal::new(revision).as_str().as_bytes());
     out.extend_from_slice(b",\"checksum\":\"\",\"allIps\":false,\"reachProtectionThreshold\":");
     json::write_bool(out, protected);
     out.extend_from_slice(b",\"valid\":true}");
@@ -334,7 +334,7 @@ fn write_tail(out: &mut Vec<u8>, revision: u64, protected: bool) {
 
 /// Returns the length of a list's JSON without its instances. Exact, unless a name needs escaping
 /// or the protect threshold is reached.
-fn head_and_tail_bytes(
+fn envelope_json_len(
     service: &ServiceKey,
     clusters: Option<&str>,
     cache_ms: u64,
@@ -345,7 +345,7 @@ fn head_and_tail_bytes(
         r#""allIps":false,"reachProtectionThreshold":false,"valid":true}"#
     )
     .len();
-    let digits = |number| Digits::new(number).as_str().len();
+    let digits = |number| Decimal::new(number).as_str().len();
     let clusters = clusters.map_or(0, |clusters| r#","clusters":"""#.len() + clusters.len());
     FIXED_JSON_BYTES
         + service.service().len()

@@ -27,14 +27,14 @@ pub(super) fn admit_publication(
     let own = publisher.and_then(|publisher| service.publishers.get(publisher));
     let replaced = own.or_else(|| {
         let hosts = publication.hosts();
-        let others = service.publishers.versions().take(REPLACEMENT_SEARCH_MAX).map(|(.., it)| it);
+        let others = service.publishers.versioned().take(REPLACEMENT_SEARCH_MAX).map(|(.., it)| it);
         let mut same = others.filter(|other| {
             let mut pairs = other.hosts().iter().zip(hosts);
             other.hosts().len() >= hosts.len()
-                && pairs.all(|(other, host)| other.is_at(host.ip(), host.port()))
+                && pairs.all(|(other, host)| other.has_addr(host.ip(), host.port()))
         });
         let only = same.next().filter(|_| same.next().is_none());
-        only.filter(|_| budget.can_buffer(new.bytes() as u64))
+        only.filter(|_| budget.can_buffer(new.total_bytes() as u64))
     });
     let checked = replaced.map_or(Err(rejection), |old| check(new - old.footprint(key)));
     checked.map_err(|rejection| budget.count_rejection(rejection))

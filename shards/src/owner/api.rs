@@ -45,22 +45,22 @@ impl OwnerState {
                 Ok(CallResult::Done)
             }
             CheckedCall::Edit { service, address, edit, mode } => {
-                edit::api_edit(cx.services, &service, &address, &edit, mode)
+                edit::build_instance_edit(cx.services, &service, &address, &edit, mode)
             }
             CheckedCall::EditMany { service, instances, edit, mode } => {
-                edit::api_edit_many(cx.services, &service, &instances, &edit, mode)
+                edit::build_batch_edit(cx.services, &service, &instances, &edit, mode)
             }
             CheckedCall::InstanceRefs { service, addresses, ephemeral } => {
-                Ok(edit::api_instance_refs(cx.services, &service, &addresses, ephemeral))
+                Ok(edit::find_instance_refs(cx.services, &service, &addresses, ephemeral))
             }
             CheckedCall::SetHealth { service, address, healthy } => {
-                edit::api_set_health(cx.services, &service, &address, healthy)
+                edit::build_health_edit(cx.services, &service, &address, healthy)
             }
             CheckedCall::ProposeIf { service, check, approved } => {
                 settings::check_precondition(cx, &mut self.log, &service, check, approved)
             }
             CheckedCall::GetInstance { service, address } => {
-                api_detail(cx.services, &service, &address)
+                get_instance(cx.services, &service, &address)
             }
             CheckedCall::Heartbeat { service, address, register } => {
                 heartbeats.api_heartbeat(cx, retention, &service, &address, register, via)
@@ -73,7 +73,7 @@ impl OwnerState {
             }
             CheckedCall::Names { namespace, group, page_no, page_size, hidden } => {
                 let page = Page { page_no, page_size };
-                api_names(&self.directory, cx.services.sharing(), &namespace, &group, page, hidden)
+                list_names(&self.directory, cx.services.sharing(), &namespace, &group, page, hidden)
             }
             CheckedCall::Sources { service } => {
                 Ok(CallResult::Sources(Box::new(cx.services.preview_sources(now, &service))))
@@ -99,7 +99,7 @@ impl OwnerState {
     }
 }
 
-fn api_detail(services: &ServiceTable, key: &ServiceKey, address: &InstanceAddr) -> ApiResult {
+fn get_instance(services: &ServiceTable, key: &ServiceKey, address: &InstanceAddr) -> ApiResult {
     let not_found =
         || CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "no matched ip found!");
     let id = services.find(key).ok_or_else(|| {
@@ -107,10 +107,12 @@ fn api_detail(services: &ServiceTable, key: &ServiceKey, address: &InstanceAddr)
             format!("no ips found for cluster {} in service {}", address.cluster, key.grouped());
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     })?;
-    let service = services.peek(id).expect("indexed services exist");
+    let service = services.get_ref(id).expect("indexed services exist");
     let host = service
         .hosts()
-        .find(|host| host.is_at(&address.ip, address.port) && *host.cluster() == *address.cluster)
+        .find(|host| {
+            host.has_addr(&address.ip, address.port) && *host.cluster() == *address.cluster
+        })
         .ok_or_else(not_found)?;
     let host = Box::new(host.into_owned());
     Ok(CallResult::Instance { service: key.clone(), host })
@@ -125,7 +127,7 @@ fn api_list_instances(
     let mut has_cluster_settings = false;
     let is_client = must_exist == ExistenceCheck::Nothing;
     let found = match is_client {
-        true => cx.services.find_for_client(cx.now, cx.env, key),
+        true => cx.services.find_with_sources(cx.now, cx.env, key),
         false => cx.services.find(key),
     };
     let view = match found {
@@ -133,12 +135,12 @@ fn api_list_instances(
             let service = cx.services.get(id).expect("indexed services exist");
             let name = filter.clusters.as_deref().unwrap_or_default();
             has_cluster_settings = must_exist == ExistenceCheck::Cluster
-                && service.stored_entry().is_some_and(|entry| entry.cluster(name).is_some());
+                && service.replicated_entry().is_some_and(|entry| entry.cluster(name).is_some());
             let context = cx.env.view_context();
-            if is_client { service.view(context) } else { service.own_view(context) }
+            if is_client { service.view(context) } else { service.view_without_sources(context) }
         }
         None => {
-            let revision = cx.services.missing_service_revision(cx.now.unix_ms);
+            let revision = cx.services.revision_for_missing_service(cx.now.unix_ms);
             empty_view(key, revision, cx.env.view_context())
         }
     };
@@ -181,7 +183,7 @@ fn api_find_by_labels(
     CallResult::Services { count: services.len(), services }
 }
 
-fn api_names(
+fn list_names(
     directory: &Directory,
     sharing: &Sharing,
     namespace: &str,
@@ -201,7 +203,7 @@ fn api_names(
     visible.retain(|name| hidden.as_ref().is_none_or(|hidden| !hidden.has_service(name)));
     visible.sort();
     visible.dedup();
-    let (start, items) = page.range();
+    let (start, items) = page.offset_and_count();
     collect_names_page(visible.len(), visible.into_iter().skip(start).take(items))
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A timer marks an instance as due, and it then waits in a queue for a free probe slot. The caller
 //! runs the probe ([`Check`]) and returns a [`ProbeOutcome`]. A resulting [`HealthUpdate`] is
-//! proposed to Raft, and takes effect here through [`Scheduler::put`] once it is applied. If a
+//! proposed to Raft, and takes effect here through [`Scheduler::upsert`] once it is applied. If a
 //! proposal is lost, the next result leads to another one. Unhealthy instances are never removed.
 //!
 //! Ephemeral instances are checked too if they opt in (`health/opt_in_checks.rs`). Their results
@@ -13,7 +13,7 @@
 use crate::containers::index::RecordIndex;
 use crate::containers::intern::Interner;
 use crate::containers::slab::Slab;
-use crate::distro::Members;
+use crate::distro::LiveNodes;
 use crate::health::check::{CheckCounters, ProbeId, ProbeOutcome, ProbeRequest, SkipReason};
 use crate::health::policy::Policy;
 use crate::health::probe::Probe;
@@ -69,13 +69,13 @@ pub struct CheckContext<'a> {
     pub policy: &'a Policy,
     pub wheel: &'a mut Wheel,
     /// The nodes that share the checks; `None` on a standalone node.
-    pub members: Option<&'a Members>,
+    pub members: Option<&'a LiveNodes>,
     /// No member serves the naming module, so no probe starts.
     pub is_paused: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
+enum ProbeState {
     Idle,
     /// Due, and waiting for a free probe slot.
     Due,
@@ -101,7 +101,7 @@ struct Record {
     streak: u16,
     /// Process uptime in seconds when the instance became unhealthy; 0 if it was added unhealthy.
     unhealthy_s: u32,
-    state: State,
+    state: ProbeState,
     last: Option<ProbeOutcome>,
     healthy: bool,
     is_update_queued: bool,
@@ -200,19 +200,23 @@ impl Scheduler {
         }
     }
 
-    pub fn has_ephemeral(&self) -> bool {
+    pub fn checks_ephemeral_instances(&self) -> bool {
         self.ephemeral_count > 0
     }
 
-    fn find(&self, key: (&ServiceKey, &str, i32)) -> Option<u32> {
+    fn find_record(&self, key: (&ServiceKey, &str, i32)) -> Option<u32> {
         self.index.find(&key, |at| self.records[at].key() == key)
     }
 
     /// Adds or updates an instance: its kind of probe, health and revision. Returns false if the
     /// limit [`CHECKED_PER_CORE_MAX`] is reached; the instance then keeps its health.
-    pub fn put(&mut self, instance: &CheckedInstance<'_>, context: &mut CheckContext<'_>) -> bool {
+    pub fn upsert(
+        &mut self,
+        instance: &CheckedInstance<'_>,
+        context: &mut CheckContext<'_>,
+    ) -> bool {
         let CheckedInstance { service, ip, port, .. } = *instance;
-        if let Some(at) = self.find((service, ip, port)) {
+        if let Some(at) = self.find_record((service, ip, port)) {
             self.update(at, instance, context);
             return true;
         }
@@ -235,14 +239,14 @@ impl Scheduler {
             check_port,
             streak: 0,
             unhealthy_s: 0,
-            state: State::Idle,
+            state: ProbeState::Idle,
             last: None,
             healthy: instance.healthy,
             is_update_queued: false,
         });
         self.index.insert(&(service, ip, port), at);
         self.ephemeral_count += usize::from(instance.revision == EPHEMERAL_REVISION);
-        self.update_checkable(at, context.policy);
+        self.update_skip_reason(at, context.policy);
         self.arm_timer(at, context.now_ms + u64::from(interval_ms), context.wheel);
         true
     }
@@ -285,22 +289,22 @@ impl Scheduler {
         }
         let old = std::mem::replace(&mut record.probe, probe);
         let old_port = std::mem::replace(&mut record.check_port, check_port);
-        self.probes.release(old);
+        self.probes.release_reference(old);
         if (old, old_port) == (probe, check_port) {
             return;
         }
         record.streak = 0;
         record.is_update_queued = false;
-        let was_unchecked = matches!(record.state, State::Unchecked(_));
-        self.update_checkable(at, context.policy);
-        if was_unchecked && self.records[at].state == State::Idle {
+        let was_unchecked = matches!(record.state, ProbeState::Unchecked(_));
+        self.update_skip_reason(at, context.policy);
+        if was_unchecked && self.records[at].state == ProbeState::Idle {
             let interval_ms = self.random_first_interval(context.switches);
             self.records[at].interval_ms = interval_ms;
             self.arm_timer(at, context.now_ms + u64::from(interval_ms), context.wheel);
         }
     }
 
-    fn update_checkable(&mut self, at: u32, policy: &Policy) {
+    fn update_skip_reason(&mut self, at: u32, policy: &Policy) {
         let record = &mut self.records[at];
         let reason = match (self.probes.get(record.probe), record.ip.parse::<IpAddr>()) {
             (None, _) => Some(SkipReason::InvalidChecker),
@@ -308,25 +312,25 @@ impl Scheduler {
             (_, Ok(ip)) if !policy.allows(ip) => Some(SkipReason::Forbidden),
             _ => None,
         };
-        if let State::Unchecked(before) = record.state {
+        if let ProbeState::Unchecked(before) = record.state {
             self.counters.unchecked[before as usize] -= 1;
-            record.state = State::Idle;
+            record.state = ProbeState::Idle;
         }
         if let Some(reason) = reason {
             self.counters.unchecked[reason as usize] += 1;
-            record.state = State::Unchecked(reason);
+            record.state = ProbeState::Unchecked(reason);
             record.tick = NO_TICK;
             record.is_update_queued = false;
         }
     }
 
     /// The check state of an instance; `None` if it is not checked here.
-    pub fn state(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<CheckState> {
-        let record = &self.records[self.find((service, ip, port))?];
+    pub fn check_state(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<CheckState> {
+        let record = &self.records[self.find_record((service, ip, port))?];
         let unhealthy_ms = u64::from(record.unhealthy_s) * 1_000;
         Some(CheckState {
             unchecked: match record.state {
-                State::Unchecked(reason) => Some(reason),
+                ProbeState::Unchecked(reason) => Some(reason),
                 _ => None,
             },
             // The last check began one interval before the next is due.
@@ -338,12 +342,12 @@ impl Scheduler {
     }
 
     /// Stops checking an instance. The result of a probe in flight is ignored.
-    pub fn remove(&mut self, service: &ServiceKey, ip: &str, port: i32) {
-        let Some(at) = self.find((service, ip, port)) else { return };
+    pub fn remove_instance(&mut self, service: &ServiceKey, ip: &str, port: i32) {
+        let Some(at) = self.find_record((service, ip, port)) else { return };
         let Some(record) = self.records.remove(at) else { return };
-        self.probes.release(record.probe);
+        self.probes.release_reference(record.probe);
         self.ephemeral_count -= usize::from(record.is_ephemeral());
-        if let State::Unchecked(reason) = record.state {
+        if let ProbeState::Unchecked(reason) = record.state {
             self.counters.unchecked[reason as usize] -= 1;
         }
         self.index.remove(&record.key(), at);
@@ -352,7 +356,7 @@ impl Scheduler {
     fn arm_timer(&mut self, at: u32, due_ms: u64, wheel: &mut Wheel) {
         let record = &mut self.records[at];
         record.due_ms = due_ms;
-        if record.state == State::Idle && !wheel.expires_by(record.tick, due_ms) {
+        if record.state == ProbeState::Idle && !wheel.entry_fires_by(record.tick, due_ms) {
             record.tick = wheel.insert(due_ms, Timer::Check(at));
         }
     }
@@ -362,7 +366,7 @@ impl Scheduler {
             return;
         };
         record.tick = NO_TICK;
-        if record.state != State::Idle {
+        if record.state != ProbeState::Idle {
             return;
         }
         if record.due_ms > context.now_ms {
@@ -377,7 +381,7 @@ impl Scheduler {
             let due_ms = context.now_ms + u64::from(record.interval_ms);
             return self.arm_timer(at, due_ms, context.wheel);
         }
-        record.state = State::Due;
+        record.state = ProbeState::Due;
         self.queue.push_back((at, record.generation));
     }
 
@@ -393,20 +397,21 @@ impl Scheduler {
                 return;
             }
             let Some((at, generation)) = self.queue.pop_front() else { return };
-            let is_current =
-                |record: &&Record| record.generation == generation && record.state == State::Due;
+            let is_current = |record: &&Record| {
+                record.generation == generation && record.state == ProbeState::Due
+            };
             let Some(record) = self.records.get(at).filter(is_current) else { continue };
             let host = record.ip.parse().expect("judged when it was put");
             let to = SocketAddr::new(host, record.check_port);
             let Some(probe) = self.probes.get(record.probe).clone() else { continue };
             let is_grpc = matches!(probe, Probe::Grpc(_));
             if is_grpc && self.grpc_in_flight >= GRPC_CHECKS_IN_FLIGHT_MAX {
-                self.postpone(at, context);
+                self.postpone_probe(at, context);
                 continue;
             }
             let probes = self.hosts.entry(host).or_insert(0);
             if *probes >= CHECKS_PER_HOST_MAX {
-                self.postpone(at, context);
+                self.postpone_probe(at, context);
                 continue;
             }
             *probes += 1;
@@ -417,7 +422,7 @@ impl Scheduler {
                 Probe::Grpc(_) => self.counters.grpc_probes += 1,
                 Probe::Query(_) => self.counters.mysql_probes += 1,
             }
-            self.records[at].state = State::RunningProbe;
+            self.records[at].state = ProbeState::RunningProbe;
             self.generation = self.generation.wrapping_add(1);
             let id = ProbeId {
                 slot: self.in_flight.insert(RunningProbe {
@@ -435,10 +440,10 @@ impl Scheduler {
         }
     }
 
-    fn postpone(&mut self, at: u32, context: &mut CheckContext<'_>) {
+    fn postpone_probe(&mut self, at: u32, context: &mut CheckContext<'_>) {
         self.counters.postponed += 1;
         let jitter_ms = u64::from(self.random_below(POSTPONE_DELAY_MS as u32));
-        self.records[at].state = State::Idle;
+        self.records[at].state = ProbeState::Idle;
         self.arm_timer(at, context.now_ms + POSTPONE_DELAY_MS + jitter_ms, context.wheel);
     }
 
@@ -472,15 +477,15 @@ impl Scheduler {
         let at = probe.record;
         let is_same_record = |record: &&mut Record| record.generation == probe.record_generation;
         let record = self.records.get_mut(at).filter(is_same_record)?;
-        if record.state != State::RunningProbe {
+        if record.state != ProbeState::RunningProbe {
             return None;
         }
-        record.state = State::Idle;
+        record.state = ProbeState::Idle;
         if record.is_ephemeral() {
             let spread = EPHEMERAL_INTERVAL_MS / 5;
             let interval_ms = EPHEMERAL_INTERVAL_MS - spread / 2 + self.random_below(spread);
             self.arm_timer(at, probe.started_ms + u64::from(interval_ms), context.wheel);
-            return self.evaluate_ephemeral(at, outcome, context.switches);
+            return self.evaluate_ephemeral_probe(at, outcome, context.switches);
         }
         let interval = match self.probes.get(record.probe) {
             Some(Probe::Get(_)) => context.switches.http,
@@ -488,16 +493,16 @@ impl Scheduler {
             _ => context.switches.tcp,
         };
         let elapsed_ms = context.now_ms.saturating_sub(probe.started_ms);
-        record.interval_ms = next_interval(interval, record.interval_ms, outcome, elapsed_ms);
+        record.interval_ms = adapt_interval(interval, record.interval_ms, outcome, elapsed_ms);
         let due_ms = (probe.started_ms + u64::from(record.interval_ms)).max(context.now_ms + 1);
         self.arm_timer(at, due_ms, context.wheel);
-        self.evaluate_persistent(at, outcome, context.switches);
+        self.evaluate_persistent_probe(at, outcome, context.switches);
         None
     }
 
     /// Applies a probe outcome to an ephemeral instance: unhealthy after one failure and hidden
     /// after three, until a check passes. An instance without a gRPC health service stays healthy.
-    fn evaluate_ephemeral(
+    fn evaluate_ephemeral_probe(
         &mut self,
         at: u32,
         outcome: ProbeOutcome,
@@ -528,7 +533,7 @@ impl Scheduler {
 
     /// Applies Nacos' thresholds: health changes after a number of consecutive results that
     /// contradict the replicated state, or after a single unambiguous one.
-    fn evaluate_persistent(&mut self, at: u32, outcome: ProbeOutcome, switches: &Switches) {
+    fn evaluate_persistent_probe(&mut self, at: u32, outcome: ProbeOutcome, switches: &Switches) {
         let is_inconclusive =
             matches!(outcome, ProbeOutcome::NotSent | ProbeOutcome::Unimplemented);
         if is_inconclusive || !switches.health_check_enabled || self.stopped {
@@ -553,7 +558,7 @@ impl Scheduler {
         }
     }
 
-    pub fn has_updates(&self) -> bool {
+    pub fn has_health_updates(&self) -> bool {
         !self.updates.is_empty()
     }
 
@@ -584,7 +589,7 @@ impl Scheduler {
         updates
     }
 
-    pub fn stop(&mut self) {
+    pub fn stop_checks(&mut self) {
         self.stopped = true;
         self.queue.clear();
         self.updates.clear();
@@ -592,7 +597,7 @@ impl Scheduler {
 }
 
 /// Adapts the check interval to the probe's duration, as Nacos does. Failures lengthen it.
-fn next_interval(
+fn adapt_interval(
     bounds: CheckInterval,
     interval_ms: u32,
     outcome: ProbeOutcome,

@@ -7,7 +7,7 @@ use crate::key::{ClientKey, ServiceKey};
 use crate::message::event::Cause;
 use crate::naming::host::Publication;
 use crate::naming::services::ServiceId;
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::health::{HealthChecks, opt_in_checks};
 use crate::owner::table::ServiceTable;
 use crate::time::Now;
@@ -15,7 +15,7 @@ use crate::wheel::Wheel;
 
 pub struct Context<'a> {
     pub now: Now,
-    pub env: &'a Environment,
+    pub env: &'a OwnerEnv,
     pub wheel: &'a mut Wheel,
     pub services: &'a mut ServiceTable,
     health: &'a mut HealthChecks,
@@ -24,7 +24,7 @@ pub struct Context<'a> {
 impl<'a> Context<'a> {
     pub fn new(
         now: Now,
-        env: &'a Environment,
+        env: &'a OwnerEnv,
         wheel: &'a mut Wheel,
         services: &'a mut ServiceTable,
         health: &'a mut HealthChecks,
@@ -45,31 +45,37 @@ impl<'a> Context<'a> {
         publication: Box<Publication>,
         version: u32,
     ) -> Result<ServiceId, String> {
-        let opts_in = opt_in_checks::opts_in(publisher, &publication);
+        let opts_in = opt_in_checks::has_opted_in_instance(publisher, &publication);
         let checked = self.health.checked_addresses(publisher, || self.services.service(key));
-        let (id, is_changed) =
-            self.services.put_version(self.now, self.env, key, publisher, publication, version)?;
+        let (id, is_changed) = self.services.put_versioned(
+            self.now,
+            self.env,
+            key,
+            publisher,
+            publication,
+            version,
+        )?;
         if is_changed && (opts_in || !checked.is_empty()) {
-            self.update_checks(id, publisher, &checked);
+            self.update_health_checks(id, publisher, &checked);
         }
         Ok(id)
     }
 
     pub fn remove_publication(&mut self, id: ServiceId, publisher: ClientKey, cause: Cause) {
-        let checked = self.health.checked_addresses(publisher, || self.services.peek(id));
+        let checked = self.health.checked_addresses(publisher, || self.services.get_ref(id));
         self.services.remove_publication(self.now, self.env, id, publisher, cause);
         if !checked.is_empty() {
-            self.update_checks(id, publisher, &checked);
+            self.update_health_checks(id, publisher, &checked);
         }
     }
 
-    fn update_checks(
+    fn update_health_checks(
         &mut self,
         id: ServiceId,
         publisher: ClientKey,
         before: &[opt_in_checks::Address],
     ) {
-        let Some(service) = self.services.peek(id) else { return };
+        let Some(service) = self.services.get_ref(id) else { return };
         self.health.update_client_checks(
             self.now,
             self.env,
@@ -88,9 +94,9 @@ impl<'a> Context<'a> {
         );
     }
 
-    pub fn queue_check(&mut self, id: ServiceId) {
+    pub fn queue_health_check(&mut self, id: ServiceId) {
         if let Some(service) = self.services.get(id) {
-            self.health.queue_check(id, service);
+            self.health.queue_changed_service(id, service);
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::config::sharing::Sharing;
 use crate::key::{ConnKey, Core, Home, ServiceKey};
 use crate::limits::{CHANGES_PER_TURN_MAX, FUZZY_PATTERNS_PER_CORE_MAX};
 use crate::message::CoreReply;
-use crate::message::call::{Case, Page};
+use crate::message::call::{CaseSensitivity, Page};
 use crate::message::effect::Effect;
 use crate::message::waiter::Waiter;
 use crate::naming::cores::CoreSet;
@@ -38,9 +38,9 @@ pub struct Directory {
     names: usize,
     /// The index of services by DNS label; `None` if such lookups are disabled.
     labels: Option<LabelIndex>,
-    patterns: Vec<PatternState>,
+    patterns: Vec<WatchedPattern>,
     /// Names whose latest change has not been sent to every home core.
-    changes: HashMap<ServiceKey, PendingChange, RandomState>,
+    changes: HashMap<ServiceKey, PendingNameChange, RandomState>,
     /// For each home core, the keys of `changes` that it has yet to be sent, without duplicates.
     queues: Vec<VecDeque<ServiceKey>>,
     sharing: Arc<Sharing>,
@@ -49,14 +49,14 @@ pub struct Directory {
 }
 
 #[derive(Debug)]
-struct PendingChange {
+struct PendingNameChange {
     change: NameChange,
     home_cores: CoreSet,
 }
 
 /// A fuzzy watch pattern, its watchers, and the service names that were reported to them.
 #[derive(Debug)]
-struct PatternState {
+struct WatchedPattern {
     text: Box<str>,
     pattern: Pattern,
     /// The matching names, sorted so that notifications have a deterministic order.
@@ -101,7 +101,7 @@ impl Directory {
         page: Page,
     ) -> (usize, impl Iterator<Item = &ServiceKey>) {
         let names = self.namespaces.get(namespace).and_then(|groups| groups.get(group));
-        let (start, items) = page.range();
+        let (start, items) = page.offset_and_count();
         let page = names.map(|names| names.iter_from(start).take(items));
         (names.map_or(0, ServiceNames::len), page.into_iter().flatten())
     }
@@ -113,12 +113,12 @@ impl Directory {
         namespace: &str,
         service: &str,
         group: &str,
-        case: Case,
+        case: CaseSensitivity,
         page: Page,
     ) -> (usize, Vec<ServiceKey>) {
         let groups = self.namespaces.get_mut(namespace).into_iter().flatten();
         let groups = groups.filter(|(name, _)| case.contains(name, group));
-        let (start, items) = page.range();
+        let (start, items) = page.offset_and_count();
         let (mut count, mut found) = (0, Vec::new());
         if service.is_empty() {
             for (_, names) in groups {
@@ -135,7 +135,7 @@ impl Directory {
         let (text, mut joins) = (Finder::new(&folded), BLOCKS_JOINED_MAX);
         for (_, names) in groups {
             names.search(&text, &mut joins, |key| {
-                if case == Case::Sensitive && !key.service().contains(service) {
+                if case == CaseSensitivity::Sensitive && !key.service().contains(service) {
                     return;
                 }
                 if count >= start && found.len() < items {
@@ -155,11 +155,11 @@ impl Directory {
     }
 
     /// Applies a service's new state: `listed` in service lists, and `published` to fuzzy watches.
-    pub fn update_name(&mut self, service: ServiceKey, listed: bool, published: bool) {
+    pub fn update_service_name(&mut self, service: ServiceKey, listed: bool, published: bool) {
         if listed {
-            self.insert(&service);
+            self.insert_service_name(&service);
         } else {
-            self.remove(&service);
+            self.remove_service_name(&service);
         }
         let change = if published { NameChange::Added } else { NameChange::Deleted };
         let mut matching = vec![];
@@ -176,7 +176,7 @@ impl Directory {
         }
     }
 
-    fn insert(&mut self, service: &ServiceKey) {
+    fn insert_service_name(&mut self, service: &ServiceKey) {
         if !self.namespaces.contains_key(service.namespace()) {
             self.namespaces.insert(service.namespace().into(), BTreeMap::new());
             self.update_label_index(|| ServiceKey::from_valid(service.namespace(), "", ""), true);
@@ -200,7 +200,7 @@ impl Directory {
         }
     }
 
-    fn remove(&mut self, service: &ServiceKey) {
+    fn remove_service_name(&mut self, service: &ServiceKey) {
         let Some(groups) = self.namespaces.get_mut(service.namespace()) else { return };
         let Some(names) = groups.get_mut(service.group()) else { return };
         let is_removed = names.remove(service.service());
@@ -246,7 +246,7 @@ impl Directory {
                 let removed = watched.matched.remove(service);
                 if removed && full {
                     let mut matched = std::mem::take(&mut self.patterns[at].matched);
-                    self.fill_matches(&self.patterns[at].pattern, &mut matched, Some(service));
+                    self.add_matches(&self.patterns[at].pattern, &mut matched, Some(service));
                     self.patterns[at].matched = matched;
                 }
                 removed
@@ -256,7 +256,7 @@ impl Directory {
 
     /// Adds matching names in order until the set is full. As in Nacos, services without instances
     /// match too. A prefix pattern visits only its matches; a suffix pattern scans all names.
-    fn fill_matches(
+    fn add_matches(
         &self,
         pattern: &Pattern,
         matched: &mut BTreeSet<ServiceKey>,
@@ -290,7 +290,7 @@ impl Directory {
             }
             let pending = self.changes.entry(service.clone());
             let pending =
-                pending.or_insert(PendingChange { change, home_cores: CoreSet::default() });
+                pending.or_insert(PendingNameChange { change, home_cores: CoreSet::default() });
             if pending.home_cores.insert(Core(home as u16)) {
                 self.queues[home].push_back(service.clone());
             }
@@ -304,8 +304,11 @@ impl Directory {
     /// Adds a fuzzy watcher. The reply lists the names that the client must add or delete.
     pub fn watch(&mut self, now: Now, from: Core, waiter: Waiter, watch: Box<Watch>) -> CoreReply {
         let at = self.patterns.iter().position(|watched| watched.text == watch.pattern);
-        let Some(at) = at.or_else(|| self.add_pattern(now, &watch.pattern)) else {
-            return CoreReply::Response { waiter, body: response::naming::fuzzy_pattern_limit() };
+        let Some(at) = at.or_else(|| self.add_watch_pattern(now, &watch.pattern)) else {
+            return CoreReply::Response {
+                waiter,
+                body: response::naming::fuzzy_pattern_limit_error(),
+            };
         };
         let watched = &mut self.patterns[at];
         if watched.watchers.insert(waiter.conn) {
@@ -313,35 +316,37 @@ impl Directory {
         }
         let full = watched.matched.len().max(watched.linked.len()) >= self.matches_max;
         let body = if full {
-            response::naming::fuzzy_match_limit()
+            response::naming::fuzzy_match_limit_error()
         } else {
-            response::naming::fuzzy_watch_ok()
+            response::naming::fuzzy_watch_ok_response()
         };
-        let differences = differences(&(&watched.matched | &watched.linked), &watch.known, full);
+        let differences =
+            name_changes_for_client(&(&watched.matched | &watched.linked), &watch.known, full);
         CoreReply::FuzzyWatched { waiter, watch, body, differences }
     }
 
     /// Adds a fuzzy watch pattern and returns its index. Returns `None` if the pattern limit is
     /// reached or the pattern is invalid (the home core normally rejects those first).
-    fn add_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
+    fn add_watch_pattern(&mut self, now: Now, text: &str) -> Option<usize> {
         let pattern = Pattern::parse(text)?;
         let is_in_namespace =
-            |watched: &PatternState| watched.pattern.namespace() == pattern.namespace();
+            |watched: &WatchedPattern| watched.pattern.namespace() == pattern.namespace();
         let is_at_limit =
             self.patterns.iter().filter(|it| is_in_namespace(it)).count() >= self.patterns_max;
         if is_at_limit || self.patterns.len() >= FUZZY_PATTERNS_PER_CORE_MAX.max(self.patterns_max)
         {
             // At the limit, evict an unwatched pattern. Nacos rejects until its cleaner has run.
-            let is_idle =
-                |it: &PatternState| it.watchers.is_empty() && (!is_at_limit || is_in_namespace(it));
+            let is_idle = |it: &WatchedPattern| {
+                it.watchers.is_empty() && (!is_at_limit || is_in_namespace(it))
+            };
             let idle = self.patterns.iter().position(is_idle)?;
             self.patterns.remove(idle);
         }
         let mut matched = BTreeSet::new();
-        self.fill_matches(&pattern, &mut matched, None);
-        self.patterns.push(PatternState {
+        self.add_matches(&pattern, &mut matched, None);
+        self.patterns.push(WatchedPattern {
             text: text.into(),
-            linked: self.linked_matches(&pattern),
+            linked: self.matching_linked(&pattern),
             pattern,
             matched,
             watchers: HashSet::with_hasher(self.changes.hasher().clone()),
@@ -401,10 +406,10 @@ fn candidate_names<'a>(
     part: &'a PatternPart,
 ) -> Box<dyn Iterator<Item = &'a ServiceKey> + 'a> {
     match part {
-        PatternPart::Exact(text) => Box::new(names.starting_at(text).take(1)),
+        PatternPart::Exact(text) => Box::new(names.iter_from_name(text).take(1)),
         PatternPart::Prefix(text) => {
             let begins = move |name: &&ServiceKey| name.service().starts_with(&**text);
-            Box::new(names.starting_at(text).take_while(begins))
+            Box::new(names.iter_from_name(text).take_while(begins))
         }
         PatternPart::All | PatternPart::Suffix(_) | PatternPart::Contains(_) => {
             Box::new(names.iter())
@@ -416,7 +421,7 @@ fn candidate_names<'a>(
 /// Returns the changes to send to a client: names that it lacks, then names that no longer exist. A
 /// `full` set may be incomplete, so then no name is reported as deleted (`naming.md` 8.3). Names
 /// that may be private are always included; the home core filters them by permission.
-fn differences(
+fn name_changes_for_client(
     matched: &BTreeSet<ServiceKey>,
     known: &[Box<str>],
     full: bool,

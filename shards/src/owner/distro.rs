@@ -17,7 +17,7 @@ use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::Waiter;
 use crate::naming::services::{Service, ServiceId};
 use crate::owner::context::Context;
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::exchange::DistroExchange;
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::retention::Retention;
@@ -27,7 +27,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 #[derive(Debug)]
-pub struct Distro {
+pub struct DistroState {
     /// The pending long poll for this core's changed publications.
     poll: Option<(Core, Waiter)>,
     /// Calls to forward, and forwarded calls that await a response, by call ID.
@@ -47,7 +47,7 @@ struct PendingCall {
     is_query: bool,
 }
 
-impl Distro {
+impl DistroState {
     pub fn new(core: Core) -> Self {
         Self {
             poll: None,
@@ -63,7 +63,7 @@ impl Distro {
     /// too many calls are pending.
     pub fn try_forward(
         &mut self,
-        env: &Environment,
+        env: &OwnerEnv,
         from: Core,
         waiter: Waiter,
         call: &CheckedCall,
@@ -114,7 +114,7 @@ impl Distro {
         out.push(Effect::CoreReply { to: Home(from), core_reply });
     }
 
-    /// Stores a long poll for [`Self::drain_distro`] to complete. Returns the one it replaces.
+    /// Stores a long poll for [`Self::drain_output`] to complete. Returns the one it replaces.
     pub fn replace_pending_poll(&mut self, from: Core, waiter: Waiter) -> Option<(Core, Waiter)> {
         self.poll.replace((from, waiter))
     }
@@ -137,7 +137,7 @@ impl Distro {
     }
 
     fn take_poll_reply(&mut self, cx: &mut Context<'_>) -> Option<(Core, Waiter, Reply)> {
-        if !self.has_poll_reply(cx.services.exchange()?) {
+        if !self.has_poll_reply(cx.services.distro()?) {
             return None;
         }
         let (from, waiter) = self.poll.take()?;
@@ -150,8 +150,8 @@ impl Distro {
         Some((from, waiter, Reply::Changes { items, digests, calls }))
     }
 
-    pub(super) fn drain_distro(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
-        self.drain_links(cx, out);
+    pub(super) fn drain_output(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
+        self.flush_links(cx, out);
 
         if let Some((from, waiter, reply)) = self.take_poll_reply(cx) {
             let result = CallResult::Distro(Box::new(reply));
@@ -175,7 +175,7 @@ pub(super) fn full_slots_page(
     sorted.sort_unstable();
     let mut by_slot: BTreeMap<u16, Vec<ServiceId>> = BTreeMap::new();
     for id in services.ids() {
-        let Some(service) = services.peek(id) else { continue };
+        let Some(service) = services.get_ref(id) else { continue };
         let slot = service.key.slot() as u16;
         if requested.contains(&slot) && !service.publishers.is_empty() {
             by_slot.entry(slot).or_default().push(id);
@@ -188,11 +188,11 @@ pub(super) fn full_slots_page(
         }
         let mut slot_items: Items = Vec::new();
         for id in by_slot.get(slot).into_iter().flatten() {
-            if let Some(service) = services.peek(*id) {
+            if let Some(service) = services.get_ref(*id) {
                 append_local_items(core, service, &mut slot_items, &mut bytes);
             }
         }
-        let revision = item::served_revision(services.highest_revision());
+        let revision = item::encode_revision(services.highest_revision());
         items.entry(*slot).or_default().push((*slot, revision.into()));
         let head = item::encode_full_slot(slot_items.len() as u32);
         items.entry(*slot).or_default().push((*slot, head.into()));
@@ -204,7 +204,7 @@ pub(super) fn full_slots_page(
 /// Returns a page of the snapshot for the `instances` file. The first page resets the change log.
 pub fn snapshot_page(services: &mut ServiceTable, from: u32) -> Reply {
     if from == 0 {
-        services.restart_saving();
+        services.reset_unsaved_changes();
     }
     build_items_page(services, from, unsaved::append_to_snapshot)
 }
@@ -225,7 +225,7 @@ fn build_items_page(
     let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32).min(services.slot_count());
     let mut at = from;
     while at < end && bytes < REPLY_BYTES {
-        if let Some(service) = services.at(at) {
+        if let Some(service) = services.at_slot(at) {
             put(service, &mut items, &mut bytes);
         }
         at += 1;
@@ -240,13 +240,13 @@ fn append_local_items(core: Core, service: &Service, items: &mut Items, bytes: &
         let Some((version, publication)) = service.publishers.get_with_version(client) else {
             continue;
         };
-        let item = item::put(&service.key, origin, version, publication);
+        let item = item::encode_put(&service.key, origin, version, publication);
         *bytes += item.len();
         items.push((slot, item.into()));
     }
 }
 
-pub(super) fn apply_items(
+pub(super) fn apply_peer_items(
     cx: &mut Context<'_>,
     heartbeats: &mut Heartbeats,
     retention: &mut Retention,
@@ -266,8 +266,8 @@ pub(super) fn apply_items(
             // The peer's clock orders later local registrations after all of the peer's, even those
             // that are still in flight.
             ReplicatedChange::Clock { unix_ms } => {
-                if let Some(distro) = cx.services.exchange_mut() {
-                    distro.observe_clock(cx.now, unix_ms);
+                if let Some(distro) = cx.services.distro_mut() {
+                    distro.observe_peer_timestamp(cx.now, unix_ms);
                 }
             }
             ReplicatedChange::FullSlot { items } => {
@@ -276,17 +276,17 @@ pub(super) fn apply_items(
             }
             ReplicatedChange::Removed { service, client } => {
                 if let Some(id) = cx.services.find(&service) {
-                    retention.on_peer_removal(cx, id, remote_key(peer, client));
+                    retention.on_peer_removal(cx, id, remote_client_key(peer, client));
                 }
             }
             ReplicatedChange::Ended { service, ip, port, end } => {
                 heartbeats.apply_tombstone(cx, &service, (&ip, port), end);
             }
             ReplicatedChange::Released { service, ip, port } => {
-                retention.drop_retained_at(cx, &service, &ip, port);
+                retention.drop_retained_at_address(cx, &service, &ip, port);
             }
             ReplicatedChange::Put { service, client, version, publication } => {
-                let client = remote_key(peer, client);
+                let client = remote_client_key(peer, client);
                 if let Some(left) = left.get_mut(slot).filter(|left| **left > 0) {
                     *left -= 1;
                     full.entry(*slot).or_default().insert((service.clone(), client));
@@ -302,7 +302,7 @@ pub(super) fn apply_items(
                 let put = cx.put_publication(&service, client, publication, version);
                 let Ok(id) = put else { continue };
                 heartbeats.remove_superseded(cx, id, client);
-                retention.drop_superseded(cx, id, client);
+                retention.drop_superseded_publications(cx, id, client);
             }
         }
     }
@@ -319,7 +319,7 @@ fn remove_absent_publications(
 ) {
     let mut missing = Vec::new();
     for id in cx.services.ids() {
-        let Some(service) = cx.services.peek(id) else { continue };
+        let Some(service) = cx.services.get_ref(id) else { continue };
         let Some(present) = full.get(&(service.key.slot() as u16)) else { continue };
         for (_, client, _) in service.publishers.iter_from(0) {
             if client.is_from(peer) && !present.contains(&(service.key.clone(), client)) {
@@ -337,21 +337,21 @@ fn remove_absent_publications(
 /// Appends a peer's publications of a service, with the IDs that the peer assigned.
 fn append_peer_items(peer: PeerId, service: &Service, items: &mut Items, bytes: &mut usize) {
     // Send the revision: the receiver may have lost its data, and must not serve a lower one.
-    if service.publishers.versions().any(|(client, ..)| client.is_from(peer)) {
-        items.push((service.key.slot() as u16, item::served_revision(service.revision).into()));
+    if service.publishers.versioned().any(|(client, ..)| client.is_from(peer)) {
+        items.push((service.key.slot() as u16, item::encode_revision(service.revision).into()));
     }
     for (_, client, _) in service.publishers.iter_from(0) {
         let ClientKey::Remote { peer: source, core, slot, generation } = client else { continue };
         let publication = service.publishers.get_with_version(client).filter(|_| source == peer);
         let Some((version, publication)) = publication else { continue };
         let origin = Origin { core, slot, generation };
-        let item = item::put(&service.key, origin, version, publication);
+        let item = item::encode_put(&service.key, origin, version, publication);
         *bytes += item.len();
         items.push((service.key.slot() as u16, item.into()));
     }
 }
 
-fn remote_key(peer: PeerId, Origin { core, slot, generation }: Origin) -> ClientKey {
+fn remote_client_key(peer: PeerId, Origin { core, slot, generation }: Origin) -> ClientKey {
     ClientKey::Remote { peer, core, slot, generation }
 }
 

@@ -18,7 +18,7 @@ type ApiResult = Result<CallResult, CallError>;
 
 /// Builds the command that edits an instance. A patch requires the instance to exist. As in Nacos,
 /// a full replacement requires only the service, since the instance may register later.
-pub(super) fn api_edit(
+pub(super) fn build_instance_edit(
     services: &ServiceTable,
     key: &ServiceKey,
     address: &InstanceAddr,
@@ -26,7 +26,7 @@ pub(super) fn api_edit(
     mode: EditMode,
 ) -> ApiResult {
     let id_if_exists = services.find(key).filter(|_| services.exists(key));
-    let service = id_if_exists.and_then(|id| services.peek(id)).ok_or_else(|| {
+    let service = id_if_exists.and_then(|id| services.get_ref(id)).ok_or_else(|| {
         let text = format!(
             "service not found, namespace: {}, service: {}",
             key.namespace(),
@@ -37,7 +37,7 @@ pub(super) fn api_edit(
     let exists = |addr: &InstanceAddr| {
         service
             .hosts()
-            .any(|host| host.is_at(&addr.ip, addr.port) && *host.cluster() == *addr.cluster)
+            .any(|host| host.has_addr(&addr.ip, addr.port) && *host.cluster() == *addr.cluster)
     };
     if mode == EditMode::Patch && !exists(address) {
         return Err(CallError::new(
@@ -49,7 +49,7 @@ pub(super) fn api_edit(
     Ok(build_edit_command(key, std::slice::from_ref(address), edit, mode))
 }
 
-pub(super) fn api_edit_many(
+pub(super) fn build_batch_edit(
     services: &ServiceTable,
     key: &ServiceKey,
     addresses: &[InstanceAddr],
@@ -63,7 +63,7 @@ pub(super) fn api_edit_many(
 }
 
 /// Finds the instances at `addresses` (all if empty), optionally filtered by `ephemeral`.
-pub(super) fn api_instance_refs(
+pub(super) fn find_instance_refs(
     services: &ServiceTable,
     key: &ServiceKey,
     addresses: &[InstanceAddr],
@@ -87,13 +87,13 @@ pub(super) fn api_instance_refs(
 }
 
 /// Sets the health of a persistent instance that has no health check.
-pub(super) fn api_set_health(
+pub(super) fn build_health_edit(
     services: &ServiceTable,
     key: &ServiceKey,
     address: &InstanceAddr,
     healthy: bool,
 ) -> ApiResult {
-    let entry = services.service(key).and_then(|service| service.stored_entry());
+    let entry = services.service(key).and_then(|service| service.replicated_entry());
     let set = entry.filter(|entry| entry.cluster(&address.cluster).is_some());
     let entry = set.filter(|entry| entry.checker(&address.cluster).0 == Checker::None);
     let Some(entry) = entry else {

@@ -1,7 +1,7 @@
 //! The owner core's settings, shared tables and cluster state. Only `OwnerState` modifies them.
 
 use crate::config::table::Tables;
-use crate::distro::{Members, Reachability};
+use crate::distro::{LiveNodes, Reachability};
 use crate::key::{Core, CoreMap};
 use crate::naming::host::HeartbeatTimes;
 use crate::naming::rules::NamingSettings;
@@ -12,14 +12,14 @@ use ahash::RandomState;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct Environment {
+pub struct OwnerEnv {
     pub core: Core,
     pub map: CoreMap,
     pub rules: NamingSettings,
     pub hasher: RandomState,
     pub tables: Arc<Tables>,
     /// The cluster members; `None` on a standalone node.
-    pub members: Option<Members>,
+    pub members: Option<LiveNodes>,
     pub reachability: Reachability,
     /// Total time the process was stalled, ms. It does not count towards clients' timeouts.
     pub stalled_ms: u64,
@@ -27,7 +27,7 @@ pub struct Environment {
     configured_cache_ms: u64,
 }
 
-impl Environment {
+impl OwnerEnv {
     pub fn new(core: Core, map: CoreMap, hasher: RandomState, rules: NamingSettings) -> Self {
         Self {
             core,
@@ -54,7 +54,7 @@ impl Environment {
     pub fn heartbeat_timeouts(&self, times_ms: HeartbeatTimes) -> Timeouts {
         let expired_ms = self.rules.client_expired_ms;
         let times = Timeouts::new(times_ms, expired_ms);
-        if self.rules.expire_instance { times } else { times.without_expiry(expired_ms) }
+        if self.rules.expire_instance { times } else { times.with_client_expiry_only(expired_ms) }
     }
 
     /// The `pushEnabled` switch. While it is off, pushes are deferred and coalesced per service.

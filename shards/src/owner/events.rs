@@ -21,30 +21,30 @@ use std::collections::HashMap;
 
 fn published_hosts(service: &Service, publisher: ClientKey) -> Vec<Host> {
     let hosts = service.publishers.get(publisher).into_iter().flat_map(Publication::visible_hosts);
-    hosts.map(|host| service.with_override(host).into_owned()).collect()
+    hosts.map(|host| service.apply_override(host).into_owned()).collect()
 }
 
 fn all_hosts(service: &Service) -> Vec<Host> {
     service.hosts().map(|host| host.into_owned()).collect()
 }
 
-fn address(host: &Host) -> (&str, i32, &str) {
+fn instance_key(host: &Host) -> (&str, i32, &str) {
     (host.ip(), host.port(), host.cluster())
 }
 
 fn diff_hosts(old: &[Host], new: &[Host], hasher: &RandomState) -> Vec<(Kind, Host)> {
     let mut remaining = HashMap::with_capacity_and_hasher(old.len(), hasher.clone());
-    remaining.extend(old.iter().map(|host| (address(host), host)));
+    remaining.extend(old.iter().map(|host| (instance_key(host), host)));
     let mut all = Vec::new();
     for host in new {
-        let kind = match remaining.remove(&address(host)) {
+        let kind = match remaining.remove(&instance_key(host)) {
             None => Kind::Registered,
             Some(before) if before == host => continue,
             Some(before) => change_kind(before, host),
         };
         all.push((kind, host.clone()));
     }
-    let removed = old.iter().filter(|host| remaining.contains_key(&address(host)));
+    let removed = old.iter().filter(|host| remaining.contains_key(&instance_key(host)));
     all.extend(removed.map(|host| (Kind::Removed, host.clone())));
     all
 }
@@ -72,28 +72,28 @@ impl EventRecorder {
     }
 
     /// Copies a client's instances before a change. `None` while the event journal has no reader.
-    pub fn snapshot(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
+    pub fn copy_hosts(&self, service: &Service, publisher: ClientKey) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| published_hosts(service, publisher))
     }
 
     /// Copies a service's instances before a replicated change, if the event journal has a reader.
-    pub fn snapshot_all(&self, service: &Service) -> Option<Vec<Host>> {
+    pub fn snapshot_service(&self, service: &Service) -> Option<Vec<Host>> {
         self.journal.as_ref().map(|_| all_hosts(service))
     }
 
     pub fn has_due_replies(&self) -> bool {
-        self.journal.as_ref().is_some_and(|journal| journal.is_due())
+        self.journal.as_ref().is_some_and(|journal| journal.may_have_replies())
     }
 
     pub fn event_count(&self) -> usize {
         self.journal.as_ref().map_or(0, |journal| journal.event_count())
     }
 
-    pub fn tick(&mut self, now_ms: u64) {
-        self.journal.take_if(|journal| !journal.tick(now_ms));
+    pub fn drop_unused_journal(&mut self, now_ms: u64) {
+        self.journal.take_if(|journal| !journal.tick_and_check_in_use(now_ms));
     }
 
-    pub(super) fn record_publication(
+    pub(super) fn record_publication_change(
         &mut self,
         now: Now,
         (service, publisher): (&Service, ClientKey),
@@ -103,7 +103,7 @@ impl EventRecorder {
         for (kind, host) in diff_hosts(earlier, &published_hosts(service, publisher), &self.hasher)
         {
             // Another publisher, such as the client's new connection, may have the same instance.
-            let kind = match (kind, find_duplicate(service, publisher, &host)) {
+            let kind = match (kind, find_in_other_publication(service, publisher, &host)) {
                 (Kind::Removed, Some(_)) => continue,
                 (Kind::Registered, Some(other)) if *other == host => continue,
                 (Kind::Registered, Some(other)) => change_kind(&other, &host),
@@ -111,14 +111,14 @@ impl EventRecorder {
             };
             let subject = Subject::Instance { service: service.key.clone(), host, cause };
             if let Some(journal) = &mut self.journal {
-                journal.write(Event { unix_ms: now.unix_ms, kind, subject });
+                journal.append(Event { unix_ms: now.unix_ms, kind, subject });
             }
         }
     }
 
     pub(super) fn record_replicated(&mut self, now: Now, service: &Service, earlier: &[Host]) {
         let is_checked = |host: &Host| {
-            let entry = service.stored_entry();
+            let entry = service.replicated_entry();
             entry.is_none_or(|entry| entry.host_checker(host).0 != Checker::None)
         };
         for (kind, host) in diff_hosts(earlier, &all_hosts(service), &self.hasher) {
@@ -128,13 +128,13 @@ impl EventRecorder {
             };
             let subject = Subject::Instance { service: service.key.clone(), host, cause };
             if let Some(journal) = &mut self.journal {
-                journal.write(Event { unix_ms: now.unix_ms, kind, subject });
+                journal.append(Event { unix_ms: now.unix_ms, kind, subject });
             }
         }
     }
 
     /// On the Raft core: records which configs have changed. The tables already show the new state.
-    pub(crate) fn record_configs(
+    pub(crate) fn record_config_changes(
         &mut self,
         now: Now,
         tables: &Tables,
@@ -143,7 +143,7 @@ impl EventRecorder {
     ) {
         let Some(journal) = &mut self.journal else { return };
         let mut write = |kind, subject| {
-            journal.write(Event { unix_ms: now.unix_ms, kind, subject });
+            journal.append(Event { unix_ms: now.unix_ms, kind, subject });
         };
         for Removal { key, gray, author, .. } in removals.iter().cloned() {
             write(Kind::ConfigRemoved, Subject::Config { key, gray, md5: None, author });
@@ -179,7 +179,7 @@ impl EventRecorder {
     }
 
     /// Handles a read of the journal, creating it if needed. `None` if the reply is sent later.
-    pub(crate) fn read(
+    pub(crate) fn on_read(
         &mut self,
         now: Now,
         (from, waiter): (Core, Waiter),
@@ -187,7 +187,7 @@ impl EventRecorder {
     ) -> Option<CoreReply> {
         let Inspection::Events(read) = inspection else {
             if let Some(journal) = &mut self.journal {
-                journal.cancel(waiter);
+                journal.cancel_read(waiter);
             }
             return Some(CoreReply::Confirmed);
         };
@@ -209,8 +209,9 @@ impl EventRecorder {
         }
     }
 
-    pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let Some(journal) = self.journal.as_mut().filter(|journal| journal.is_due()) else {
+    pub(super) fn send_due_replies(&mut self, now: Now, out: &mut Vec<Effect>) {
+        let Some(journal) = self.journal.as_mut().filter(|journal| journal.may_have_replies())
+        else {
             return;
         };
         for (from, waiter, page) in journal.take_replies(now.tick_ms) {
@@ -226,7 +227,7 @@ fn page_reply(waiter: Waiter, page: EventPage) -> CoreReply {
 }
 
 /// Finds the same instance in another client's publication. Skips very large services.
-fn find_duplicate<'a>(
+fn find_in_other_publication<'a>(
     service: &'a Service,
     publisher: ClientKey,
     host: &Host,
@@ -236,7 +237,9 @@ fn find_duplicate<'a>(
     }
     let others = service.publishers.iter_from(0).filter(|(_, client, _)| *client != publisher);
     let mut hosts = others.flat_map(|(.., publication)| publication.visible_hosts());
-    hosts.find(|other| address(other) == address(host)).map(|other| service.with_override(other))
+    hosts
+        .find(|other| instance_key(other) == instance_key(host))
+        .map(|other| service.apply_override(other))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use crate::distro::digests::SlotDigests;
 use crate::distro::item::{Items, Origin};
 use crate::distro::limits::LINK_COALESCED_MAX;
 use crate::distro::registration::Registration;
-use crate::distro::{Digests, Item, PeerId, REPLY_BYTES, item};
+use crate::distro::{DigestSpan, PeerId, REPLY_BYTES, SlotItem, item};
 use crate::key::{ClientKey, Core, CoreMap, ServiceKey};
 use crate::limits::{DISTRO_CHANGES_MAX, DISTRO_COMPARE_MS};
 use crate::naming::services::Services;
@@ -20,7 +20,7 @@ pub struct DistroExchange {
     /// Publications that changed. Encoded when they are sent, so that the latest state wins.
     dirty: VecDeque<(ServiceKey, ClientKey)>,
     /// Items that must not be coalesced, such as tombstones. They are sent before `dirty`.
-    encoded: VecDeque<Item>,
+    encoded: VecDeque<SlotItem>,
     version: u32,
     local: SlotDigests,
     peers: HashMap<PeerId, SlotDigests>,
@@ -114,7 +114,7 @@ impl DistroExchange {
         }
     }
 
-    pub fn mismatched_slots(&mut self, peer: PeerId, digests: &Digests) -> Vec<u16> {
+    pub fn mismatched_slots(&mut self, peer: PeerId, digests: &DigestSpan) -> Vec<u16> {
         let fresh = || SlotDigests::new(self.map, self.core);
         self.peers.entry(peer).or_insert_with(fresh).mismatched_slots(digests)
     }
@@ -128,12 +128,12 @@ impl DistroExchange {
         now.unix_ms.max(now.tick_ms + self.clock_offset_ms)
     }
 
-    pub fn observe_clock(&mut self, now: Now, unix_ms: u64) {
+    pub fn observe_peer_timestamp(&mut self, now: Now, unix_ms: u64) {
         self.clock_offset_ms = self.clock_offset_ms.max(unix_ms.saturating_sub(now.tick_ms));
     }
 
     /// Makes the next batch of changes include the digests, so that the peers compare them.
-    pub fn request_comparison(&mut self) {
+    pub fn request_digest_comparison(&mut self) {
         self.is_comparison_due = true;
     }
 
@@ -155,7 +155,7 @@ impl DistroExchange {
         now: Now,
         services: &Services,
         served_revision: u64,
-    ) -> (Items, Option<Digests>) {
+    ) -> (Items, Option<DigestSpan>) {
         let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
         while bytes < REPLY_BYTES
             && let Some(item) = self.encoded.pop_front()
@@ -167,11 +167,13 @@ impl DistroExchange {
             && let Some((key, client)) = self.dirty.pop_front()
         {
             let origin = Origin::from_client(client, self.core).expect("a client of this node");
-            let service = services.find(&key).and_then(|id| services.peek(id));
+            let service = services.find(&key).and_then(|id| services.get_ref(id));
             let current = service.and_then(|service| service.publishers.get_with_version(client));
             let item = match current {
-                Some((version, publication)) => item::put(&key, origin, version, publication),
-                None => item::removed(&key, origin),
+                Some((version, publication)) => {
+                    item::encode_put(&key, origin, version, publication)
+                }
+                None => item::encode_removed(&key, origin),
             };
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));
@@ -185,10 +187,10 @@ impl DistroExchange {
         if let Some(slot) =
             items.first().map(|item| item.0).or(digests.as_ref().map(|range| range.first))
         {
-            let clock = item::clock(self.clock_ms(now));
+            let clock = item::encode_clock(self.clock_ms(now));
             items.splice(
                 0..0,
-                [(slot, item::served_revision(served_revision).into()), (slot, clock.into())],
+                [(slot, item::encode_revision(served_revision).into()), (slot, clock.into())],
             );
         }
         (items, digests)

@@ -163,7 +163,7 @@ pub fn decode_result(bytes: &[u8]) -> Result<CallResult, DecodeError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::distro::Members;
+    use crate::distro::LiveNodes;
     use crate::key::Core;
     use crate::naming::host::IdGenerator;
     use crate::time::Now;
@@ -210,10 +210,10 @@ mod tests {
     }
 
     #[test]
-    fn nodes_agree_on_owner_and_only_a_lost_nodes_clients_move() {
+    fn nodes_agree_on_client_owners_and_node_loss_reassigns_only_its_clients() {
         let nodes = [11, 22, 33];
         let owner_of = |local: u64, nodes: &[u64], port: i32| {
-            let members = Members { local, nodes: nodes.to_vec() };
+            let members = LiveNodes { local, nodes: nodes.to_vec() };
             members.remote_owner("10.0.0.1", port).unwrap_or(local)
         };
         let mut shares = [0; 3];
@@ -226,7 +226,7 @@ mod tests {
         }
         assert!(shares.iter().all(|share| (800..1_200).contains(share)), "{shares:?}");
         assert_eq!(
-            Members::default().remote_owner("10.0.0.1", 80),
+            LiveNodes::default().remote_owner("10.0.0.1", 80),
             None,
             "a standalone node owns all clients"
         );

@@ -15,9 +15,9 @@ use crate::message::effect::{Effect, Effects};
 use crate::naming::replicated::{CheckTarget, Checker};
 use crate::naming::services::ServiceId;
 use crate::owner::checker::{CheckContext, CheckedInstance, EphemeralCheckResult, Scheduler};
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::health::checks::CheckChange;
-use crate::owner::proposals::Proposals;
+use crate::owner::proposals::ProposalQueue;
 use crate::owner::table::ServiceTable;
 use crate::time::Now;
 use crate::wheel::{Tick, Wheel};
@@ -36,22 +36,22 @@ pub struct HealthChecks {
 }
 
 impl HealthChecks {
-    pub fn new(env: &Environment, seed: u64) -> Self {
+    pub fn new(env: &OwnerEnv, seed: u64) -> Self {
         Self { checks: Scheduler::new(env.hasher.clone(), seed), changed: None, next_batch_ms: 0 }
     }
 
-    pub fn checks(&self) -> &Scheduler {
+    pub fn scheduler(&self) -> &Scheduler {
         &self.checks
     }
 
-    pub fn stop(&mut self) {
-        self.checks.stop();
+    pub fn stop_probing(&mut self) {
+        self.checks.stop_checks();
     }
 
-    fn with_checks<T>(
+    fn with_scheduler<T>(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         wheel: &mut Wheel,
         action: impl FnOnce(&mut Scheduler, &mut CheckContext<'_>) -> T,
     ) -> T {
@@ -64,7 +64,7 @@ impl HealthChecks {
             policy: &env.rules.probe_policy,
             wheel,
             members: env.members.as_ref(),
-            is_paused: !env.tables.modules().is_active(Module::Naming),
+            is_paused: !env.tables.modules().is_served(Module::Naming),
         };
         action(&mut self.checks, &mut context)
     }
@@ -72,12 +72,12 @@ impl HealthChecks {
     pub fn handle_timer(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         wheel: &mut Wheel,
         at: u32,
         tick: Tick,
     ) {
-        self.with_checks(now, env, wheel, |checks, context| checks.on_timer(at, tick, context));
+        self.with_scheduler(now, env, wheel, |checks, context| checks.on_timer(at, tick, context));
     }
 
     /// Updates the check targets, starts due probes and proposes health changes, each in a bounded
@@ -85,10 +85,10 @@ impl HealthChecks {
     pub fn run_due_work(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         wheel: &mut Wheel,
         services: &mut ServiceTable,
-        proposals: &mut Proposals,
+        proposals: &mut ProposalQueue,
         effects: &mut Effects,
     ) -> bool {
         for _ in 0..CHECK_CHANGES_PER_TICK_MAX {
@@ -99,37 +99,39 @@ impl HealthChecks {
         }
         if self.checks.can_start_probe() {
             let mut started = Vec::new();
-            self.with_checks(now, env, wheel, |checks, context| {
+            self.with_scheduler(now, env, wheel, |checks, context| {
                 checks.start_probes(context, &mut started)
             });
             effects.list.extend(started.into_iter().map(Effect::HealthCheck));
         }
-        self.propose_updates(env.run_time_ms(now), proposals)
+        self.propose_health_updates(env.run_time_ms(now), proposals)
     }
 
     fn apply_check_change(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         wheel: &mut Wheel,
         service: &ServiceKey,
         change: &CheckChange,
     ) {
         match change {
-            CheckChange::Removed { ip, port } => self.checks.remove(service, ip, *port),
+            CheckChange::Removed { ip, port } => self.checks.remove_instance(service, ip, *port),
             CheckChange::Put(checked) if checked.checker == Checker::None => {
-                self.checks.remove(service, &checked.ip, checked.port);
+                self.checks.remove_instance(service, &checked.ip, checked.port);
             }
             CheckChange::Put(checked) => {
                 let instance = checked_instance(service, checked);
                 // Instances above the limit are not checked, and keep their health status.
-                self.with_checks(now, env, wheel, |checks, context| checks.put(&instance, context));
+                self.with_scheduler(now, env, wheel, |checks, context| {
+                    checks.upsert(&instance, context)
+                });
             }
         }
     }
 
-    fn propose_updates(&mut self, run_time_ms: u64, proposals: &mut Proposals) -> bool {
-        if !self.checks.has_updates() || run_time_ms < self.next_batch_ms {
+    fn propose_health_updates(&mut self, run_time_ms: u64, proposals: &mut ProposalQueue) -> bool {
+        if !self.checks.has_health_updates() || run_time_ms < self.next_batch_ms {
             return false;
         }
         self.next_batch_ms = run_time_ms + HEALTH_BATCH_MS;
@@ -138,24 +140,24 @@ impl HealthChecks {
         !updates.is_empty() && proposals.propose_health(&updates)
     }
 
-    pub fn next_work_ms(&self, env: &Environment) -> Option<u64> {
+    pub fn next_work_ms(&self, env: &OwnerEnv) -> Option<u64> {
         if self.checks.can_start_probe() || self.changed.as_ref().is_some_and(|all| !all.is_empty())
         {
             return Some(0);
         }
-        self.checks.has_updates().then_some(self.next_batch_ms + env.stalled_ms)
+        self.checks.has_health_updates().then_some(self.next_batch_ms + env.stalled_ms)
     }
 
     /// Handles a finished probe. Returns the new status if the instance is ephemeral.
     pub fn on_probe_done(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         wheel: &mut Wheel,
         id: ProbeId,
         outcome: ProbeOutcome,
     ) -> Option<EphemeralCheckResult> {
-        self.with_checks(now, env, wheel, |checks, context| {
+        self.with_scheduler(now, env, wheel, |checks, context| {
             checks.on_probe_done(id, outcome, context)
         })
     }

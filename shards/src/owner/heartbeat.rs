@@ -47,7 +47,7 @@ impl Timeouts {
     }
 
     /// The timeouts if `expire_instance` is off: an instance is removed after `client_expired_ms`.
-    pub fn without_expiry(self, client_expired_ms: u32) -> Self {
+    pub fn with_client_expiry_only(self, client_expired_ms: u32) -> Self {
         Self { delete: client_expired_ms, ..self }
     }
 }
@@ -162,14 +162,14 @@ impl HeartbeatTable {
         self.records.index_bound()
     }
 
-    pub fn row(&self, at: u32) -> Option<HeartbeatRow<'_>> {
+    pub fn inspection_row(&self, at: u32) -> Option<HeartbeatRow<'_>> {
         let record = self.records.get(at)?;
         let Record { service, ref ip, port, last_ms, times, healthy, .. } = *record;
         let unhealthy_ms = (!healthy).then(|| last_ms + u64::from(times.timeout));
         Some(HeartbeatRow { service, ip, port, last_ms, unhealthy_ms })
     }
 
-    pub fn publisher(&self, at: u32) -> ClientKey {
+    pub fn publisher_key(&self, at: u32) -> ClientKey {
         self.records[at].identity.client_key()
     }
 
@@ -178,7 +178,7 @@ impl HeartbeatTable {
     }
 
     /// Derives the instance's client key from its latest registration, and returns the new key.
-    pub fn rekey(&mut self, at: u32) -> ClientKey {
+    pub fn update_client_key(&mut self, at: u32) -> ClientKey {
         let record = &mut self.records[at];
         record.identity = record.registered;
         record.identity.client_key()
@@ -189,7 +189,7 @@ impl HeartbeatTable {
     }
 
     /// Handles a repeated registration: resets the instance's timeouts and health.
-    pub fn renew(
+    pub fn renew_registration(
         &mut self,
         at: u32,
         registered: Registration,
@@ -224,7 +224,7 @@ impl HeartbeatTable {
     }
 
     /// Records the node to which the client sent a request. Returns true if its route changed.
-    pub fn add_route(&mut self, at: u32, via: Route) -> bool {
+    pub fn merge_route(&mut self, at: u32, via: Route) -> bool {
         let route = &mut self.records[at].route;
         let added = route.merge(via);
         std::mem::replace(route, added) != added
@@ -258,16 +258,16 @@ impl HeartbeatTable {
     }
 
     /// When the instance becomes unhealthy or is removed: strictly after the timeout, as in Nacos.
-    fn deadline(record: &Record) -> u64 {
+    fn next_deadline_ms(record: &Record) -> u64 {
         let times = record.times;
         let allowed = if record.healthy { times.timeout.min(times.delete) } else { times.delete };
         (record.last_ms + u64::from(allowed) + 1).next_multiple_of(DEADLINE_GRANULARITY_MS)
     }
 
     fn arm_timer(&mut self, at: u32, wheel: &mut Wheel) {
-        let deadline = Self::deadline(&self.records[at]);
+        let deadline = Self::next_deadline_ms(&self.records[at]);
         let record = &mut self.records[at];
-        if !wheel.expires_by(record.tick, deadline) {
+        if !wheel.entry_fires_by(record.tick, deadline) {
             record.tick = wheel.insert(deadline, Timer::Heartbeat(at));
         }
     }
@@ -275,19 +275,20 @@ impl HeartbeatTable {
     /// Returns the service and client key of a timer's instance, if its heartbeats are overdue.
     pub fn find_overdue(&self, at: u32, tick: Tick, now_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.tick == tick)?;
-        (Self::deadline(record) <= now_ms).then(|| (record.service, record.identity.client_key()))
+        (Self::next_deadline_ms(record) <= now_ms)
+            .then(|| (record.service, record.identity.client_key()))
     }
 
     /// Returns the instance's service and key if peers would have expired it after `idle_ms`
     /// without a heartbeat.
-    pub fn expired_on_peers(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
+    pub fn find_expired_on_peers(&self, at: u32, idle_ms: u64) -> Option<(ServiceId, ClientKey)> {
         let record = self.records.get(at).filter(|record| record.route != Route::DIRECT)?;
         let is_late = idle_ms >= u64::from(record.times.timeout);
         is_late.then(|| (record.service, record.identity.client_key()))
     }
 
     /// Reschedules the timer of an instance when it fires while instance expiry is suspended.
-    pub fn postpone(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
+    pub fn postpone_timer(&mut self, at: u32, tick: Tick, now_ms: u64, wheel: &mut Wheel) {
         if let Some(record) = self.records.get_mut(at).filter(|record| record.tick == tick) {
             let later_ms = u64::from(record.times.interval).clamp(1_000, RECHECK_MS);
             record.tick = wheel.insert(now_ms + later_ms, Timer::Heartbeat(at));
@@ -303,7 +304,7 @@ impl HeartbeatTable {
     ) -> Option<MissedHeartbeats> {
         let record = self.records.get_mut(at).filter(|record| record.tick == tick)?;
         record.tick = NO_TICK;
-        if Self::deadline(record) > now_ms {
+        if Self::next_deadline_ms(record) > now_ms {
             self.arm_timer(at, wheel);
             return None;
         }

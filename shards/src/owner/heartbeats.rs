@@ -24,7 +24,7 @@ use crate::wheel::Tick;
 use ahash::RandomState;
 use std::sync::Arc;
 
-type Outcome = Result<CallResult, CallError>;
+type CallOutcome = Result<CallResult, CallError>;
 
 #[derive(Debug)]
 pub struct Heartbeats {
@@ -49,7 +49,7 @@ impl Heartbeats {
         &self.table
     }
 
-    pub fn timeout_counts(&self) -> (u64, u64) {
+    pub fn unhealthy_and_removed_counts(&self) -> (u64, u64) {
         (self.timed_out, self.expired)
     }
 
@@ -61,7 +61,7 @@ impl Heartbeats {
         key: &ServiceKey,
         (host, timeouts): (Host, HeartbeatTimes),
         via: Route,
-    ) -> Outcome {
+    ) -> CallOutcome {
         let (ip, port) = (host.ip(), host.port());
         let is_live_client = |it: &Host| it.healthy() && !it.is_mirror();
         if host.is_mirror() && self.registered_host(cx, key, ip, port).is_some_and(is_live_client) {
@@ -79,13 +79,13 @@ impl Heartbeats {
         (host, timeouts): (Host, HeartbeatTimes),
         registration: Registration,
         via: Route,
-    ) -> Outcome {
+    ) -> CallOutcome {
         let (run_time_ms, times) = (cx.run_time_ms(), cx.env.heartbeat_timeouts(timeouts));
         let publication = Box::new(Publication::One(host));
         let host = &publication.hosts()[0];
         let existing = cx.services.find(key);
         let existing = existing.and_then(|id| self.table.find(id, host.ip(), host.port()));
-        admit_publication(cx, key, existing.map(|at| self.table.publisher(at)), &publication)?;
+        admit_publication(cx, key, existing.map(|at| self.table.publisher_key(at)), &publication)?;
         let (id, service) = cx.services.get_or_create(key, cx.now.unix_ms);
         if !service.accepts_ephemeral(cx.now.tick_ms) {
             let text = format!(
@@ -98,11 +98,11 @@ impl Heartbeats {
         let (wheel, address) = (&mut *cx.wheel, (id, host.ip(), host.port()));
         let at = match existing {
             Some(at) => {
-                self.table.renew(at, registration, healthy, times, run_time_ms, wheel);
-                let before = service.publishers.get(self.table.publisher(at));
+                self.table.renew_registration(at, registration, healthy, times, run_time_ms, wheel);
+                let before = service.publishers.get(self.table.publisher_key(at));
                 // An unchanged registration is not replicated again.
                 if before.map(Publication::hosts) != Some(publication.hosts()) {
-                    self.rekey(cx, id, at);
+                    self.rekey_client(cx, id, at);
                 }
                 at
             }
@@ -116,14 +116,14 @@ impl Heartbeats {
                 at
             }
         };
-        self.table.add_route(at, via);
-        let publisher = self.table.publisher(at);
+        self.table.merge_route(at, via);
+        let publisher = self.table.publisher_key(at);
         let (ip, port) = (host.ip().to_owned(), host.port());
-        match retention.put(cx, key, publisher, publication) {
+        match retention.upsert(cx, key, publisher, publication) {
             Ok(id) => {
                 self.remove_superseded(cx, id, publisher);
                 self.update_timeouts(cx, id, &ip, port);
-                self.replicate_route(cx, id, at);
+                self.replicate_direct_flag(cx, id, at);
                 Ok(CallResult::Done)
             }
             Err(text) => {
@@ -141,17 +141,19 @@ impl Heartbeats {
         address: &InstanceAddr,
         register: Option<(Host, HeartbeatTimes)>,
         via: Route,
-    ) -> Outcome {
-        if let Some((id, at)) = self.find_heartbeat(cx, key, address) {
-            if let Some(mirror) = self.host(cx, id, at).filter(|it| it.is_mirror()).cloned() {
+    ) -> CallOutcome {
+        if let Some((id, at)) = self.find_heartbeat_record(cx, key, address) {
+            if let Some(mirror) =
+                self.host_of_record(cx, id, at).filter(|it| it.is_mirror()).cloned()
+            {
                 return self.adopt_mirror(cx, retention, key, &mirror, via);
             }
             let run_time_ms = cx.run_time_ms();
-            if self.table.add_route(at, via) {
-                self.replicate_route(cx, id, at);
+            if self.table.merge_route(at, via) {
+                self.replicate_direct_flag(cx, id, at);
             }
             if self.table.record_heartbeat(at, run_time_ms, cx.wheel) {
-                let publisher = self.table.publisher(at);
+                let publisher = self.table.publisher_key(at);
                 cx.set_healthy(id, publisher, true);
             }
             let interval_ms = cx.env.heartbeat_interval(self.table.interval_ms(at));
@@ -187,11 +189,11 @@ impl Heartbeats {
         key: &ServiceKey,
         mirror: &Host,
         via: Route,
-    ) -> Outcome {
+    ) -> CallOutcome {
         if mirror.is_legacy_mirror() {
             return Ok(CallResult::UnknownInstance);
         }
-        let mut host = mirror.to_original();
+        let mut host = mirror.to_unmirrored();
         host.set_healthy(true);
         let timeouts = host.heartbeat_times();
         let interval_ms = cx.env.heartbeat_interval(cx.env.heartbeat_timeouts(timeouts).interval);
@@ -206,13 +208,13 @@ impl Heartbeats {
         address: &InstanceAddr,
     ) {
         let end = self.new_registration(cx, key, &address.ip, address.port);
-        if let Some((id, at)) = self.find_heartbeat(cx, key, address) {
-            let publisher = self.table.publisher(at);
+        if let Some((id, at)) = self.find_heartbeat_record(cx, key, address) {
+            let publisher = self.table.publisher_key(at);
             self.table.remove(at);
             cx.remove_publication(id, publisher, Cause::Request);
         }
         // Another node may have taken the client over, and its update may not have arrived yet.
-        if let Some(distro) = cx.services.exchange_mut() {
+        if let Some(distro) = cx.services.distro_mut() {
             distro.send_tombstone(key, &address.ip, address.port, end);
             self.apply_tombstone(cx, key, (&address.ip, address.port), end);
         }
@@ -227,9 +229,9 @@ impl Heartbeats {
         address: &InstanceAddr,
     ) {
         if self.registered_host(cx, key, &address.ip, address.port).is_some_and(Host::is_mirror)
-            && let Some((id, at)) = self.find_heartbeat(cx, key, address)
+            && let Some((id, at)) = self.find_heartbeat_record(cx, key, address)
         {
-            let publisher = self.table.publisher(at);
+            let publisher = self.table.publisher_key(at);
             self.table.remove(at);
             self.send_tombstone(cx, id, publisher);
             cx.remove_publication(id, publisher, Cause::Request);
@@ -245,14 +247,14 @@ impl Heartbeats {
         port: i32,
     ) -> Option<&'a Host> {
         let id = cx.services.find(key)?;
-        self.host(cx, id, self.table.find(id, ip, port)?)
+        self.host_of_record(cx, id, self.table.find(id, ip, port)?)
     }
 
-    fn host<'a>(&self, cx: &'a Context<'_>, id: ServiceId, at: u32) -> Option<&'a Host> {
-        cx.services.peek(id)?.publishers.get(self.table.publisher(at))?.hosts().first()
+    fn host_of_record<'a>(&self, cx: &'a Context<'_>, id: ServiceId, at: u32) -> Option<&'a Host> {
+        cx.services.get_ref(id)?.publishers.get(self.table.publisher_key(at))?.hosts().first()
     }
 
-    fn find_heartbeat(
+    fn find_heartbeat_record(
         &self,
         cx: &Context<'_>,
         key: &ServiceKey,
@@ -269,7 +271,7 @@ impl Heartbeats {
             return;
         }
         for at in 0..self.table.index_bound() {
-            if let Some(client) = self.table.expired_on_peers(at, gap_ms - MEMBER_TIMEOUT_MS) {
+            if let Some(client) = self.table.find_expired_on_peers(at, gap_ms - MEMBER_TIMEOUT_MS) {
                 self.release_ownership(cx, retention, at, client);
             }
         }
@@ -293,7 +295,7 @@ impl Heartbeats {
             return true;
         }
         if !checks_enabled || self.is_expiry_suspended(cx, at, run_time_ms) {
-            self.table.postpone(at, tick, run_time_ms, cx.wheel);
+            self.table.postpone_timer(at, tick, run_time_ms, cx.wheel);
             return false;
         }
         let Some(missed) = self.table.on_timer(at, tick, run_time_ms, cx.wheel) else {
@@ -310,7 +312,7 @@ impl Heartbeats {
         at: u32,
         client: (ServiceId, ClientKey),
     ) -> bool {
-        let is_copied = retention.release_ownership(cx, client);
+        let is_copied = retention.demote_to_local_copy(cx, client);
         if is_copied {
             self.table.remove(at);
         }
@@ -343,7 +345,7 @@ impl Heartbeats {
         let Some(at) = self.table.find(id, ip, port) else { return };
         let Some(service) = cx.services.get(id) else { return };
         let heartbeat_times =
-            service.hosts().find(|host| host.is_at(ip, port)).map(|host| host.heartbeat_times());
+            service.hosts().find(|host| host.has_addr(ip, port)).map(|host| host.heartbeat_times());
         if let Some(heartbeat_times) = heartbeat_times {
             let times = cx.env.heartbeat_timeouts(heartbeat_times);
             self.table.update_timeouts(at, times, cx.wheel);

@@ -58,12 +58,12 @@ impl Journal {
         Position { journal: self.id, number: self.first_number + self.events.len() as u64 }
     }
 
-    pub fn write(&mut self, event: Event) {
-        self.bytes += event.bytes();
+    pub fn append(&mut self, event: Event) {
+        self.bytes += event.size_bytes();
         self.events.push_back(Arc::new(event));
         while self.events.len() > JOURNAL_EVENTS_MAX || self.bytes > JOURNAL_BYTES_MAX {
             let Some(oldest) = self.events.pop_front() else { break };
-            self.bytes -= oldest.bytes();
+            self.bytes -= oldest.size_bytes();
             self.first_number += 1;
         }
         self.is_due = !self.pending_reads.is_empty();
@@ -107,7 +107,7 @@ impl Journal {
         for event in unread.take(INSPECTION_VISITS_MAX) {
             next.number += 1;
             if read.filter.matches(event) {
-                bytes += event.bytes();
+                bytes += event.size_bytes();
                 events.push(Arc::clone(event));
             }
             if events.len() >= INSPECTION_ROWS_MAX || bytes >= JOURNAL_PAGE_BYTES_MAX {
@@ -118,7 +118,7 @@ impl Journal {
     }
 
     /// Cancels a read. It completes immediately, since every request needs a reply.
-    pub fn cancel(&mut self, waiter: Waiter) {
+    pub fn cancel_read(&mut self, waiter: Waiter) {
         for pending in self.pending_reads.iter_mut().filter(|pending| pending.waiter == waiter) {
             (pending.until_ms, self.is_due) = (0, true);
         }
@@ -128,7 +128,7 @@ impl Journal {
         self.events.len()
     }
 
-    pub fn is_due(&self) -> bool {
+    pub fn may_have_replies(&self) -> bool {
         self.is_due
     }
 
@@ -151,7 +151,7 @@ impl Journal {
     }
 
     /// Marks timed-out reads as due; call it once a second. Returns false if the journal is unused.
-    pub fn tick(&mut self, now_ms: u64) -> bool {
+    pub fn tick_and_check_in_use(&mut self, now_ms: u64) -> bool {
         self.is_due |= self.pending_reads.iter().any(|pending| pending.until_ms <= now_ms);
         !self.pending_reads.is_empty() || now_ms < self.last_read_ms + JOURNAL_RETENTION_MS
     }

@@ -12,23 +12,23 @@ use crate::time::Now;
 
 /// The pending long polls for service list changes, at most one from each core.
 #[derive(Debug, Default)]
-pub struct ListReaders {
+pub struct ServiceListPolls {
     /// Sequence number of the latest change to the service list.
     latest: u64,
-    pending_reads: Vec<PendingRead>,
+    pending_reads: Vec<PendingListPoll>,
     /// True if a pending read may be ready to complete.
     is_due: bool,
 }
 
 #[derive(Debug)]
-struct PendingRead {
+struct PendingListPoll {
     from: Core,
     waiter: Waiter,
     /// Monotonic time at which the read times out.
     until_ms: u64,
 }
 
-impl ListReaders {
+impl ServiceListPolls {
     /// Records that the service list changed: a service was added, removed, emptied or refilled.
     pub fn record_change(&mut self) {
         self.latest += 1;
@@ -36,7 +36,7 @@ impl ListReaders {
     }
 
     /// Returns the latest change number, or holds the long poll if that number equals `after`.
-    fn read(
+    fn poll(
         &mut self,
         now_ms: u64,
         (from, waiter): (Core, Waiter),
@@ -46,7 +46,7 @@ impl ListReaders {
             return Some(self.latest);
         }
         self.mark_complete(|pending| pending.from == from);
-        self.pending_reads.push(PendingRead { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
+        self.pending_reads.push(PendingListPoll { from, waiter, until_ms: now_ms + LIST_HOLD_MS });
         None
     }
 
@@ -55,7 +55,7 @@ impl ListReaders {
         self.mark_complete(|pending| pending.waiter == waiter);
     }
 
-    fn mark_complete(&mut self, matches: impl Fn(&PendingRead) -> bool) {
+    fn mark_complete(&mut self, matches: impl Fn(&PendingListPoll) -> bool) {
         for pending in self.pending_reads.iter_mut().filter(|pending| matches(pending)) {
             (pending.until_ms, self.is_due) = (0, true);
         }
@@ -78,7 +78,7 @@ impl ListReaders {
         self.is_due |= self.pending_reads.iter().any(|pending| pending.until_ms <= now_ms);
     }
 
-    /// Handles a core's long poll or its cancellation. `None` if [`Self::drain`] replies later.
+    /// Handles a core's long poll or its cancellation. `None` if [`Self::send_ready_replies`] replies later.
     pub fn handle(
         &mut self,
         now: Now,
@@ -89,21 +89,21 @@ impl ListReaders {
             self.cancel(waiter);
             return Some(CoreReply::Confirmed);
         };
-        let latest = self.read(now.tick_ms, (from, waiter), *after)?;
-        Some(change_reply(waiter, latest))
+        let latest = self.poll(now.tick_ms, (from, waiter), *after)?;
+        Some(list_change_reply(waiter, latest))
     }
 
-    pub(super) fn drain(&mut self, now: Now, out: &mut Vec<Effect>) {
+    pub(super) fn send_ready_replies(&mut self, now: Now, out: &mut Vec<Effect>) {
         for (from, waiter, latest) in self.take_replies(now.tick_ms) {
             out.push(Effect::CoreReply {
                 to: Home(from),
-                core_reply: change_reply(waiter, latest),
+                core_reply: list_change_reply(waiter, latest),
             });
         }
     }
 }
 
-fn change_reply(waiter: Waiter, latest: u64) -> CoreReply {
+fn list_change_reply(waiter: Waiter, latest: u64) -> CoreReply {
     let result = CallResult::InspectionReply(Box::new(InspectionReply::ListChange(latest)));
     CoreReply::ApiReply { waiter, result }
 }
@@ -118,7 +118,7 @@ mod tests {
         Waiter::for_ticket(Home(core), ticket)
     }
 
-    fn completed_reads(readers: &mut ListReaders, now_ms: u64) -> Vec<(Core, Waiter, u64)> {
+    fn completed_reads(readers: &mut ServiceListPolls, now_ms: u64) -> Vec<(Core, Waiter, u64)> {
         let is_due = readers.is_due();
         let replies: Vec<_> = readers.take_replies(now_ms).collect();
         assert_eq!(is_due, !replies.is_empty());
@@ -126,27 +126,27 @@ mod tests {
     }
 
     #[test]
-    fn reader_is_notified_once_per_change() {
+    fn service_list_long_poll_is_notified_once_per_change() {
         let [a, b] = CORES.map(|core| (core, waiter(core, 1)));
-        let mut readers = ListReaders::default();
-        assert_eq!(readers.read(5, a, None), Some(0), "the first read returns immediately");
-        assert_eq!((readers.read(5, a, Some(0)), readers.read(5, b, Some(0))), (None, None));
+        let mut readers = ServiceListPolls::default();
+        assert_eq!(readers.poll(5, a, None), Some(0), "the first read returns immediately");
+        assert_eq!((readers.poll(5, a, Some(0)), readers.poll(5, b, Some(0))), (None, None));
         assert_eq!(completed_reads(&mut readers, 5), []);
         readers.record_change();
         readers.record_change();
         assert_eq!(completed_reads(&mut readers, 5), [(a.0, a.1, 2), (b.0, b.1, 2)]);
         readers.record_change();
-        assert_eq!(readers.read(5, a, Some(2)), Some(3), "changed between two reads");
-        assert_eq!(readers.read(5, a, Some(3)), None);
+        assert_eq!(readers.poll(5, a, Some(2)), Some(3), "changed between two reads");
+        assert_eq!(readers.poll(5, a, Some(3)), None);
         assert_eq!(completed_reads(&mut readers, 5), []);
     }
 
     #[test]
-    fn pending_read_completes_when_replaced_cancelled_or_timed_out() {
+    fn pending_long_poll_completes_when_replaced_cancelled_or_timed_out() {
         let [first, second] = [1, 2].map(|ticket| (CORES[0], waiter(CORES[0], ticket)));
-        let mut readers = ListReaders::default();
-        assert_eq!(readers.read(5, first, Some(0)), None);
-        assert_eq!(readers.read(5, second, Some(0)), None);
+        let mut readers = ServiceListPolls::default();
+        assert_eq!(readers.poll(5, first, Some(0)), None);
+        assert_eq!(readers.poll(5, second, Some(0)), None);
         assert_eq!(
             completed_reads(&mut readers, 5),
             [(first.0, first.1, 0)],
@@ -154,7 +154,7 @@ mod tests {
         );
         readers.cancel(second.1);
         assert_eq!(completed_reads(&mut readers, 5), [(second.0, second.1, 0)], "cancelled");
-        assert_eq!(readers.read(5, first, Some(0)), None);
+        assert_eq!(readers.poll(5, first, Some(0)), None);
         let end = 5 + LIST_HOLD_MS;
         readers.tick(end - 1);
         assert_eq!(completed_reads(&mut readers, end - 1), []);

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 const FIRST_SCAN_MS: u64 = 30_000;
 
 #[derive(Debug)]
-pub struct ListingUpdates {
+pub struct ListingTracker {
     map: CoreMap,
     /// For each directory core, the services whose listed state it must be sent. No duplicates.
     names: Vec<VecDeque<ServiceId>>,
@@ -24,7 +24,7 @@ pub struct ListingUpdates {
     scan_left: usize,
 }
 
-impl ListingUpdates {
+impl ListingTracker {
     pub fn new(map: CoreMap, rules: &NamingSettings) -> Self {
         Self {
             map,
@@ -39,7 +39,7 @@ impl ListingUpdates {
     /// Queues a report for the directory core: whether the service is listed and has instances.
     pub fn queue_name_update(&mut self, id: ServiceId, service: &mut Service) {
         if !std::mem::replace(&mut service.name_queued, true) {
-            let Owner(core) = self.map.directory(service.key.namespace());
+            let Owner(core) = self.map.dir_owner(service.key.namespace());
             self.names[usize::from(core.0)].push_back(id);
             self.queued_names += 1;
         }
@@ -60,7 +60,7 @@ impl ListingUpdates {
     }
 
     /// Sends queued service reports to one directory core. Returns whether there were any.
-    pub fn drain(
+    pub fn drain_reports(
         &mut self,
         core: usize,
         services: &mut Services,
@@ -78,7 +78,7 @@ impl ListingUpdates {
             let core_request = CoreRequest::UpdateName {
                 service: service.key.clone(),
                 listed: service.listed,
-                published: service.is_published(),
+                published: service.has_instances(),
             };
             out.push(Effect::CoreRequest { to: Owner(Core(core as u16)), core_request });
             services.remove_if_idle(id);
@@ -103,7 +103,7 @@ impl ListingUpdates {
             self.scan_left -= 1;
             let Some(id) = self.empty_services.pop_front() else { break };
             let Some(service) = services.get_mut(id) else { continue };
-            if service.is_published() || !service.listed {
+            if service.has_instances() || !service.listed {
                 service.clean_queued = false;
             } else if now.tick_ms < service.changed_ms + rules.empty_expired_ms {
                 self.empty_services.push_back(id);

@@ -17,7 +17,7 @@ const CORES: u16 = 3;
 const CORE_MAP: CoreMap = CoreMap { cores: CORES };
 
 #[derive(Debug, Clone)]
-enum Step {
+enum ModelStep {
     /// The connection (home core, slot) publishes one instance per port for a service.
     Publish(u16, u32, usize, Vec<i64>),
     Withdraw(u16, u32, usize),
@@ -28,22 +28,22 @@ enum Step {
     Drain([usize; 3]),
 }
 
-fn arb_steps() -> impl Strategy<Value = Vec<Step>> {
+fn arb_steps() -> impl Strategy<Value = Vec<ModelStep>> {
     let home = 0..CORES;
     let service = 0usize..4;
     let ports = proptest::collection::vec(1i64..5, 1..4);
     let step = prop_oneof![
         6 => (home.clone(), 0u32..3, service.clone(), ports)
-            .prop_map(|(home, slot, service, ports)| Step::Publish(home, slot, service, ports)),
+            .prop_map(|(home, slot, service, ports)| ModelStep::Publish(home, slot, service, ports)),
         4 => (home.clone(), 0u32..3, service.clone())
-            .prop_map(|(home, slot, service)| Step::Withdraw(home, slot, service)),
+            .prop_map(|(home, slot, service)| ModelStep::Withdraw(home, slot, service)),
         3 => (home.clone(), service.clone())
-            .prop_map(|(home, service)| Step::Subscribe(home, service)),
+            .prop_map(|(home, service)| ModelStep::Subscribe(home, service)),
         2 => (home, service.clone())
-            .prop_map(|(home, service)| Step::NoSubscribers(home, service)),
-        1 => service.prop_map(Step::Query),
-        1 => prop_oneof![Just(0), Just(5), Just(61_000), Just(400_000)].prop_map(Step::Wait),
-        4 => (0usize..3, 0usize..3, 0usize..3).prop_map(|(a, b, c)| Step::Drain([a, b, c])),
+            .prop_map(|(home, service)| ModelStep::NoSubscribers(home, service)),
+        1 => service.prop_map(ModelStep::Query),
+        1 => prop_oneof![Just(0), Just(5), Just(61_000), Just(400_000)].prop_map(ModelStep::Wait),
+        4 => (0usize..3, 0usize..3, 0usize..3).prop_map(|(a, b, c)| ModelStep::Drain([a, b, c])),
     ];
     proptest::collection::vec(step, 1..150)
 }
@@ -61,13 +61,13 @@ struct Harness {
     directory: BTreeMap<usize, (bool, bool)>,
 }
 
-fn ports(info: &Value) -> Vec<i64> {
+fn listed_ports(info: &Value) -> Vec<i64> {
     let hosts = info["hosts"].as_array().unwrap();
     hosts.iter().map(|host| host["port"].as_i64().unwrap()).collect()
 }
 
 fn view_ports(view: &View) -> Vec<i64> {
-    ports(&serde_json::from_slice(&view.body(&Filter::all())).unwrap())
+    listed_ports(&serde_json::from_slice(&view.body(&Filter::all())).unwrap())
 }
 
 impl Harness {
@@ -115,9 +115,9 @@ impl Harness {
         self.state.handle(self.now, Core(home), core_request)
     }
 
-    fn apply_step(&mut self, step: Step) {
+    fn apply_step(&mut self, step: ModelStep) {
         match step {
-            Step::Publish(home, slot, service, ports) => {
+            ModelStep::Publish(home, slot, service, ports) => {
                 let conn = ConnKey { home: Home(Core(home)), slot, generation: 0 };
                 let publication = self.publication(service, &ports);
                 let key = self.keys[service].clone();
@@ -129,26 +129,26 @@ impl Harness {
                     None => entries.push((conn, ports)),
                 }
             }
-            Step::Withdraw(home, slot, service) => {
+            ModelStep::Withdraw(home, slot, service) => {
                 let conn = ConnKey { home: Home(Core(home)), slot, generation: 0 };
                 let waiter = Waiter::without_response(conn);
                 let key = self.keys[service].clone();
                 self.request(home, CoreRequest::Withdraw { waiter, service: key });
                 self.published[service].retain(|(other, _)| *other != conn);
             }
-            Step::Subscribe(home, service) => self.subscribe(home, service),
-            Step::NoSubscribers(home, service) => {
+            ModelStep::Subscribe(home, service) => self.subscribe(home, service),
+            ModelStep::NoSubscribers(home, service) => {
                 let key = self.keys[service].clone();
                 self.request(home, CoreRequest::NoSubscribers { service: key });
                 self.sent.remove(&(home, service));
             }
-            Step::Query(service) => self.query(service),
-            Step::Wait(ms) => {
+            ModelStep::Query(service) => self.query(service),
+            ModelStep::Wait(ms) => {
                 self.now.tick_ms += ms;
                 self.now.unix_ms += ms;
                 self.state.tick(self.now);
             }
-            Step::Drain(credit) => self.drain(credit),
+            ModelStep::Drain(credit) => self.drain_with_credit(credit),
         }
     }
 
@@ -182,17 +182,17 @@ impl Harness {
         };
         let json: Value = serde_json::from_slice(&body.json.chunks().concat()).unwrap();
         let info = &json["serviceInfo"];
-        assert_eq!(ports(info), self.expected_ports(service));
-        self.observe_revision(service, info["lastRefTime"].as_u64().unwrap());
+        assert_eq!(listed_ports(info), self.expected_ports(service));
+        self.assert_revision_monotonic(service, info["lastRefTime"].as_u64().unwrap());
     }
 
-    fn observe_revision(&mut self, service: usize, revision: u64) {
+    fn assert_revision_monotonic(&mut self, service: usize, revision: u64) {
         assert!(revision >= self.highest[service]);
         self.highest[service] = revision;
     }
 
     fn record_view(&mut self, home: u16, service: usize, view: &View) {
-        self.observe_revision(service, view.revision);
+        self.assert_revision_monotonic(service, view.revision);
         let ports = view_ports(view);
         if let Some((revision, previous)) = self.sent.get(&(home, service)) {
             assert!(view.revision >= *revision);
@@ -201,7 +201,7 @@ impl Harness {
         self.sent.insert((home, service), (view.revision, ports));
     }
 
-    fn drain(&mut self, limits: [usize; 3]) {
+    fn drain_with_credit(&mut self, limits: [usize; 3]) {
         let mut credit = SendCredit { replies: limits.to_vec(), requests: limits.to_vec() };
         let mut out = vec![];
         self.state.drain(self.now, &mut credit, &mut out);
@@ -232,7 +232,7 @@ impl Harness {
 
     fn drain_and_verify(&mut self) {
         while self.state.has_pending_output() {
-            self.drain([1, 2, 3]);
+            self.drain_with_credit([1, 2, 3]);
         }
         for ((home, service), (_, ports)) in &self.sent {
             assert_eq!(*ports, self.expected_ports(*service), "core {home}, service {service}");
@@ -244,24 +244,24 @@ impl Harness {
             assert!(named.0 || !published, "a published service is listed");
         }
         let publications: usize = self.published.iter().map(Vec::len).sum();
-        assert_eq!(self.state.counts().publications, publications);
+        assert_eq!(self.state.service_counts().publications, publications);
     }
 
     /// Removes all instances and subscriptions, and asserts that two cleanup scans empty the table.
-    fn remove_all(&mut self) {
+    fn remove_all_and_verify(&mut self) {
         for service in 0..self.keys.len() {
             for (conn, _) in self.published[service].clone() {
-                self.apply_step(Step::Withdraw(conn.home.0.0, conn.slot, service));
+                self.apply_step(ModelStep::Withdraw(conn.home.0.0, conn.slot, service));
             }
             for home in 0..CORES {
-                self.apply_step(Step::NoSubscribers(home, service));
+                self.apply_step(ModelStep::NoSubscribers(home, service));
             }
         }
-        self.apply_step(Step::Wait(100_000));
-        self.apply_step(Step::Wait(100_000));
+        self.apply_step(ModelStep::Wait(100_000));
+        self.apply_step(ModelStep::Wait(100_000));
         self.drain_and_verify();
         assert!(self.directory.values().all(|named| *named == (false, false)));
-        assert_eq!(self.state.counts(), ServiceCounts::default());
+        assert_eq!(self.state.service_counts(), ServiceCounts::default());
     }
 }
 
@@ -273,6 +273,6 @@ proptest! {
             world.apply_step(step);
         }
         world.drain_and_verify();
-        world.remove_all();
+        world.remove_all_and_verify();
     }
 }

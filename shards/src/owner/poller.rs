@@ -157,7 +157,8 @@ impl Pollers {
         wheel: &mut Wheel,
     ) -> AddOutcome {
         let address = self.find_address(to);
-        let existing = self.pollers_at(address).find(|at| self.records[*at].service == service);
+        let existing =
+            self.indexes_for_address(address).find(|at| self.records[*at].service == service);
         if let Some(at) = existing {
             let record = &mut self.records[at];
             record.seen_ms = now_ms;
@@ -235,7 +236,7 @@ impl Pollers {
 
     /// Returns a new datagram sequence number. It increases with time, like Nacos' timestamp, and
     /// stays below 2^53, because clients parse it as a double.
-    pub fn next_number(&mut self, unix_ms: u64) -> u64 {
+    pub fn next_datagram_number(&mut self, unix_ms: u64) -> u64 {
         self.last_number = (self.last_number + 1).max(unix_ms << 10);
         self.last_number
     }
@@ -252,7 +253,7 @@ impl Pollers {
     }
 
     pub fn record_ack(&mut self, from: SocketAddr, number: u64, now_ms: u64, wheel: &mut Wheel) {
-        let matching = self.pollers_at(self.find_address(from));
+        let matching = self.indexes_for_address(self.find_address(from));
         let matching: Vec<u32> = matching.filter(|at| self.records[*at].number == number).collect();
         for at in matching {
             self.acknowledged += 1;
@@ -314,7 +315,7 @@ impl Pollers {
         self.by_address.find(&to, |at| self.addresses[at].to == to)
     }
 
-    fn pollers_at(&self, address: Option<u32>) -> impl Iterator<Item = u32> {
+    fn indexes_for_address(&self, address: Option<u32>) -> impl Iterator<Item = u32> {
         let address = address.and_then(|at| self.addresses.get(at));
         address.into_iter().flat_map(|address| address.pollers.iter().copied())
     }
@@ -329,7 +330,7 @@ impl Pollers {
         if record.repeat_ms != 0 {
             deadline = deadline.min(record.repeat_ms);
         }
-        if !wheel.expires_by(record.tick, deadline) {
+        if !wheel.entry_fires_by(record.tick, deadline) {
             record.tick = wheel.insert(deadline, Timer::Poller(at));
         }
     }

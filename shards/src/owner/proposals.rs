@@ -8,17 +8,17 @@ use crate::message::CoreRequest;
 use crate::message::effect::Effect;
 use crate::message::waiter::{Purpose, Waiter};
 use crate::owner::checker::HealthUpdate;
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use bytes::Bytes;
 use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
-pub struct Proposals {
+pub struct ProposalQueue {
     /// Raft commands that are waiting for flow-control credit to be sent.
     proposals: VecDeque<Bytes>,
 }
 
-impl Proposals {
+impl ProposalQueue {
     pub fn has_proposals(&self) -> bool {
         !self.proposals.is_empty()
     }
@@ -54,7 +54,7 @@ impl Proposals {
     /// Sends queued commands up to the flow-control credit. Returns true if the credit ran out.
     pub fn drain_proposals(
         &mut self,
-        env: &Environment,
+        env: &OwnerEnv,
         requests: &mut [usize],
         out: &mut Vec<Effect>,
     ) -> bool {

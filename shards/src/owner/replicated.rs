@@ -15,7 +15,7 @@ use crate::naming::services::{Service, ServiceId};
 use crate::naming::shared::ServiceSlot;
 use crate::owner::context::Context;
 use crate::owner::heartbeats::Heartbeats;
-use crate::owner::proposals::Proposals;
+use crate::owner::proposals::ProposalQueue;
 use crate::time::Now;
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -84,7 +84,7 @@ impl ReplicatedView {
 
     /// Schedules the removal of an unlisted service's explicit settings, if it stays unused.
     pub fn schedule_expiry(&mut self, now: Now, id: ServiceId, service: &mut Service) {
-        let has_settings = service.stored_entry().is_some_and(|entry| entry.explicit.is_some());
+        let has_settings = service.replicated_entry().is_some_and(|entry| entry.explicit.is_some());
         let Some(part) = service.replicated.as_mut().filter(|_| has_settings) else { return };
         if !std::mem::replace(&mut part.expiry_queued, true) {
             self.expired.push_back((now.tick_ms, id));
@@ -157,7 +157,7 @@ impl ReplicatedView {
         entry: Option<Arc<Entry>>,
     ) {
         let (id, old) = cx.services.set_entry(cx.now, key, entry.clone());
-        cx.queue_check(id);
+        cx.queue_health_check(id);
         let service = cx.services.get(id).expect("indexed services exist");
         let part = service.replicated.as_mut().expect("set with the entry");
         if entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty())
@@ -172,7 +172,7 @@ impl ReplicatedView {
     }
 
     /// Approves the registration of a persistent instance, unless the service is ephemeral.
-    pub(super) fn approve_persistent(
+    pub(super) fn approve_persistent_instance(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -194,20 +194,20 @@ impl ReplicatedView {
     }
 
     /// Runs on every tick. Expires pending persistent registrations, unused settings and overrides.
-    pub(super) fn run_cleanup(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
+    pub(super) fn run_cleanup(&mut self, cx: &mut Context<'_>, proposals: &mut ProposalQueue) {
         cx.services.bump_mcp_revisions(cx.now, cx.env);
-        self.expire_claims(cx);
+        self.expire_persistent_claims(cx);
         let is_due = |since_ms| cx.now.tick_ms >= since_ms + cx.env.rules.expired_metadata_ms;
         let may_delete = self.cleanup_since_ms.is_some_and(is_due);
-        if cx.env.tables.modules().is_active(Module::Naming) {
+        if cx.env.tables.modules().is_served(Module::Naming) {
             if may_delete {
-                self.remove_expired_settings(cx, proposals);
+                self.propose_settings_removal(cx, proposals);
             }
-            self.sweep(cx, proposals, may_delete);
+            self.sweep_overrides(cx, proposals, may_delete);
         }
     }
 
-    fn expire_claims(&mut self, cx: &mut Context<'_>) {
+    fn expire_persistent_claims(&mut self, cx: &mut Context<'_>) {
         for _ in 0..self.claims.len().min(CLEANED_PER_TICK_MAX) {
             let Some(id) = self.claims.pop_front() else { return };
             let Some(service) = cx.services.get(id) else { continue };
@@ -223,7 +223,7 @@ impl ReplicatedView {
 
     /// Proposes the removal of the explicit settings of unused services, and repeats the proposal
     /// periodically until they are removed or the service is used again.
-    fn remove_expired_settings(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals) {
+    fn propose_settings_removal(&mut self, cx: &mut Context<'_>, proposals: &mut ProposalQueue) {
         for _ in 0..self.expired.len().min(CLEANED_PER_TICK_MAX) {
             let Some((since_ms, id)) = self.expired.pop_front() else { return };
             if cx.now.tick_ms < since_ms + cx.env.rules.expired_metadata_ms {
@@ -249,7 +249,12 @@ impl ReplicatedView {
     }
 
     /// Proposes the removal of overrides whose instances are no longer registered.
-    fn sweep(&mut self, cx: &mut Context<'_>, proposals: &mut Proposals, may_delete: bool) {
+    fn sweep_overrides(
+        &mut self,
+        cx: &mut Context<'_>,
+        proposals: &mut ProposalQueue,
+        may_delete: bool,
+    ) {
         if self.sweep_left == 0 && cx.now.tick_ms >= self.next_sweep_ms {
             self.next_sweep_ms = cx.now.tick_ms + cx.env.rules.metadata_scan_ms;
             self.sweep_left = self.sweeps.len();
@@ -258,7 +263,7 @@ impl ReplicatedView {
             self.sweep_left -= 1;
             let Some(id) = self.sweeps.pop_front() else { return };
             let Some(service) = cx.services.get(id) else { continue };
-            let due = expired_overrides(service, cx.now.tick_ms, cx.env.rules.expired_metadata_ms);
+            let due = scan_overrides(service, cx.now.tick_ms, cx.env.rules.expired_metadata_ms);
             let key = service.key.clone();
             let Some(part) = &mut service.replicated else { continue };
             let has_any = part.entry.as_ref().is_some_and(|entry| !entry.overrides.is_empty());
@@ -285,8 +290,8 @@ impl ReplicatedView {
 }
 
 /// Tracks overrides whose instance is not registered, and returns a batch of the expired ones.
-fn expired_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
-    let Some(entry) = service.stored_entry().cloned() else { return Vec::new() };
+fn scan_overrides(service: &mut Service, now_ms: u64, expired_ms: u64) -> Vec<Arc<Override>> {
+    let Some(entry) = service.replicated_entry().cloned() else { return Vec::new() };
     let registered: HashSet<(&str, i32, &str)> = {
         let persistent = entry.instances.iter().map(|persistent| &persistent.host);
         let publications = service.publishers.iter_from(0).map(|(.., publication)| publication);

@@ -33,7 +33,7 @@ pub fn register_instances(
         let unpublished = (!is_published).then(|| key.clone());
         return CoreReply::Rejected { waiter, kind, rejection, unpublished };
     }
-    match retention.put(cx, key, publisher, publication) {
+    match retention.upsert(cx, key, publisher, publication) {
         Ok(_) => success_reply(waiter, response),
         Err(text) if waiter.response_stream().is_some() => CoreReply::Response {
             waiter,
@@ -51,7 +51,7 @@ pub fn deregister_instances(
 ) -> CoreReply {
     if let Some(id) = cx.services.find(key) {
         let cause = waiter.response_stream().map_or(Cause::Disconnect, |_| Cause::Request);
-        if cause == Cause::Disconnect && retention.take_resumed(id, waiter.conn.into()) {
+        if cause == Cause::Disconnect && retention.take_reregistered_flag(id, waiter.conn.into()) {
             retention.retain(cx, key, waiter.conn.into(), RetainReason::Disconnected);
         } else {
             cx.remove_publication(id, waiter.conn.into(), cause);
@@ -62,7 +62,7 @@ pub fn deregister_instances(
 
 /// Subscribes the core `from` to a service. Returns the service's view, and whether the client may
 /// already have a newer list from another node. `age_ms` is the age of the client's connection.
-pub fn subscribe(
+pub fn subscribe_core(
     cx: &mut Context<'_>,
     from: Core,
     key: &ServiceKey,
@@ -80,7 +80,7 @@ pub fn subscribe(
     (service.view(cx.env.view_context()), may_be_outdated)
 }
 
-pub fn query(
+pub fn query_service(
     cx: &mut Context<'_>,
     (from, waiter): (Core, Waiter),
     key: &ServiceKey,
@@ -89,7 +89,7 @@ pub fn query(
 ) -> CoreReply {
     let context = cx.env.view_context();
     let mut watched = None;
-    let info = match cx.services.find_for_client(cx.now, cx.env, key) {
+    let info = match cx.services.find_with_sources(cx.now, cx.env, key) {
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let view = service.view(context);
@@ -107,12 +107,12 @@ pub fn query(
             }
         }
         None => {
-            let revision = cx.services.missing_service_revision(cx.now.unix_ms);
+            let revision = cx.services.revision_for_missing_service(cx.now.unix_ms);
             empty_view(key, revision, context).body(filter)
         }
     };
     let body = match purpose {
-        QueryPurpose::Query => response::naming::query_response(info),
+        QueryPurpose::Query => response::naming::query_service_response(info),
         QueryPurpose::Unsubscribe => response::naming::subscribe_response(info),
     };
     match watched {

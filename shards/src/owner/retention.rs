@@ -8,7 +8,7 @@
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RECONNECT_WAIT_MS_MAX};
 use crate::distro::registration::Registration;
-use crate::distro::retention::{self, ExpiryDecision, Retained, Visibility, decide, is_slow_sdk};
+use crate::distro::retention::{self, ExpiryDecision, Reach, Retained, decide, is_slow_sdk};
 use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::{
@@ -21,7 +21,7 @@ use crate::naming::host::{Host, Publication};
 use crate::naming::services::{Service, ServiceId};
 use crate::naming::version::Flags;
 use crate::owner::context::Context;
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The maximum number of retained publications. Above it, an HTTP client that its node drops is not
@@ -65,11 +65,11 @@ impl Retention {
     }
 
     /// Clears and returns the flag marking a client that has just re-registered and may reconnect.
-    pub(super) fn take_resumed(&mut self, id: ServiceId, client: ClientKey) -> bool {
+    pub(super) fn take_reregistered_flag(&mut self, id: ServiceId, client: ClientKey) -> bool {
         self.resumed.remove(&(id, client)).is_some()
     }
 
-    fn may_have_retained(&self, service: &Service) -> bool {
+    fn may_have_retained_publications(&self, service: &Service) -> bool {
         !self.departed.is_empty() || service.publishers.retained_count() > 0
     }
 
@@ -84,8 +84,8 @@ impl Retention {
         if !is_small && !(1..=REPLACEMENT_SCAN_MAX).contains(&publishers.retained_count()) {
             return Vec::new();
         }
-        let retained = publishers.versions().filter(|(client, version, _)| {
-            Flags::RETAINED.are_set_in(*version) || is_small && self.is_departed(*client)
+        let retained = publishers.versioned().filter(|(client, version, _)| {
+            Flags::RETAINED.are_set_in(*version) || is_small && self.is_from_departed_node(*client)
         });
         let matching =
             retained.filter(|(.., publication)| publication.hosts().iter().all(&matches));
@@ -94,13 +94,18 @@ impl Retention {
 
     /// Returns true if clients of other nodes now publish all addresses of a remote client. This
     /// holds even before this core learns that the client's node has departed.
-    fn has_moved(&self, service: &Service, client: ClientKey, publication: &Publication) -> bool {
+    fn client_moved(
+        &self,
+        service: &Service,
+        client: ClientKey,
+        publication: &Publication,
+    ) -> bool {
         let ClientKey::Remote { peer, .. } = client else { return false };
         let is_published = |host: &Host| {
-            service.publishers.versions().any(|(other, version, other_publication)| {
+            service.publishers.versioned().any(|(other, version, other_publication)| {
                 !other.is_from(peer)
                     && !self.is_retained(other, version)
-                    && has_address(other_publication, host)
+                    && publishes_address(other_publication, host)
             })
         };
         service.publishers.len() <= REPLACEMENT_SCAN_MAX
@@ -108,16 +113,16 @@ impl Retention {
     }
 
     fn is_retained(&self, client: ClientKey, version: u32) -> bool {
-        Flags::RETAINED.are_set_in(version) || self.is_departed(client)
+        Flags::RETAINED.are_set_in(version) || self.is_from_departed_node(client)
     }
 
-    fn is_departed(&self, client: ClientKey) -> bool {
+    fn is_from_departed_node(&self, client: ClientKey) -> bool {
         let has_departed = |peer| peer == PeerId::MOVING || self.departed.contains(&peer);
         matches!(client, ClientKey::Remote { peer, .. } if has_departed(peer))
     }
 
     /// Stores a local client's publication. Fails with Nacos' message if the service is persistent.
-    pub fn put(
+    pub fn upsert(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -155,12 +160,12 @@ impl Retention {
 
     /// Replaces an HTTP client's publication by a local-only copy if its heartbeats may go to other
     /// nodes, so that it cannot override their registration. Returns true if it was replaced.
-    pub(super) fn release_ownership(
+    pub(super) fn demote_to_local_copy(
         &mut self,
         cx: &mut Context<'_>,
         (id, client): (ServiceId, ClientKey),
     ) -> bool {
-        let Some(service) = cx.services.peek(id) else { return false };
+        let Some(service) = cx.services.get_ref(id) else { return false };
         // Skip large services: they are not scanned for superseded copies, so the copy would stay.
         let publication = service.publishers.get(client).cloned();
         let is_small = service.publishers.len() < REPLACEMENT_SCAN_MAX;
@@ -197,7 +202,7 @@ impl Retention {
         id: ServiceId,
         client: ClientKey,
     ) {
-        let Some(service) = cx.services.peek(id) else { return };
+        let Some(service) = cx.services.get_ref(id) else { return };
         let (ClientKey::Remote { core, slot, generation, .. }, Some(_)) =
             (client, Registration::from_client(client))
         else {
@@ -209,11 +214,12 @@ impl Retention {
         };
         // Large services are not scanned for superseded instances, so they retain none.
         let is_large = service.publishers.len() > REPLACEMENT_SCAN_MAX;
-        let has_capacity = cx.services.exchange().is_some() && self.deadlines.len() < HANDOVERS_MAX;
+        let has_capacity = cx.services.distro().is_some() && self.deadlines.len() < HANDOVERS_MAX;
         if is_large || !has_capacity || service.publishers.get(moving).is_some() {
             return cx.remove_publication(id, client, Cause::Node);
         }
-        let cause = retention::Cause::Handover { timeout_ms: timeout_ms(cx.env, publication) };
+        let cause =
+            retention::Cause::Handover { timeout_ms: orphan_timeout_ms(cx.env, publication) };
         let since_ms = cx.run_time_ms();
         let retained = MovingPublication { id, client: moving, since_ms, cause };
         self.schedule_expiry(since_ms + HANDOVER_MS, retained);
@@ -235,7 +241,7 @@ impl Retention {
             && first.key().0 <= run_time_ms
         {
             let moving @ MovingPublication { id, client, since_ms, cause } = first.remove();
-            let service = cx.services.peek(id);
+            let service = cx.services.get_ref(id);
             let Some((version, _)) = service
                 .and_then(|service_record| service_record.publishers.get_with_version(client))
             else {
@@ -265,11 +271,11 @@ impl Retention {
 
     /// Drops the retained publications that a local client's registration supersedes.
     fn supersede_and_replicate(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(superseded) = self.drop_superseded(cx, id, client) else { return };
+        let Some(superseded) = self.drop_superseded_publications(cx, id, client) else { return };
         if superseded.contains(Flags::SLOW_REDO) {
             self.resumed.insert((id, client), cx.run_time_ms() + SLOW_RECONNECT_MS);
         }
-        let Some((distro, service)) = cx.services.exchange_and_service(id) else {
+        let Some((distro, service)) = cx.services.distro_and_service(id) else {
             return;
         };
         // Peers must see this registration even if it ends before the next batch of changes.
@@ -279,48 +285,50 @@ impl Retention {
         {
             distro.send_with_priority(
                 &service.key,
-                item::put(&service.key, origin, version, publication),
+                item::encode_put(&service.key, origin, version, publication),
             );
         }
     }
 
     /// Drops the retained publications whose addresses a client publishes now. Returns their flags;
     /// `None` if there were none.
-    pub(super) fn drop_superseded(
+    pub(super) fn drop_superseded_publications(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,
         client: ClientKey,
     ) -> Option<Flags> {
-        let service =
-            cx.services.peek(id).filter(|service_record| self.may_have_retained(service_record))?;
+        let service = cx
+            .services
+            .get_ref(id)
+            .filter(|service_record| self.may_have_retained_publications(service_record))?;
         let (version, new) = service.publishers.get_with_version(client)?;
         if self.is_retained(client, version) {
             return None;
         }
-        let superseded = self.find_retained(service, |host| has_address(new, host));
+        let superseded = self.find_retained(service, |host| publishes_address(new, host));
         superseded.iter().for_each(|(client, _)| cx.remove_publication(id, *client, Cause::Node));
         superseded.into_iter().map(|(_, flags)| flags).reduce(|all, flags| all | flags)
     }
 
     /// Drops the retained publications of an address that a local client deregistered without
     /// registering it again first, and notifies the peers.
-    pub(super) fn drop_retained_and_replicate(
+    pub(super) fn drop_retained_and_notify_peers(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
         ip: &str,
         port: i32,
     ) {
-        if self.drop_retained_at(cx, key, ip, port)
-            && let Some(distro) = cx.services.exchange_mut()
+        if self.drop_retained_at_address(cx, key, ip, port)
+            && let Some(distro) = cx.services.distro_mut()
         {
             distro.send_with_priority(key, item::encode_released(key, ip, port));
         }
     }
 
     /// Drops the retained publications of an address. Returns whether there were any.
-    pub(super) fn drop_retained_at(
+    pub(super) fn drop_retained_at_address(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,
@@ -328,8 +336,8 @@ impl Retention {
         port: i32,
     ) -> bool {
         let Some(id) = cx.services.find(key) else { return false };
-        let Some(service) = cx.services.peek(id) else { return false };
-        let released = self.find_retained(service, |host| host.is_at(ip, port));
+        let Some(service) = cx.services.get_ref(id) else { return false };
+        let released = self.find_retained(service, |host| host.has_addr(ip, port));
         released.iter().for_each(|(client, _)| cx.remove_publication(id, *client, Cause::Node));
         !released.is_empty()
     }
@@ -348,9 +356,11 @@ impl Retention {
         }
         let has_started = cx.env.reachability.has_started;
         let Some(id) = cx.services.find(key) else { return has_started };
-        let Some(service) = cx.services.peek(id) else { return has_started };
-        let is_listed = || service.publishers.hosts().any(|host| has_address(publication, host));
-        let rejects = self.has_moved(service, client, publication) || has_started && !is_listed();
+        let Some(service) = cx.services.get_ref(id) else { return has_started };
+        let is_listed =
+            || service.publishers.hosts().any(|host| publishes_address(publication, host));
+        let rejects =
+            self.client_moved(service, client, publication) || has_started && !is_listed();
         if rejects {
             cx.remove_publication(id, client, Cause::Node);
         }
@@ -365,13 +375,14 @@ impl Retention {
         id: ServiceId,
         client: ClientKey,
     ) -> bool {
-        let Some(service) = cx.services.peek(id) else { return false };
+        let Some(service) = cx.services.get_ref(id) else { return false };
         let Some((version, publication)) = service.publishers.get_with_version(client) else {
             return false;
         };
         let may_move = Flags::RETAINED.are_set_in(version)
-            || cx.env.reachability.conditions.visibility != Visibility::Complete;
-        if client.uses_heartbeats() || !may_move || self.has_moved(service, client, publication) {
+            || cx.env.reachability.conditions.visibility != Reach::Complete;
+        if client.uses_heartbeats() || !may_move || self.client_moved(service, client, publication)
+        {
             return false;
         }
         let orphan = self.new_orphan_key(cx, id, retention::Cause::Repair);
@@ -389,14 +400,14 @@ impl Retention {
         let (mut over_limit, mut kept) = (0, 0);
         let end = from.saturating_add(CLEANED_PER_TICK_MAX as u32);
         for slot in from..end.min(cx.services.slot_count()) {
-            let Some(service) = cx.services.at(slot) else { continue };
+            let Some(service) = cx.services.at_slot(slot) else { continue };
             let mut purged = Vec::new();
-            let all = service.publishers.versions();
+            let all = service.publishers.versioned();
             for (client, version, publication) in
                 all.filter(|(publisher, ..)| publisher.is_from(peer))
             {
                 let is_in_scope = match scope {
-                    PurgeScope::Moved => self.has_moved(service, client, publication),
+                    PurgeScope::Moved => self.client_moved(service, client, publication),
                     PurgeScope::Idle { .. }
                         if !client.uses_heartbeats() || Flags::DIRECT.are_set_in(version) =>
                     {
@@ -430,7 +441,7 @@ impl Retention {
         let next = (end < cx.services.slot_count()).then_some(end);
         if next.is_none() && scope == PurgeScope::All {
             self.set_departed(peer, false);
-            if let Some(distro) = cx.services.exchange_mut() {
+            if let Some(distro) = cx.services.distro_mut() {
                 distro.remove_peer(peer);
             }
         }
@@ -441,20 +452,21 @@ impl Retention {
     /// node would have replaced this publication.
     fn has_timed_out(
         &self,
-        env: &Environment,
+        env: &OwnerEnv,
         client: ClientKey,
         publication: &Publication,
         idle_ms: u64,
     ) -> bool {
-        let cause = retention::Cause::HeartbeatTimeout { timeout_ms: timeout_ms(env, publication) };
-        self.is_departed(client)
+        let cause =
+            retention::Cause::HeartbeatTimeout { timeout_ms: orphan_timeout_ms(env, publication) };
+        self.is_from_departed_node(client)
             && env.is_health_check_enabled()
             && Retained::new(cause, idle_ms).has_expired(env.reachability.conditions)
     }
 }
 
 /// Returns the heartbeat timeout after which an ownerless HTTP client is removed.
-fn timeout_ms(env: &Environment, publication: &Publication) -> u64 {
+fn orphan_timeout_ms(env: &OwnerEnv, publication: &Publication) -> u64 {
     let timeouts = publication.hosts().iter().map(|host| {
         let times = env.heartbeat_timeouts(host.heartbeat_times());
         if env.rules.expire_instance { times.timeout.min(times.delete) } else { times.delete }
@@ -462,8 +474,8 @@ fn timeout_ms(env: &Environment, publication: &Publication) -> u64 {
     timeouts.max().map_or(0, u64::from)
 }
 
-fn has_address(publication: &Publication, host: &Host) -> bool {
-    publication.hosts().iter().any(|other| other.is_at(host.ip(), host.port()))
+fn publishes_address(publication: &Publication, host: &Host) -> bool {
+    publication.hosts().iter().any(|other| other.has_addr(host.ip(), host.port()))
 }
 
 /// Returns the fraction of a service's addresses that only clients of `peer` publish.

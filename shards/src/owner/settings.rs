@@ -35,7 +35,7 @@ pub(super) fn check_precondition(
 ) -> Outcome {
     match check {
         Precondition::Nothing => {}
-        Precondition::Persistent => log.approve_persistent(cx, key).map_err(|text| {
+        Precondition::Persistent => log.approve_persistent_instance(cx, key).map_err(|text| {
             CallError::new(ErrorKind::Invalid, Code::ParameterValidateError, text)
         })?,
         Precondition::Exists if cx.services.exists(key) => {}
@@ -54,7 +54,7 @@ pub(super) fn api_create(
         let text = format!("specified service already exists, serviceName: {}", key.grouped());
         return Err(CallError::new(ErrorKind::Invalid, Code::ServiceAlreadyExist, text));
     }
-    let explicit = explicit_revision(services, key);
+    let explicit = explicit_service_revision(services, key);
     Ok(approved_result(NamingChange::Create {
         service: ServiceRef::from_key(key),
         if_revision: explicit.unwrap_or(0),
@@ -63,8 +63,8 @@ pub(super) fn api_create(
     }))
 }
 
-fn explicit_revision(services: &ServiceTable, key: &ServiceKey) -> Option<u64> {
-    let entry = services.service(key)?.stored_entry()?;
+fn explicit_service_revision(services: &ServiceTable, key: &ServiceKey) -> Option<u64> {
+    let entry = services.service(key)?.replicated_entry()?;
     Some(entry.explicit.as_ref()?.revision)
 }
 
@@ -73,21 +73,21 @@ pub(super) fn api_delete(services: &mut ServiceTable, now: Now, key: &ServiceKey
         return Err(unknown_service_error(key));
     }
     let id = services.find(key).expect("checked above");
-    let service = services.peek(id).expect("indexed services exist");
-    if service.is_published() {
+    let service = services.get_ref(id).expect("indexed services exist");
+    if service.has_instances() {
         let text = format!(
             "Service {} is not empty, can't be delete. Please unregister instance first",
             key.grouped()
         );
         return Err(CallError::new(ErrorKind::Invalid, Code::ServiceDeleteFailure, text));
     }
-    if let Some(seen) = explicit_revision(services, key) {
+    if let Some(seen) = explicit_service_revision(services, key) {
         return Ok(approved_result(NamingChange::Remove {
             service: ServiceRef::from_key(key),
             if_revision: seen,
         }));
     }
-    services.remove_from_lists(now, id);
+    services.unlist_service(now, id);
     Ok(CallResult::Done)
 }
 
@@ -100,7 +100,7 @@ pub(super) fn api_get_service(
         return Err(unknown_service_error(key));
     }
     let id = services.find(key).expect("checked above");
-    let service = services.peek(id).expect("indexed services exist");
+    let service = services.get_ref(id).expect("indexed services exist");
     Ok(CallResult::Service(Box::new(ServiceDetail::new(service, with_instances))))
 }
 

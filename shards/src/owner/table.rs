@@ -14,7 +14,7 @@ use crate::config::sharing::Sharing;
 use crate::config::table::Tables;
 use crate::counts::ServiceCounts;
 use crate::distro::item::Items;
-use crate::distro::{Digests, Reply};
+use crate::distro::{DigestSpan, Reply};
 use crate::key::{ClientKey, Core, Home, ServiceKey};
 use crate::limits::CHANGES_PER_TURN_MAX;
 use crate::message::CoreReply;
@@ -26,11 +26,11 @@ use crate::naming::publishers::PutOutcome;
 use crate::naming::replicated::Entry;
 use crate::naming::services::{Service, ServiceId, Services};
 use crate::naming::version::Flags;
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::events::EventRecorder;
 use crate::owner::exchange::DistroExchange;
-use crate::owner::list_readers::ListReaders;
-use crate::owner::listing::ListingUpdates;
+use crate::owner::list_readers::ServiceListPolls;
+use crate::owner::listing::ListingTracker;
 use crate::owner::unsaved::UnsavedPublications;
 use crate::time::Now;
 use std::collections::VecDeque;
@@ -44,9 +44,9 @@ const SCOPE_VISITS_PER_TICK: usize = 8_192;
 pub struct ServiceTable {
     services: Services,
     changes: ChangeQueues,
-    listing: ListingUpdates,
+    listing: ListingTracker,
     links: links::LinkedServices,
-    revisions: revisions::Revisions,
+    revisions: revisions::RevisionState,
     publications: usize,
     instances: usize,
     persistent_instances: usize,
@@ -83,16 +83,16 @@ struct ChangeQueues {
     namespaces: Arc<NamespaceRevisions>,
     /// The latest applied snapshot of the cross-namespace sharing rules and shared service copies.
     sharing: Arc<Sharing>,
-    exports: exports::Exports,
+    exports: exports::ServiceExporter,
 }
 
 impl ChangeQueues {
     /// Propagates a change of a service's own instances or settings.
     fn record_change(&mut self, now: Now, id: ServiceId, service: &mut Service) {
         service.changed_ms = now.tick_ms;
-        service.select_sources(now.tick_ms);
-        if service.has_copy || exports::needs_copy(&self.sharing, service) {
-            self.exports.queue(&service.key);
+        service.update_linked_sources(now.tick_ms);
+        if service.has_copy || exports::needs_export_copy(&self.sharing, service) {
+            self.exports.queue_service(&service.key);
         }
         self.bump_revision(now, id, service);
     }
@@ -115,7 +115,7 @@ impl ChangeQueues {
 }
 
 impl ServiceTable {
-    pub fn new(env: &Environment) -> Self {
+    pub fn new(env: &OwnerEnv) -> Self {
         Self {
             services: Services::new(env.hasher.clone()),
             changes: ChangeQueues {
@@ -126,11 +126,11 @@ impl ServiceTable {
                 floor: 0,
                 namespaces: Arc::default(),
                 sharing: Arc::default(),
-                exports: exports::Exports::default(),
+                exports: exports::ServiceExporter::default(),
             },
-            listing: ListingUpdates::new(env.map, &env.rules),
+            listing: ListingTracker::new(env.map, &env.rules),
             links: links::LinkedServices::default(),
-            revisions: revisions::Revisions::default(),
+            revisions: revisions::RevisionState::default(),
             publications: 0,
             instances: 0,
             persistent_instances: 0,
@@ -142,31 +142,28 @@ impl ServiceTable {
         }
     }
 
-    pub fn attach_tables(&mut self, tables: &Tables) {
+    pub fn attach_shared_counters(&mut self, tables: &Tables) {
         self.ledger = Ledger::new(tables.budget().usage().clone());
         self.changes.namespaces = Arc::clone(tables.namespace_revisions());
     }
 
-    pub fn enable_replication(&mut self, env: &Environment) {
+    pub fn enable_replication(&mut self, env: &OwnerEnv) {
         self.distro = Some(DistroExchange::new(env.map, env.core));
     }
 
-    pub fn exchange(&self) -> Option<&DistroExchange> {
+    pub fn distro(&self) -> Option<&DistroExchange> {
         self.distro.as_ref()
     }
 
-    pub fn exchange_mut(&mut self) -> Option<&mut DistroExchange> {
+    pub fn distro_mut(&mut self) -> Option<&mut DistroExchange> {
         self.distro.as_mut()
     }
 
-    pub fn exchange_and_service(
-        &mut self,
-        id: ServiceId,
-    ) -> Option<(&mut DistroExchange, &Service)> {
-        self.distro.as_mut().zip(self.services.peek(id))
+    pub fn distro_and_service(&mut self, id: ServiceId) -> Option<(&mut DistroExchange, &Service)> {
+        self.distro.as_mut().zip(self.services.get_ref(id))
     }
 
-    pub fn events(&mut self) -> &mut EventRecorder {
+    pub fn event_recorder(&mut self) -> &mut EventRecorder {
         &mut self.events
     }
 
@@ -183,7 +180,7 @@ impl ServiceTable {
         self.services.remove_if_idle(id);
     }
 
-    pub fn missing_service_revision(&mut self, unix_ms: u64) -> u64 {
+    pub fn revision_for_missing_service(&mut self, unix_ms: u64) -> u64 {
         self.services.revision_for_missing_service(unix_ms)
     }
 
@@ -197,7 +194,7 @@ impl ServiceTable {
     }
 
     pub fn service(&self, key: &ServiceKey) -> Option<&Service> {
-        self.services.at(self.services.find(key)?.slot())
+        self.services.at_slot(self.services.find(key)?.slot())
     }
 
     /// Returns true if the service exists in Nacos' sense: published, created or awaiting cleanup.
@@ -207,13 +204,13 @@ impl ServiceTable {
 
     /// Bumps the revisions of MCP servers' services after a change of visibility or users, which
     /// may affect access to their endpoints. Subscribers ignore pushes with an old revision.
-    pub fn bump_mcp_revisions(&mut self, now: Now, env: &Environment) {
+    pub fn bump_mcp_revisions(&mut self, now: Now, env: &OwnerEnv) {
         let epoch = env.tables.identities().load().epoch();
         if self.scope_pass.0 != epoch && self.scope_pass.1.is_empty() {
             self.scope_pass = (epoch, 0..self.services.slot_count());
         }
         for slot in self.scope_pass.1.by_ref().take(SCOPE_VISITS_PER_TICK) {
-            let found = self.services.at(slot).filter(|it| may_be_private(&it.key));
+            let found = self.services.at_slot(slot).filter(|it| may_be_private(&it.key));
             if let Some(id) = found.and_then(|it| self.services.find(&it.key))
                 && let Some(service) = self.services.get_mut(id)
             {
@@ -223,10 +220,10 @@ impl ServiceTable {
     }
 
     /// Stores a client's instances. Returns their service, and whether anything has changed.
-    pub fn put_version(
+    pub fn put_versioned(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         key: &ServiceKey,
         publisher: ClientKey,
         publication: Box<Publication>,
@@ -244,10 +241,10 @@ impl ServiceTable {
                 key.grouped()
             ));
         }
-        let first = !service.is_published();
+        let first = !service.has_instances();
         let instances = publication.hosts().len();
 
-        let earlier = self.events.snapshot(service, publisher);
+        let earlier = self.events.copy_hosts(service, publisher);
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, &publication);
         let old = service.publishers.get(publisher).map(|old| old.footprint(key));
         self.ledger.add(quota_account(key), publication.footprint(key) - old.unwrap_or_default());
@@ -263,7 +260,7 @@ impl ServiceTable {
             service.publishers.set_version(publisher, version);
         }
         if put != PutOutcome::Unchanged || version != 0 {
-            self.unsaved.record(key, publisher);
+            self.unsaved.record_change(key, publisher);
         }
         match put {
             PutOutcome::Unchanged => return Ok((id, false)),
@@ -282,7 +279,7 @@ impl ServiceTable {
         if let Some(earlier) = earlier {
             let is_remote = matches!(publisher, ClientKey::Remote { .. });
             let cause = if is_remote { Cause::Node } else { Cause::Request };
-            self.events.record_publication(now, (service, publisher), &earlier, cause);
+            self.events.record_publication_change(now, (service, publisher), &earlier, cause);
         }
         Ok((id, true))
     }
@@ -290,7 +287,7 @@ impl ServiceTable {
     pub fn remove_publication(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         id: ServiceId,
         publisher: ClientKey,
         cause: Cause,
@@ -300,7 +297,7 @@ impl ServiceTable {
             return;
         };
         self.ledger.add(quota_account(&service.key), -publication.footprint(&service.key));
-        let earlier = self.events.snapshot(service, publisher);
+        let earlier = self.events.copy_hosts(service, publisher);
         let is_hidden = revisions::is_redundant_publication(env, service, publisher, publication);
 
         let Some(instances) = service.publishers.withdraw(publisher, &env.hasher) else { return };
@@ -312,19 +309,19 @@ impl ServiceTable {
                 _ => distro.record_change(&service.key, publisher, version, 0),
             }
         }
-        self.unsaved.record(&service.key, publisher);
+        self.unsaved.record_change(&service.key, publisher);
         self.publications -= 1;
         self.instances -= instances;
         match is_hidden {
             true => service.invalidate_counts(),
             false => self.changes.record_change(now, id, service),
         }
-        if !service.is_published() {
+        if !service.has_instances() {
             self.listing.queue_name_update(id, service);
             self.listing.queue_cleanup(id, service);
         }
         if let Some(earlier) = earlier {
-            self.events.record_publication(now, (service, publisher), &earlier, cause);
+            self.events.record_publication_change(now, (service, publisher), &earlier, cause);
         }
     }
 
@@ -337,7 +334,7 @@ impl ServiceTable {
         change: impl FnOnce(&mut Publication) -> bool,
     ) {
         let Some(service) = self.services.get_mut(id) else { return };
-        let earlier = self.events.snapshot(service, publisher);
+        let earlier = self.events.copy_hosts(service, publisher);
         let publication = service.publishers.get_mut(publisher);
         if publication.is_some_and(change) {
             if let Some(distro) = &mut self.distro {
@@ -347,10 +344,10 @@ impl ServiceTable {
                 service.publishers.set_version(publisher, version);
                 distro.record_change(&service.key, publisher, before, version);
             }
-            self.unsaved.record(&service.key, publisher);
+            self.unsaved.record_change(&service.key, publisher);
             self.changes.record_change(now, id, service);
             if let Some(earlier) = earlier {
-                self.events.record_publication(now, (service, publisher), &earlier, cause);
+                self.events.record_publication_change(now, (service, publisher), &earlier, cause);
             }
         }
     }
@@ -365,18 +362,18 @@ impl ServiceTable {
         let counter = self.distro.as_mut().map_or(0, |distro| distro.next_version());
         let version = flags.to_version(counter);
         service.publishers.set_version(client, version);
-        self.unsaved.record(&service.key, client);
+        self.unsaved.record_change(&service.key, client);
         if let Some(distro) = &mut self.distro {
             distro.record_change(&service.key, client, before, version);
         }
     }
 
     /// Changes a local client's key, and replicates the change.
-    pub fn rekey_local(&mut self, id: ServiceId, before: ClientKey, client: ClientKey) {
+    pub fn change_local_client_key(&mut self, id: ServiceId, before: ClientKey, client: ClientKey) {
         let Some(service) = self.services.get_mut(id).filter(|_| client != before) else { return };
-        service.publishers.rekey(before, client);
-        self.unsaved.record(&service.key, client);
-        self.unsaved.record(&service.key, before);
+        service.publishers.change_client_key(before, client);
+        self.unsaved.record_change(&service.key, client);
+        self.unsaved.record_change(&service.key, before);
         let version = service.publishers.get_with_version(client).map_or(0, |(version, _)| version);
         if let Some(distro) = &mut self.distro {
             distro.record_change(&service.key, client, 0, version);
@@ -389,10 +386,10 @@ impl ServiceTable {
         let Some((distro, service)) = self.distro.as_mut().zip(self.services.get_mut(id)) else {
             return;
         };
-        service.publishers.rekey(client, to);
+        service.publishers.change_client_key(client, to);
         let before = service.publishers.set_version(to, version);
-        self.unsaved.record(&service.key, to);
-        self.unsaved.record(&service.key, client);
+        self.unsaved.record_change(&service.key, to);
+        self.unsaved.record_change(&service.key, client);
         distro.update_digests(&service.key, client, before, 0);
         distro.update_digests(&service.key, to, 0, version);
     }
@@ -405,8 +402,8 @@ impl ServiceTable {
         entry: Option<Arc<Entry>>,
     ) -> (ServiceId, Option<Arc<Entry>>) {
         let (id, service) = self.services.get_or_create(key, now.unix_ms);
-        let before = (service.listed, service.is_published());
-        let earlier = self.events.snapshot_all(service);
+        let before = (service.listed, service.has_instances());
+        let earlier = self.events.snapshot_service(service);
         let part = service.replicated.get_or_insert_default();
         let old = std::mem::replace(&mut part.entry, entry.clone());
         let count =
@@ -419,7 +416,7 @@ impl ServiceTable {
                 explicit.revision
             })
         };
-        let published = service.is_published();
+        let published = service.has_instances();
         let settings_changed =
             new_settings.is_some() && revision(&old_settings) != revision(&new_settings);
         if published || settings_changed {
@@ -450,7 +447,7 @@ impl ServiceTable {
         (id, old)
     }
 
-    pub fn remove_from_lists(&mut self, now: Now, id: ServiceId) {
+    pub fn unlist_service(&mut self, now: Now, id: ServiceId) {
         let service = self.services.get_mut(id).expect("indexed services exist");
         service.listed = false;
         service.persistent = false;
@@ -467,33 +464,33 @@ impl ServiceTable {
     }
 
     /// Takes the unsent changes, encoded for other nodes. Returns `None` on a standalone node.
-    pub fn take_changes(&mut self, now: Now) -> Option<(Items, Option<Digests>)> {
+    pub fn take_changes(&mut self, now: Now) -> Option<(Items, Option<DigestSpan>)> {
         let served = self.highest_revision();
         Some(self.distro.as_mut()?.take_changes(now, &self.services, served))
     }
 
-    pub fn take_unsaved(&mut self, env: &Environment) -> Reply {
-        self.unsaved.take_unsaved(&self.services, &env.hasher)
+    pub fn take_unsaved_changes(&mut self, env: &OwnerEnv) -> Reply {
+        self.unsaved.take_changes(&self.services, &env.hasher)
     }
 
-    pub fn restart_saving(&mut self) {
-        self.unsaved.restart(self.publications);
+    pub fn reset_unsaved_changes(&mut self) {
+        self.unsaved.reset_for_snapshot(self.publications);
     }
 
     /// Sends queued changes to other cores. Returns true if flow control or throttling blocked it.
-    pub fn drain(
+    pub fn flush(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         (replies, requests): (&mut [usize], &mut [usize]),
-        list_readers: &mut ListReaders,
+        list_readers: &mut ServiceListPolls,
         out: &mut Vec<Effect>,
     ) -> bool {
-        let mut blocked =
-            self.has_sharing_work() && self.drain_sharing(now, env, replies, list_readers, out);
+        let mut blocked = self.has_sharing_work()
+            && self.process_sharing_changes(now, env, replies, list_readers, out);
         for core in 0..self.changes.dirty.len() {
             blocked |= self.drain_changes(now, env, core, &mut replies[core], out);
-            if self.listing.drain(core, &mut self.services, &mut requests[core], out) {
+            if self.listing.drain_reports(core, &mut self.services, &mut requests[core], out) {
                 list_readers.record_change();
             }
             let dirty = !self.changes.dirty[core].is_empty() && env.is_push_enabled();
@@ -507,7 +504,7 @@ impl ServiceTable {
     fn drain_changes(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         core: usize,
         credit: &mut usize,
         out: &mut Vec<Effect>,
@@ -540,7 +537,7 @@ impl ServiceTable {
         paced
     }
 
-    pub fn has_pending(&self, env: &Environment) -> bool {
+    pub fn has_pending_work(&self, env: &OwnerEnv) -> bool {
         (self.changes.dirty_count > 0 && env.is_push_enabled())
             || self.listing.has_pending()
             || self.events.has_due_replies()
@@ -548,7 +545,7 @@ impl ServiceTable {
     }
 
     fn has_sharing_work(&self) -> bool {
-        self.links.has_pending() || self.changes.exports.has_pending()
+        self.links.has_pending_work() || self.changes.exports.has_pending_work()
     }
 
     pub fn tick(&mut self, now: Now) {
@@ -563,7 +560,7 @@ impl ServiceTable {
     pub fn unlist_empty_services(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         on_unlisted: impl FnMut(ServiceId, &mut Service),
     ) {
         self.listing.unlist_empty_services(now, &mut self.services, &env.rules, on_unlisted);

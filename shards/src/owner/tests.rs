@@ -77,7 +77,7 @@ fn view_ips(view: &View) -> Vec<String> {
     ips(&json).into_iter().map(str::to_owned).collect()
 }
 
-fn query(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<String>, u64) {
+fn query_list(state: &mut OwnerState, now: Now, service: &ServiceKey) -> (Vec<String>, u64) {
     let core_request = CoreRequest::Query {
         waiter: waiter(1, 9),
         service: service.clone(),
@@ -100,13 +100,13 @@ fn subscribed_view(core_reply: CoreReply) -> Arc<View> {
 }
 
 /// A change notification: (receiving core, service, view).
-type Change = (u16, String, Arc<View>);
+type ChangeNotification = (u16, String, Arc<View>);
 
-fn drain(
+fn drain_due(
     state: &mut OwnerState,
     now: Now,
     credit: &mut SendCredit,
-) -> (Vec<Change>, Vec<CoreRequest>) {
+) -> (Vec<ChangeNotification>, Vec<CoreRequest>) {
     let (mut changes, mut requests, mut out) = (vec![], vec![], vec![]);
     state.drain(now, credit, &mut out);
     for effect in out {
@@ -116,7 +116,7 @@ fn drain(
                 changes.push((to.0.0, service.service().to_owned(), view));
             }
             Effect::CoreRequest { to, core_request } => {
-                assert_eq!(to, CORE_MAP.directory("public"));
+                assert_eq!(to, CORE_MAP.dir_owner("public"));
                 requests.push(core_request);
             }
             other => panic!("{other:?}"),
@@ -125,7 +125,7 @@ fn drain(
     (changes, requests)
 }
 
-fn full_credit() -> SendCredit {
+fn unlimited_credit() -> SendCredit {
     SendCredit::unbounded(usize::from(CORES))
 }
 
@@ -133,7 +133,7 @@ fn full_credit() -> SendCredit {
 #[test]
 fn revisions_increase_after_restart_with_earlier_clock() {
     let (key, later) = (core0_service(0), at(3_600_000));
-    let revision = |owner: &mut OwnerState, now| query(owner, now, &key).1;
+    let revision = |owner: &mut OwnerState, now| query_list(owner, now, &key).1;
     let mut before = state();
     before.handle(later, Core(1), publish(waiter(1, 0), &key, single_instance(&key, "10.0.0.1")));
     for _ in 0..5 {
@@ -213,23 +213,23 @@ fn publication_replaces_the_connections_previous_one() {
     let (a, b) = (waiter(1, 1), waiter(2, 1));
     state.handle(at(1), Core(1), publish(a, &key, single_instance(&key, "a1")));
     state.handle(at(2), Core(2), publish(b, &key, single_instance(&key, "b1")));
-    assert_eq!(query(&mut state, at(3), &key).0, ["a1", "b1"]);
+    assert_eq!(query_list(&mut state, at(3), &key).0, ["a1", "b1"]);
     state.handle(at(3), Core(1), publish(a, &key, single_instance(&key, "a2")));
-    assert_eq!(query(&mut state, at(3), &key).0, ["a2", "b1"]);
+    assert_eq!(query_list(&mut state, at(3), &key).0, ["a2", "b1"]);
     state.handle(at(4), Core(1), publish(a, &key, batch(&key, &["x", "y", "z"])));
-    assert_eq!(query(&mut state, at(4), &key).0, ["x", "y", "z", "b1"]);
+    assert_eq!(query_list(&mut state, at(4), &key).0, ["x", "y", "z", "b1"]);
     state.handle(at(5), Core(1), publish(a, &key, batch(&key, &["x", "z"])));
-    assert_eq!(query(&mut state, at(5), &key).0, ["x", "z", "b1"]);
+    assert_eq!(query_list(&mut state, at(5), &key).0, ["x", "z", "b1"]);
     state.handle(at(6), Core(1), withdraw_request(a, &key));
-    assert_eq!(query(&mut state, at(6), &key).0, ["b1"]);
-    assert_eq!(state.counts().publications, 1);
+    assert_eq!(query_list(&mut state, at(6), &key).0, ["b1"]);
+    assert_eq!(state.service_counts().publications, 1);
 }
 
 #[test]
 fn revisions_increase_regardless_of_clock() {
     let mut state = state();
     let key = core0_service(1);
-    let (_, absent) = query(&mut state, at(100), &key);
+    let (_, absent) = query_list(&mut state, at(100), &key);
     assert_eq!(absent, at(100).unix_ms);
     let view = subscribed_view(state.handle(at(100), Core(1), subscribe(waiter(1, 1), &key)));
     assert!(view.revision > absent);
@@ -237,16 +237,16 @@ fn revisions_increase_regardless_of_clock() {
     for round in 0..10 {
         let core_request = publish(waiter(1, 2), &key, single_instance(&key, &round.to_string()));
         state.handle(at(100), Core(1), core_request);
-        let (_, revision) = query(&mut state, at(100), &key);
+        let (_, revision) = query_list(&mut state, at(100), &key);
         assert!(revision > last, "same millisecond, another revision");
         last = revision;
     }
     state.handle(at(5_000), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "late")));
-    assert_eq!(query(&mut state, at(6_000), &key).1, at(5_000).unix_ms);
+    assert_eq!(query_list(&mut state, at(6_000), &key).1, at(5_000).unix_ms);
 }
 
 #[test]
-fn a_change_goes_once_to_each_interested_core() {
+fn change_is_sent_once_to_each_core_with_subscribers() {
     let mut state = state();
     let (key, other) = (core0_service(1), core0_service(2));
     for home in [1, 2] {
@@ -256,14 +256,14 @@ fn a_change_goes_once_to_each_interested_core() {
     }
     state.handle(at(1), Core(1), publish(waiter(1, 2), &other, single_instance(&other, "o")));
     assert!(
-        drain(&mut state, at(1), &mut full_credit()).0.is_empty(),
+        drain_due(&mut state, at(1), &mut unlimited_credit()).0.is_empty(),
         "no core is interested in it"
     );
     for round in 0..3 {
         let core_request = publish(waiter(1, 2), &key, single_instance(&key, &round.to_string()));
         state.handle(at(2), Core(1), core_request);
     }
-    let (changes, _) = drain(&mut state, at(2), &mut full_credit());
+    let (changes, _) = drain_due(&mut state, at(2), &mut unlimited_credit());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [1, 2]);
     assert!(Arc::ptr_eq(&changes[0].2, &changes[1].2), "encoded once");
     assert_eq!(view_ips(&changes[0].2), ["2"]);
@@ -274,7 +274,7 @@ fn a_change_goes_once_to_each_interested_core() {
 
     state.handle(at(4), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
     state.handle(at(4), Core(1), withdraw_request(waiter(1, 2), &key));
-    let (changes, _) = drain(&mut state, at(4), &mut full_credit());
+    let (changes, _) = drain_due(&mut state, at(4), &mut unlimited_credit());
     assert_eq!(changes.iter().map(|change| change.0).collect::<Vec<_>>(), [2]);
     assert!(changes[0].2.is_empty(), "an empty list is sent too");
 }
@@ -299,7 +299,7 @@ fn changes_coalesce_while_waiting_for_send_credit() {
     assert!(state.drain(at(2), &mut credit, &mut out), "blocked");
     assert_eq!((out.len(), &credit.replies), (2, &vec![9, 0, 0]));
     change(&mut state, "b");
-    let (changes, names) = drain(&mut state, at(3), &mut full_credit());
+    let (changes, names) = drain_due(&mut state, at(3), &mut unlimited_credit());
     assert_eq!(names.len(), 5);
     let to = |home| changes.iter().filter(|change| change.0 == home).collect::<Vec<_>>();
     assert_eq!((to(1).len(), to(2).len()), (5, 5), "one each, even if changed twice");
@@ -318,10 +318,10 @@ fn changes_per_drain_are_limited_despite_unlimited_credit() {
         keys.push(key);
     }
     let mut out = vec![];
-    assert!(!state.drain(at(1), &mut full_credit(), &mut out), "not blocked by credit");
+    assert!(!state.drain(at(1), &mut unlimited_credit(), &mut out), "not blocked by credit");
     assert_eq!(out.len(), 2 * CHANGES_PER_TURN_MAX);
     assert!(state.has_pending_output());
-    state.drain(at(1), &mut full_credit(), &mut out);
+    state.drain(at(1), &mut unlimited_credit(), &mut out);
     assert_eq!(out.len(), 2 * keys.len());
     assert!(!state.has_pending_output());
 }
@@ -339,30 +339,34 @@ fn large_list_is_not_rebuilt_for_every_change() {
         (0..3 * crate::limits::CHANGE_PACE_INSTANCES).map(|n| n.to_string()).collect();
     let ips: Vec<&str> = ips.iter().map(String::as_str).collect();
     state.handle(at(1), Core(1), publish(waiter(1, 2), &large, batch(&large, &ips)));
-    assert_eq!(drain(&mut state, at(1), &mut full_credit()).0.len(), 2, "the first is not delayed");
+    assert_eq!(
+        drain_due(&mut state, at(1), &mut unlimited_credit()).0.len(),
+        2,
+        "the first is not delayed"
+    );
     for tick in [1, 3] {
         for (key, slot) in [(&large, 3), (&small, 3)] {
             let core_request =
                 publish(waiter(1, slot), key, single_instance(key, &format!("new-{tick}")));
             state.handle(at(tick), Core(1), core_request);
         }
-        let (changes, _) = drain(&mut state, at(tick), &mut full_credit());
+        let (changes, _) = drain_due(&mut state, at(tick), &mut unlimited_credit());
         let names: Vec<&str> = changes.iter().map(|change| &*change.1).collect();
         assert_eq!(names, [small.service(), small.service()], "a small one does not wait");
-        assert!(state.drain(at(tick), &mut full_credit(), &mut vec![]), "reported as blocked");
+        assert!(state.drain(at(tick), &mut unlimited_credit(), &mut vec![]), "reported as blocked");
     }
-    let (changes, _) = drain(&mut state, at(4), &mut full_credit());
+    let (changes, _) = drain_due(&mut state, at(4), &mut unlimited_credit());
     assert_eq!(changes.len(), 2);
     assert!(view_ips(&changes[0].2).contains(&"new-3".to_owned()), "the latest state");
     assert!(!state.has_pending_output());
     // If a query has already rebuilt the instance list, the list is pushed without delay.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &large, single_instance(&large, "newer")));
-    assert!(query(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
-    assert_eq!(drain(&mut state, at(4), &mut full_credit()).0.len(), 2);
+    assert!(query_list(&mut state, at(4), &large).0.contains(&"newer".to_owned()));
+    assert_eq!(drain_due(&mut state, at(4), &mut unlimited_credit()).0.len(), 2);
 }
 
 #[test]
-fn resubscribed_core_gets_changes() {
+fn core_that_unsubscribes_and_resubscribes_gets_changes() {
     let mut state = state();
     let key = core0_service(1);
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
@@ -370,13 +374,13 @@ fn resubscribed_core_gets_changes() {
     state.handle(at(2), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
     state.handle(at(2), Core(1), subscribe(waiter(1, 1), &key));
     state.handle(at(3), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "b")));
-    let (changes, _) = drain(&mut state, at(3), &mut full_credit());
+    let (changes, _) = drain_due(&mut state, at(3), &mut unlimited_credit());
     assert_eq!(changes.len(), 1);
     assert_eq!(view_ips(&changes[0].2), ["b"]);
 }
 
 #[test]
-fn directory_is_notified_of_first_and_last_publisher() {
+fn service_directory_is_notified_of_first_and_last_publisher() {
     let mut state = state();
     let key = core0_service(1);
     let named =
@@ -384,17 +388,17 @@ fn directory_is_notified_of_first_and_last_publisher() {
     state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
     assert!(!state.has_pending_output(), "subscribing lists nothing");
     state.handle(at(1), Core(1), publish(waiter(1, 2), &key, single_instance(&key, "a")));
-    assert_eq!(drain(&mut state, at(1), &mut full_credit()).1, [named(true, true)]);
+    assert_eq!(drain_due(&mut state, at(1), &mut unlimited_credit()).1, [named(true, true)]);
     state.handle(at(2), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
     state.handle(at(2), Core(1), withdraw_request(waiter(1, 2), &key));
-    assert_eq!(drain(&mut state, at(2), &mut full_credit()).1, []);
+    assert_eq!(drain_due(&mut state, at(2), &mut unlimited_credit()).1, []);
     state.handle(at(3), Core(1), withdraw_request(waiter(1, 3), &key));
-    assert_eq!(drain(&mut state, at(3), &mut full_credit()).1, [named(true, false)]);
+    assert_eq!(drain_due(&mut state, at(3), &mut unlimited_credit()).1, [named(true, false)]);
     // If a service empties and refills between drains, the directory gets only the final state.
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
     state.handle(at(4), Core(1), withdraw_request(waiter(1, 3), &key));
     state.handle(at(4), Core(1), publish(waiter(1, 3), &key, single_instance(&key, "b")));
-    assert_eq!(drain(&mut state, at(4), &mut full_credit()).1, [named(true, true)]);
+    assert_eq!(drain_due(&mut state, at(4), &mut unlimited_credit()).1, [named(true, true)]);
 }
 
 /// The cleaner runs at 30 s, then every 60 s, and removes services empty for 60 s (`naming.md` 12).
@@ -411,10 +415,10 @@ fn cleaner_removes_services_empty_for_a_minute() {
         state.handle(at(tick), Core(1), withdraw_request(waiter(1, 2), key));
     }
     state.handle(at(32_000), Core(1), publish(waiter(1, 2), &back, single_instance(&back, "b")));
-    drain(&mut state, at(32_000), &mut full_credit());
+    drain_due(&mut state, at(32_000), &mut unlimited_credit());
     let unlisted = |state: &mut OwnerState, tick| {
         state.tick(at(tick));
-        let names = drain(state, at(tick), &mut full_credit()).1;
+        let names = drain_due(state, at(tick), &mut unlimited_credit()).1;
         let names = names.into_iter().map(|core_request| match core_request {
             CoreRequest::UpdateName { service, listed: false, published: false } => service,
             other => panic!("{other:?}"),
@@ -433,17 +437,17 @@ fn cleaner_removes_services_empty_for_a_minute() {
     expected.sort();
     assert_eq!(first, expected);
     assert_eq!(
-        state.counts(),
+        state.service_counts(),
         ServiceCounts { services: 2, publications: 1, instances: 1, ..ServiceCounts::default() }
     );
     // When the removed service is recreated, its subscribers' core gets a higher revision.
-    let before = query(&mut state, at(93_000), &watched).1;
+    let before = query_list(&mut state, at(93_000), &watched).1;
     state.handle(
         at(93_000),
         Core(1),
         publish(waiter(1, 5), &watched, single_instance(&watched, "new")),
     );
-    let (changes, _) = drain(&mut state, at(93_000), &mut full_credit());
+    let (changes, _) = drain_due(&mut state, at(93_000), &mut unlimited_credit());
     assert_eq!((changes[0].0, view_ips(&changes[0].2)), (2, vec!["new".to_owned()]));
     assert!(changes[0].2.revision > before);
 }
@@ -460,16 +464,16 @@ fn recreated_service_keeps_increasing_revisions() {
             let ip = ip.to_string();
             state.handle(now, Core(1), publish(waiter(1, 2), &key, single_instance(&key, &ip)));
         }
-        let (_, revision) = query(&mut state, now, &key);
+        let (_, revision) = query_list(&mut state, now, &key);
         assert!(revision > last);
         state.handle(now, Core(1), withdraw_request(waiter(1, 2), &key));
-        let (_, empty) = query(&mut state, now, &key);
+        let (_, empty) = query_list(&mut state, now, &key);
         state.tick(at(round * 200_000 + 100_000));
-        drain(&mut state, now, &mut full_credit());
+        drain_due(&mut state, now, &mut unlimited_credit());
         state.tick(at(round * 200_000 + 199_000));
-        drain(&mut state, now, &mut full_credit());
-        assert_eq!(state.counts().services, 0);
-        last = query(&mut state, at(round), &key).1;
+        drain_due(&mut state, now, &mut unlimited_credit());
+        assert_eq!(state.service_counts().services, 0);
+        last = query_list(&mut state, at(round), &key).1;
         assert!(last >= empty, "an empty list has no older revision");
     }
 }
@@ -479,11 +483,11 @@ fn unused_services_leave_no_state() {
     let mut state = state();
     for number in 0..50 {
         let key = core0_service(number);
-        query(&mut state, at(1), &key);
+        query_list(&mut state, at(1), &key);
         state.handle(at(1), Core(1), subscribe(waiter(1, 1), &key));
         state.handle(at(1), Core(1), CoreRequest::NoSubscribers { service: key.clone() });
         state.handle(at(1), Core(1), withdraw_request(waiter(1, 1), &key));
     }
-    assert_eq!(state.counts(), ServiceCounts::default());
+    assert_eq!(state.service_counts(), ServiceCounts::default());
     assert!(!state.has_pending_output());
 }

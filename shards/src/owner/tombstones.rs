@@ -35,7 +35,7 @@ impl Tombstones {
         }
     }
 
-    pub fn last(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<Registration> {
+    pub fn lookup(&self, service: &ServiceKey, ip: &str, port: i32) -> Option<Registration> {
         let hash = (!self.ended.is_empty()).then(|| tombstone_key(service, ip, port))?;
         self.ended.get(&hash).map(|(last, _)| *last)
     }

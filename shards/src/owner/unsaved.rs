@@ -25,13 +25,13 @@ pub(super) struct UnsavedPublications {
 
 impl UnsavedPublications {
     /// Clears the recorded changes when a snapshot of `publications` entries begins.
-    pub(super) fn restart(&mut self, publications: usize) {
+    pub(super) fn reset_for_snapshot(&mut self, publications: usize) {
         self.changes = Some(VecDeque::new());
         self.limit = UNSAVED_CHANGES_MIN.max(publications / 4);
     }
 
     /// Records a change. Call it whenever a publication is added, changed, renamed or removed.
-    pub(super) fn record(&mut self, service: &ServiceKey, client: ClientKey) {
+    pub(super) fn record_change(&mut self, service: &ServiceKey, client: ClientKey) {
         let Some(changes) = &mut self.changes else { return };
         if changes.len() < self.limit {
             changes.push_back((service.clone(), client));
@@ -41,7 +41,7 @@ impl UnsavedPublications {
     }
 
     /// Dequeues a page of unsaved changes, each encoded with its publication's current state.
-    pub(super) fn take_unsaved(&mut self, services: &Services, hasher: &RandomState) -> Reply {
+    pub(super) fn take_changes(&mut self, services: &Services, hasher: &RandomState) -> Reply {
         let Some(changes) = &mut self.changes else { return Reply::Done };
         let (mut items, mut bytes): (Items, usize) = (Vec::new(), 0);
         let mut seen = HashSet::with_hasher(hasher.clone());
@@ -51,11 +51,11 @@ impl UnsavedPublications {
             if !seen.insert((key.clone(), client)) {
                 continue;
             }
-            let service = services.find(&key).and_then(|id| services.peek(id));
+            let service = services.find(&key).and_then(|id| services.get_ref(id));
             let item = match service.and_then(|service| service.publishers.get_with_version(client))
             {
                 Some((version, publication)) => encode_put_item(&key, client, version, publication),
-                None => item::removed(&key, saved_client_id(client)),
+                None => item::encode_removed(&key, saved_client_id(client)),
             };
             bytes += item.len();
             items.push((key.slot() as u16, item.into()));
@@ -69,7 +69,7 @@ impl UnsavedPublications {
 
 /// Appends all publications of a service to a snapshot, including those of the previous run.
 pub(super) fn append_to_snapshot(service: &Service, items: &mut Items, bytes: &mut usize) {
-    for (client, version, publication) in service.publishers.versions() {
+    for (client, version, publication) in service.publishers.versioned() {
         let item = encode_put_item(&service.key, client, version, publication);
         *bytes += item.len();
         items.push((service.key.slot() as u16, item.into()));
@@ -83,7 +83,7 @@ fn encode_put_item(
     publication: &Publication,
 ) -> Vec<u8> {
     let version = if is_slow_sdk(client, version) { Flags::SLOW_REDO.to_version(0) } else { 0 };
-    item::put(service, saved_client_id(client), version, publication)
+    item::encode_put(service, saved_client_id(client), version, publication)
 }
 
 /// Returns a client's ID in the file. The file is loaded as if one peer had sent it, and an
@@ -102,7 +102,7 @@ fn saved_client_id(client: ClientKey) -> Origin {
 
 /// Reduces the items of a file to the latest one of each publication that was not removed.
 /// Publications keep the order in which they were added.
-pub fn compact(items: &Items) -> Items {
+pub fn compact_items(items: &Items) -> Items {
     let mut latest = Vec::new();
     let mut positions = HashMap::new();
     for entry in items {

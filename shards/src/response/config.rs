@@ -7,7 +7,7 @@ use crate::message::body::{Body, InlineBytes, Json};
 use crate::message::waiter::Purpose;
 use crate::naming::fuzzy::NameChange;
 use crate::response;
-use crate::response::naming::{SyncKind, request_prefix};
+use crate::response::naming::{SyncKind, request_json_prefix};
 use nacre_proto::code::Code;
 use nacre_proto::config::ListenContext;
 use nacre_proto::json;
@@ -72,7 +72,7 @@ pub fn proposal_response(purpose: Purpose, outcome: &Result<CommandReply, Commit
 }
 
 /// Builds the `ConfigChangeBatchListenResponse` of changed configs, echoing each tenant as sent.
-pub fn changed_configs<'a, 'b: 'a>(contexts: impl Iterator<Item = &'a ListenContext<'b>>) -> Body {
+pub fn listen_response<'a, 'b: 'a>(contexts: impl Iterator<Item = &'a ListenContext<'b>>) -> Body {
     let mut out = br#"{"resultCode":200,"errorCode":0,"changedConfigs":["#.to_vec();
     for (at, context) in contexts.enumerate() {
         if at > 0 {
@@ -104,7 +104,7 @@ pub fn fuzzy_watch_ok() -> Body {
 /// Builds a `ConfigChangeNotifyRequest`, omitting the tenant if the client listened without one.
 pub fn change_notify_push(request_id: u64, key: &ConfigKey, with_tenant: bool) -> Body {
     let name = key.name();
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(b",\"dataId\":");
     json::write_string(&mut out, name.data_id);
     out.extend_from_slice(b",\"group\":");
@@ -119,7 +119,7 @@ pub fn change_notify_push(request_id: u64, key: &ConfigKey, with_tenant: bool) -
 
 /// Builds a `ClientConfigMetricRequest`. With `config`, it also asks for the client's copies of it.
 pub fn client_metrics_push(request_id: u64, config: Option<&str>) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(b",\"metricsKeys\":[");
     if let Some(key) = config {
         for (before, kind) in [("", "cacheData"), (",", "snapshotData")] {
@@ -145,7 +145,7 @@ pub fn group_key(key: &ConfigKey) -> String {
 
 /// Builds a `ConfigFuzzyWatchSyncRequest`. The last of an initial sync is empty, with batch 0 of 0.
 pub fn fuzzy_sync_push(request_id: u64, sync: &response::naming::FuzzySync<'_, ConfigKey>) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(b",\"groupKeyPattern\":");
     json::write_string(&mut out, sync.pattern);
     if sync.kind != SyncKind::Finish {
@@ -174,7 +174,7 @@ pub fn fuzzy_sync_push(request_id: u64, sync: &response::naming::FuzzySync<'_, C
 }
 
 pub fn fuzzy_change_push(request_id: u64, key: &ConfigKey, change: NameChange) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(b",\"groupKey\":");
     json::write_string(&mut out, &group_key(key));
     out.extend_from_slice(match change {

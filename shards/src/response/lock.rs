@@ -4,7 +4,7 @@ use crate::durable::locks::change::LockOutcome;
 use crate::durable::locks::claim::LockKey;
 use crate::message::body::{Body, Json};
 use crate::message::lock::LockError;
-use crate::response::naming::{request_prefix, typed_error};
+use crate::response::naming::{request_json_prefix, typed_error};
 use nacre_proto::code::Code;
 use nacre_proto::json;
 use nacre_proto::request::Kind;
@@ -21,8 +21,8 @@ pub fn operation_response(outcome: LockOutcome) -> Body {
         }
         LockOutcome::Busy => (0, -1, Some("The lock is busy.")),
         LockOutcome::NotFound => (0, -1, Some("The owner does not hold or wait for the lock.")),
-        LockOutcome::TooManyClaims => return error(LockError::TooManyClaims),
-        LockOutcome::TooManyWaiters => return error(LockError::TooManyWaiters),
+        LockOutcome::TooManyClaims => return error_response(LockError::TooManyClaims),
+        LockOutcome::TooManyWaiters => return error_response(LockError::TooManyWaiters),
     };
     let mut out = br#"{"resultCode":200,"errorCode":0,"result":"#.to_vec();
     json::write_bool(&mut out, failure.is_none());
@@ -40,17 +40,17 @@ pub fn operation_response(outcome: LockOutcome) -> Body {
     Body::new(Kind::Lock.response_kind(), Json::Owned(out))
 }
 
-pub fn error(error: LockError) -> Body {
-    let code = match error {
+pub fn error_response(error_response: LockError) -> Body {
+    let code = match error_response {
         LockError::Name | LockError::Owner => Code::InvalidParam,
         _ => Code::OverThreshold,
     };
-    typed_error(Kind::Lock, code.number(), &error.to_string())
+    typed_error(Kind::Lock, code.number(), &error_response.to_string())
 }
 
 /// Builds a `LockNotificationRequest`, which tells a waiter that it may acquire the lock now.
 pub fn lock_available_push(request_id: u64, key: &LockKey, owner: &str) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(br#","lockKey":"#);
     json::write_string(&mut out, &key.name);
     out.extend_from_slice(br#","lockType":"#);

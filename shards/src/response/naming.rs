@@ -11,7 +11,7 @@ use crate::message;
 use crate::message::body::{Body, InlineBytes, Json};
 use crate::message::result::ErrorKind;
 use crate::message::waiter::Purpose;
-use crate::naming::digits::Digits;
+use crate::naming::digits::Decimal;
 use crate::naming::fuzzy::NameChange;
 use crate::naming::view::tail_with_legacy_all_ips;
 use bytes::Bytes;
@@ -33,7 +33,7 @@ const fn static_body(kind: &'static str, json: &'static str) -> Body {
     Body::new(kind, Json::Static(json))
 }
 
-pub fn health() -> Body {
+pub fn health_check_response() -> Body {
     static_body("HealthCheckResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
 
@@ -68,7 +68,7 @@ pub fn batch_register_response() -> Body {
 
 const SERVICE_INFO_PREFIX: &str = r#"{"resultCode":200,"errorCode":0,"serviceInfo":"#;
 
-pub fn query_response(info: Bytes) -> Body {
+pub fn query_service_response(info: Bytes) -> Body {
     let before = InlineBytes::concat(&[SERVICE_INFO_PREFIX]);
     let json = Json::Shared { before, shared: info, after: br#","success":true}"#.into() };
     Body::new(QUERY_RESPONSE, json)
@@ -104,16 +104,16 @@ fn list_too_long_error() -> Body {
     typed_error(Kind::ServiceList, Code::InvalidParam.number(), &message)
 }
 
-pub fn fuzzy_watch_ok() -> Body {
+pub fn fuzzy_watch_ok_response() -> Body {
     static_body("NamingFuzzyWatchResponse", r#"{"resultCode":200,"errorCode":0,"success":true}"#)
 }
 
-pub fn fuzzy_pattern_limit() -> Body {
+pub fn fuzzy_pattern_limit_error() -> Body {
     fuzzy_limit_error(Code::FuzzyWatchPatternOverLimit)
 }
 
 /// `NamingFuzzyWatchResponse`: the watch is accepted, but its matches are truncated to the limit.
-pub fn fuzzy_match_limit() -> Body {
+pub fn fuzzy_match_limit_error() -> Body {
     fuzzy_limit_error(Code::FuzzyWatchMatchOverLimit)
 }
 
@@ -126,7 +126,7 @@ pub fn subscriber_push(request_id: u64, info: Bytes) -> Body {
     // The inline prefix fits only the keys and a 20-digit id; other fields follow the list.
     let before = InlineBytes::concat(&[
         r#"{"requestId":""#,
-        Digits::new(request_id).as_str(),
+        Decimal::new(request_id).as_str(),
         r#"","serviceInfo":"#,
     ]);
     let after = br#","headers":{},"module":"naming"}"#.into();
@@ -165,14 +165,14 @@ pub fn setup_ack_push(abilities: &[(&str, bool)]) -> Body {
 }
 
 pub fn client_detection_push(request_id: u64) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(br#","module":"internal"}"#);
     Body::new("ClientDetectionRequest", Json::Owned(out))
 }
 
-pub(crate) fn request_prefix(request_id: u64) -> Vec<u8> {
+pub(crate) fn request_json_prefix(request_id: u64) -> Vec<u8> {
     let mut out = br#"{"headers":{},"requestId":""#.to_vec();
-    out.extend_from_slice(Digits::new(request_id).as_str().as_bytes());
+    out.extend_from_slice(Decimal::new(request_id).as_str().as_bytes());
     out.push(b'"');
     out
 }
@@ -189,7 +189,7 @@ pub fn connect_reset_push(
     redirect: Option<Redirect<'_>>,
     connection_id: Option<&str>,
 ) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     let members = [
         (",\"serverIp\":", redirect.map(|to| to.ip)),
         (",\"serverPort\":", redirect.map(|to| to.port)),
@@ -234,7 +234,7 @@ impl SyncKind {
     }
 }
 
-fn changed_type(change: NameChange) -> &'static str {
+fn changed_type_name(change: NameChange) -> &'static str {
     match change {
         NameChange::Added => "ADD_SERVICE",
         NameChange::Deleted => "DELETE_SERVICE",
@@ -242,7 +242,7 @@ fn changed_type(change: NameChange) -> &'static str {
 }
 
 pub fn fuzzy_sync_push(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(b",\"syncType\":");
     json::write_string(&mut out, sync.kind.name());
     out.extend_from_slice(b",\"groupKeyPattern\":");
@@ -255,7 +255,7 @@ pub fn fuzzy_sync_push(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Bod
         out.extend_from_slice(b"{\"serviceKey\":");
         json::write_string(&mut out, service.text());
         out.extend_from_slice(b",\"changedType\":");
-        json::write_string(&mut out, changed_type(*change));
+        json::write_string(&mut out, changed_type_name(*change));
         out.push(b'}');
     }
     out.extend_from_slice(b"],\"totalBatch\":");
@@ -267,11 +267,11 @@ pub fn fuzzy_sync_push(request_id: u64, sync: &FuzzySync<'_, ServiceKey>) -> Bod
 }
 
 pub fn fuzzy_change_push(request_id: u64, service: &ServiceKey, change: NameChange) -> Body {
-    let mut out = request_prefix(request_id);
+    let mut out = request_json_prefix(request_id);
     out.extend_from_slice(br#","syncType":"FUZZY_WATCH_RESOURCE_CHANGED","serviceKey":"#);
     json::write_string(&mut out, service.text());
     out.extend_from_slice(b",\"changedType\":");
-    json::write_string(&mut out, changed_type(change));
+    json::write_string(&mut out, changed_type_name(change));
     out.extend_from_slice(br#","module":"naming"}"#);
     Body::new("NamingFuzzyWatchChangeNotifyRequest", Json::Owned(out))
 }
@@ -305,11 +305,11 @@ pub fn error(code: i32, message: &str) -> Body {
     failure_body(ERROR_RESPONSE, "", RESULT_FAIL, code, message)
 }
 
-pub fn failure_with_type(response: &'static str, code: i32, message: &str) -> Body {
+pub fn failure_of_response_type(response: &'static str, code: i32, message: &str) -> Body {
     failure_body(response, "", RESULT_FAIL, code, message)
 }
 
-pub fn read_error_response(kind: Kind, result: &message::result::CallResult) -> Body {
+pub fn failed_read_response(kind: Kind, result: &message::result::CallResult) -> Body {
     let message::result::CallResult::Rejected(rejection) = result else {
         unreachable!("{kind:?} is not answered with {result:?}")
     };
@@ -323,19 +323,19 @@ pub fn read_error_response(kind: Kind, result: &message::result::CallResult) -> 
 /// Builds an error in the request's own response type, as Nacos' request filters do. Its
 /// `resultCode` is always 500, even for error code 503.
 pub fn typed_error(kind: Kind, code: i32, message: &str) -> Body {
-    typed_failure(kind, RESULT_FAIL, code, message)
+    typed_failure_body(kind, RESULT_FAIL, code, message)
 }
 
 pub fn rejection_body(error: &GrpcRejection, kind: Kind) -> Body {
     let (result_code, error_code) = (error.result_code, error.error_code);
     if error.typed {
-        typed_failure(kind, result_code, error_code, &error.message)
+        typed_failure_body(kind, result_code, error_code, &error.message)
     } else {
         failure_body(ERROR_RESPONSE, "", result_code, error_code, &error.message)
     }
 }
 
-fn typed_failure(kind: Kind, result_code: i32, error_code: i32, message: &str) -> Body {
+fn typed_failure_body(kind: Kind, result_code: i32, error_code: i32, message: &str) -> Body {
     failure_body(kind.response_kind(), kind.failure_json_fields(), result_code, error_code, message)
 }
 
@@ -371,12 +371,12 @@ impl GrpcRejection {
         crate::response::naming::rejection_body(self, kind)
     }
 
-    pub(crate) fn typed(message: impl Into<Cow<'static, str>>) -> Self {
+    pub(crate) fn typed_invalid(message: impl Into<Cow<'static, str>>) -> Self {
         Self { typed: true, result_code: RESULT_FAIL, error_code: INVALID, message: message.into() }
     }
 
     pub(crate) fn invalid(reason: &str) -> Self {
-        Self::typed(format!("Param check invalid:{reason}"))
+        Self::typed_invalid(format!("Param check invalid:{reason}"))
     }
 
     /// Rejects an unknown operation type with an `ErrorResponse`, as Nacos' exception does.

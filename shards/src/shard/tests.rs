@@ -1,5 +1,5 @@
 use super::*;
-use crate::home::fixture::{conn_key, pushes, register, setup, subscribe, text};
+use crate::home::fixture::{body_text, conn_key, pushes, register, setup, subscribe};
 use crate::key::{ConnKey, Owner, ServiceKey};
 use crate::limits::PUSHES_PER_TURN_MAX;
 use crate::message::CoreReply;
@@ -51,7 +51,7 @@ fn single_core_handles_requests_synchronously() {
 
     let effects = send_call(&mut shard, 1, consumer, subscribe(&service, true, ""));
     let [Effect::Reply { body, .. }] = &effects[..] else { panic!("{effects:?}") };
-    assert!(text(body).contains("\"hosts\":[]"));
+    assert!(body_text(body).contains("\"hosts\":[]"));
 
     let effects = send_call(&mut shard, 3, provider, register(&service, "registerInstance"));
     assert!(matches!(&effects[..], [Effect::Reply { .. }]));
@@ -59,7 +59,7 @@ fn single_core_handles_requests_synchronously() {
     let effects = drain(&mut shard, 3);
     let [Effect::Push { conn, body }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(*conn, consumer);
-    assert!(text(body).contains("\"ip\":\"192.0.2.10\""), "{}", text(body));
+    assert!(body_text(body).contains("\"ip\":\"192.0.2.10\""), "{}", body_text(body));
     assert!(!shard.has_work());
 
     handle(
@@ -70,14 +70,14 @@ fn single_core_handles_requests_synchronously() {
     assert_eq!(handle(&mut shard, 5, Message::Disconnected { conn: provider }), []);
     let effects = drain(&mut shard, 5);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
-    assert!(text(body).contains("\"hosts\":[]"));
+    assert!(body_text(body).contains("\"hosts\":[]"));
     let counts = shard.metrics();
     assert_eq!((counts.connections, counts.subscriptions, counts.home.pushes.sent), (1, 1, 2));
     assert_eq!(counts.home.modules[0], 1);
 }
 
 #[test]
-fn changes_blocked_by_a_full_queue_are_retried_soon() {
+fn service_changes_blocked_by_a_full_cross_core_queue_are_retried_soon() {
     let map = CoreMap { cores: 2 };
     let mut shard = Shard::new(Core(0), map, Settings::default(), 7);
     handle(&mut shard, 0, Message::Started);
@@ -116,7 +116,7 @@ fn changes_blocked_by_a_full_queue_are_retried_soon() {
 }
 
 #[test]
-fn stall_extends_client_deadlines() {
+fn process_stall_extends_client_deadlines() {
     let mut shard = Shard::new(Core(0), CoreMap { cores: 1 }, Settings::default(), 7);
     handle(&mut shard, 0, Message::Started);
     let peer = "10.0.0.7:5000".parse().unwrap();

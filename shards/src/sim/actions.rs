@@ -3,7 +3,7 @@
 use crate::key::{ConnKey, Core};
 use crate::sim::client::{Op, Reaction, ServerMessage, Session};
 use crate::sim::server::Input;
-use crate::sim::workload::{self, Action};
+use crate::sim::workload::{self, WorkloadAction};
 use crate::sim::world::{EPOCH_MS, Event, World};
 
 impl World {
@@ -15,13 +15,13 @@ impl World {
         if self.healed {
             return;
         }
-        let pause_ms = self.random.between(1, self.faults.pause_ms_max);
+        let pause_ms = self.random.in_range(1, self.faults.pause_ms_max);
         self.clock.push(self.clock.now_ms + pause_ms, Event::ClientStep(client));
         match &self.clients[client] {
             None => self.connect(client),
             Some(session) if session.frozen => {}
             Some(session) if !session.set_up => {
-                if self.random.percent(80) {
+                if self.random.chance(80) {
                     self.send_setup(client);
                 }
             }
@@ -29,31 +29,33 @@ impl World {
                 let (number, ports) = (client as u64, &mut self.ports);
                 let (services, configs) = (&self.services, self.faults.config_percent);
                 let random = &mut self.random;
-                match workload::next_action(session, number, ports, services, configs, random) {
-                    Action::Call(op) => self.send_call(client, op),
+                match workload::next_client_action(
+                    session, number, ports, services, configs, random,
+                ) {
+                    WorkloadAction::Call(op) => self.send_call(client, op),
                     act => self.perform_action(client, act),
                 }
             }
         }
     }
 
-    pub(super) fn perform_action(&mut self, client: usize, action: Action) {
+    pub(super) fn perform_action(&mut self, client: usize, action: WorkloadAction) {
         self.log(|_| format!("client {client}: {action:?}"));
         let Some(session) = &mut self.clients[client] else { return };
         let (conn, core) = (session.conn, session.core);
         match action {
-            Action::Call(_) => {}
-            Action::SetReading(reads) => {
+            WorkloadAction::Call(_) => {}
+            WorkloadAction::SetReading(reads) => {
                 session.is_reading = reads;
                 if reads {
                     self.clock.push(self.clock.now_ms, Event::ResumeClient(client, conn));
                 }
             }
-            Action::Freeze(ms) => {
+            WorkloadAction::Freeze(ms) => {
                 session.frozen = true;
                 self.clock.push(self.clock.now_ms + ms, Event::ResumeClient(client, conn));
             }
-            Action::Leave { is_graceful: graceful } => {
+            WorkloadAction::Leave { is_graceful: graceful } => {
                 let input = Input::Disconnected { conn };
                 if graceful {
                     self.send_to_server(client, input);
@@ -77,7 +79,7 @@ impl World {
     }
 
     pub(super) fn send_setup(&mut self, client: usize) {
-        let abilities = self.random.percent(50);
+        let abilities = self.random.chance(50);
         let Some(session) = &mut self.clients[client] else { return };
         session.set_up = true;
         let conn = session.conn;
@@ -119,7 +121,7 @@ impl World {
 
     /// Sends an input to the server. Messages on a connection keep their order.
     pub(super) fn send_to_server(&mut self, client: usize, input: Input) {
-        let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.wire_ms_max);
+        let arrives_ms = self.clock.now_ms + self.random.in_range(0, self.faults.wire_ms_max);
         let Some(session) = &mut self.clients[client] else { return };
         session.to_server_ms = session.to_server_ms.max(arrives_ms);
         self.clock.push(session.to_server_ms, Event::MessageArrival(session.core, input));
@@ -128,7 +130,7 @@ impl World {
     pub(super) fn send_to_client(&mut self, conn: ConnKey, wire: ServerMessage) {
         let server = &self.servers[usize::from(conn.home.0.0)];
         let Some(client) = server.client_of(conn) else { return };
-        let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.wire_ms_max);
+        let arrives_ms = self.clock.now_ms + self.random.in_range(0, self.faults.wire_ms_max);
         let Some(session) = self.session_mut(client, conn) else { return };
         session.to_client_ms = session.to_client_ms.max(arrives_ms);
         let at_ms = session.to_client_ms;
@@ -202,13 +204,13 @@ impl World {
         {
             self.log.verify_response(conn, *stream, op, read)?;
         }
-        let reaction = session.handle(wire, &self.services);
+        let reaction = session.handle_message(wire, &self.services);
         match reaction.map_err(|text| format!("client {client} ({conn:?}): {text}"))? {
             Reaction::Nothing => {}
-            Reaction::SendLater(more) => self.send_later(client, conn, more),
+            Reaction::SendLater(more) => self.send_calls_later(client, conn, more),
             Reaction::AckAndSend(request_id, more) => {
                 self.acknowledge(client, conn, request_id);
-                self.send_later(client, conn, more);
+                self.send_calls_later(client, conn, more);
             }
             Reaction::Responded(stream) => {
                 if let ServerMessage::Reply(_, read) = wire
@@ -225,19 +227,19 @@ impl World {
         Ok(())
     }
 
-    fn send_later(&mut self, client: usize, conn: ConnKey, more: Vec<Op>) {
+    fn send_calls_later(&mut self, client: usize, conn: ConnKey, more: Vec<Op>) {
         for op in more {
-            let at_ms = self.clock.now_ms + self.random.between(1, 20);
-            self.clock.push(at_ms, Event::ClientAction(client, conn, Action::Call(op)));
+            let at_ms = self.clock.now_ms + self.random.in_range(1, 20);
+            self.clock.push(at_ms, Event::ClientAction(client, conn, WorkloadAction::Call(op)));
         }
     }
 
     pub(super) fn acknowledge(&mut self, client: usize, conn: ConnKey, request_id: u64) {
-        if self.random.percent(self.faults.no_ack_percent) {
+        if self.random.chance(self.faults.no_ack_percent) {
             return;
         }
-        let accepted = !self.random.percent(self.faults.nack_percent);
-        let delay_ms = self.random.between(0, self.faults.ack_ms_max);
+        let accepted = !self.random.chance(self.faults.nack_percent);
+        let delay_ms = self.random.in_range(0, self.faults.ack_ms_max);
         let Some(session) = &self.clients[client] else { return };
         let at_ms = self.clock.now_ms + delay_ms;
         let input = Input::Ack { conn, request_id, accepted };

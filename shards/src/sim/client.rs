@@ -218,7 +218,7 @@ impl Session {
     }
 
     /// Handles a server message. Returns an error if a correct server would never have sent it.
-    pub fn handle(
+    pub fn handle_message(
         &mut self,
         wire: &ServerMessage,
         names: &[ServiceKey],
@@ -252,10 +252,10 @@ impl Session {
                 _ => Err(format!("{op:?} was refused: {}", decoded.json)),
             };
         }
-        self.expected.apply(&op);
+        self.expected.apply_op(&op);
         let list = decoded.instance_list();
         match (&op, list) {
-            (Op::Subscribe(..), Some(list)) => self.accept_list(list, names, 0)?,
+            (Op::Subscribe(..), Some(list)) => self.handle_list(list, names, 0)?,
             (Op::Unsubscribe(service), _) => _ = self.lists.remove(service),
             (Op::Query(service, _), Some(list)) => {
                 if let Some(seen) = self.lists.get_mut(service) {
@@ -303,7 +303,7 @@ impl Session {
         match decoded.kind {
             "NotifySubscriberRequest" => {
                 let list = decoded.instance_list().ok_or("a push without a list")?;
-                self.accept_list(list, names, 1)?;
+                self.handle_list(list, names, 1)?;
                 Ok(Reaction::Ack(id))
             }
             "ClientDetectionRequest" | "ConnectResetRequest" => Ok(Reaction::AlwaysAck(id)),
@@ -312,16 +312,18 @@ impl Session {
                 if let Some((_, known)) =
                     self.known_names.iter_mut().find(|(key, _)| **key == pattern)
                 {
-                    apply_changes(known, &decoded.fuzzy_changes());
+                    apply_name_changes(known, &decoded.fuzzy_changes());
                 }
                 Ok(Reaction::Ack(id))
             }
             "NamingFuzzyWatchChangeNotifyRequest" => {
                 let contexts = decoded.fuzzy_changes();
                 for (pattern, known) in &mut self.known_names {
-                    let matching: Vec<_> =
-                        contexts.iter().filter(|(name, _)| matches(pattern, name)).collect();
-                    apply_changes(known, matching);
+                    let matching: Vec<_> = contexts
+                        .iter()
+                        .filter(|(name, _)| matches_pattern(pattern, name))
+                        .collect();
+                    apply_name_changes(known, matching);
                 }
                 Ok(Reaction::Ack(id))
             }
@@ -330,7 +332,7 @@ impl Session {
     }
 
     /// Handles an instance list. `pushes` is 1 for a push, and 0 for a subscribe response.
-    fn accept_list(&mut self, list: List, names: &[ServiceKey], pushes: u64) -> Result<(), String> {
+    fn handle_list(&mut self, list: List, names: &[ServiceKey], pushes: u64) -> Result<(), String> {
         let service = names.iter().find(|name| name.grouped() == list.grouped);
         let Some(service) = service else { return Err(format!("a list of {}", list.grouped)) };
         let is_pending = self.calls.values().any(|op| op.subscribed_service() == Some(service));
@@ -352,7 +354,7 @@ impl Session {
     }
 }
 
-fn apply_changes<'a>(
+fn apply_name_changes<'a>(
     known: &mut BTreeSet<String>,
     contexts: impl IntoIterator<Item = &'a (String, bool)>,
 ) {
@@ -366,7 +368,7 @@ fn apply_changes<'a>(
 }
 
 /// Matches a name against a fuzzy watch pattern, of the kinds that the simulation uses.
-pub fn matches(pattern: &str, name: &str) -> bool {
+pub fn matches_pattern(pattern: &str, name: &str) -> bool {
     let pattern: Vec<_> = pattern.split(">>").collect();
     let name: Vec<_> = name.split("@@").collect();
     pattern.len() == name.len()

@@ -23,7 +23,7 @@ pub mod world;
 use crate::settings::PlantedBug;
 use crate::sim::Failure;
 use crate::sim::random::Random;
-use faults::Faults;
+use faults::FaultPlan;
 use world::World;
 
 /// Every n-th seed runs the [`maintenance`] scenario.
@@ -31,7 +31,7 @@ const MAINTENANCE_EVERY: u64 = 5;
 
 /// Counts the events of a run, to show that the simulation reaches the interesting cases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Summary {
+pub struct RunCoverage {
     pub nodes: u64,
     pub crashes: u64,
     pub stops: u64,
@@ -54,7 +54,7 @@ pub struct Summary {
     pub heartbeats: u64,
 }
 
-impl std::ops::AddAssign for Summary {
+impl std::ops::AddAssign for RunCoverage {
     fn add_assign(&mut self, other: Self) {
         self.nodes += other.nodes;
         self.crashes += other.crashes;
@@ -77,10 +77,11 @@ impl std::ops::AddAssign for Summary {
 }
 
 /// Runs one seed. With `verbose` a failure contains the full trace.
-pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<Summary, Box<Failure>> {
+pub fn run(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Result<RunCoverage, Box<Failure>> {
     let mut random = Random::new(seed);
     let is_maintenance = seed % MAINTENANCE_EVERY == MAINTENANCE_EVERY - 1;
-    let generate = if is_maintenance { Faults::generate_maintenance } else { Faults::generate };
+    let generate =
+        if is_maintenance { FaultPlan::generate_for_maintenance } else { FaultPlan::generate };
     let mut faults = generate(&mut random);
     // These planted bugs affect replication over the control connection, so disable core links.
     if let Some(

@@ -13,7 +13,7 @@ use crate::durable::{Record, Table};
 use crate::key::{ConnKey, Core};
 use crate::message::Message;
 use crate::message::waiter::{Purpose, Waiter};
-use crate::sim::client::{Op, Session, matches};
+use crate::sim::client::{Op, Session, matches_pattern};
 use crate::sim::random::Random;
 use crate::sim::reading::DecodedMessage;
 use crate::sim::server::Input;
@@ -78,17 +78,17 @@ impl SimulatedLog {
 
     /// Applies some of the waiting commands as one batch. Returns the results for the Raft core.
     pub fn commit(&mut self, reject_percent: u64, random: &mut Random) -> Vec<Input> {
-        let count = random.between(1, self.waiting.len().max(1) as u64) as usize;
+        let count = random.in_range(1, self.waiting.len().max(1) as u64) as usize;
         let batch: Vec<_> = self.waiting.drain(..count.min(self.waiting.len())).collect();
         let mut replies = Vec::new();
         for Proposal { from, waiter, purpose, command } in batch {
-            let outcome = if random.percent(reject_percent) {
+            let outcome = if random.chance(reject_percent) {
                 Err(CommitError::Full)
             } else {
                 let mut records = Vec::new();
                 let reply = self.state.apply(self.commits, &command, &mut records);
-                records.into_iter().for_each(|record| self.write_record(record));
-                self.record_content(waiter, &command);
+                records.into_iter().for_each(|record| self.put_or_delete_record(record));
+                self.record_expected_content(waiter, &command);
                 Ok(reply)
             };
             replies.push(Input::Proposed { to: from, waiter, purpose, outcome });
@@ -115,14 +115,14 @@ impl SimulatedLog {
         Ok((changes, self.state.take_changed_slots()))
     }
 
-    fn write_record(&mut self, Record { table, key, value }: Record) {
+    fn put_or_delete_record(&mut self, Record { table, key, value }: Record) {
         match value {
             Some(value) => _ = self.records.insert((table, key), value),
             None => _ = self.records.remove(&(table, key)),
         }
     }
 
-    fn record_content(&mut self, waiter: Waiter, command: &[u8]) {
+    fn record_expected_content(&mut self, waiter: Waiter, command: &[u8]) {
         use crate::durable::command::Command;
         let (data_id, content) = match Command::decode(command) {
             Ok(Command::Publish(publish)) => {
@@ -161,7 +161,7 @@ impl SimulatedLog {
                 *floor = (*floor).max(*at);
             }
             Op::ConfigQuery(data_id, floor) => {
-                let Some(seen) = content(decoded) else { return Ok(()) };
+                let Some(seen) = queried_content(decoded) else { return Ok(()) };
                 let truth = self.versions.get(data_id).map_or(&[None][..], Vec::as_slice);
                 let after = truth
                     .iter()
@@ -187,7 +187,7 @@ impl SimulatedLog {
 }
 
 /// A query response's content: `None` if rejected, `Some(None)` if the config does not exist.
-fn content(read: &DecodedMessage) -> Option<Option<String>> {
+fn queried_content(read: &DecodedMessage) -> Option<Option<String>> {
     let absent = read.kind == "ConfigQueryResponse" && read.error_code() == 300;
     (read.is_success() || absent).then(|| read.is_success().then(|| read.string_field("content")))
 }
@@ -200,7 +200,7 @@ pub struct ClientConfigs {
 }
 
 /// The tenant that `op` sends. For the default one, SDKs send `public`, "" or no field.
-fn tenant(op: &Op) -> Option<&'static str> {
+fn request_tenant(op: &Op) -> Option<&'static str> {
     match op {
         Op::ConfigPublish(..) => Some(""),
         Op::ConfigQuery(..) => None,
@@ -210,7 +210,7 @@ fn tenant(op: &Op) -> Option<&'static str> {
 
 pub fn to_config_request(op: &Op) -> Option<Request<'static>> {
     let text = |text: &str| Some(text.to_owned().into());
-    let tenant = tenant(op).and_then(text);
+    let tenant = request_tenant(op).and_then(text);
     let context = |data_id: &String, content: &Option<String>| wire::ListenContext {
         group: text("g"),
         md5: content.as_ref().and_then(|content| {
@@ -270,7 +270,7 @@ pub fn to_config_request(op: &Op) -> Option<Request<'static>> {
 /// Updates a simulated client with a response, and returns the requests that it sends next.
 pub fn on_response(online: &mut Session, op: &Op, decoded: &DecodedMessage) -> Vec<Op> {
     let state = &mut online.configs;
-    let absent = matches!(op, Op::ConfigQuery(..)) && content(decoded).is_some();
+    let absent = matches!(op, Op::ConfigQuery(..)) && queried_content(decoded).is_some();
     if !decoded.is_success() && !absent {
         // The request was rejected, so the client retries it.
         return match op {
@@ -289,7 +289,7 @@ pub fn on_response(online: &mut Session, op: &Op, decoded: &DecodedMessage) -> V
         Op::ConfigUnlisten(data_id) => _ = state.configs.remove(data_id),
         Op::ConfigQuery(data_id, _) => {
             if let Some(known) = state.configs.get_mut(data_id) {
-                *known = content(decoded).expect("checked above");
+                *known = queried_content(decoded).expect("checked above");
                 return vec![Op::ConfigListen(data_id.clone(), known.clone())];
             }
         }
@@ -327,7 +327,7 @@ pub fn on_push(online: &mut Session, decoded: &DecodedMessage) -> Result<Option<
             let pattern = decoded.string_field("groupKeyPattern");
             let names = &mut online.configs.names;
             if let Some((_, known)) = names.iter_mut().find(|(key, _)| **key == pattern) {
-                for (name, is_added) in contexts(decoded) {
+                for (name, is_added) in fuzzy_watch_changes(decoded) {
                     if is_added {
                         known.insert(name)
                     } else {
@@ -355,7 +355,7 @@ pub fn on_push(online: &mut Session, decoded: &DecodedMessage) -> Result<Option<
     }
 }
 
-fn contexts(read: &DecodedMessage) -> Vec<(String, bool)> {
+fn fuzzy_watch_changes(read: &DecodedMessage) -> Vec<(String, bool)> {
     let contexts = read.json["contexts"].as_array();
     let context = |value: &serde_json::Value| {
         let key = value["groupKey"].as_str().unwrap_or_default();
@@ -372,10 +372,10 @@ fn parse_data_id(group_key: &str) -> String {
 pub fn matches_data_id(pattern: &str, data_id: &str) -> bool {
     let pattern =
         if pattern.starts_with(">>") { format!("public{pattern}") } else { pattern.into() };
-    matches(&pattern, &format!("public@@g@@{data_id}"))
+    matches_pattern(&pattern, &format!("public@@g@@{data_id}"))
 }
 
-pub fn verify_client(online: &Session, log: &SimulatedLog) -> Result<(), String> {
+pub fn verify_client_configs(online: &Session, log: &SimulatedLog) -> Result<(), String> {
     for (data_id, content) in &online.configs.configs {
         let expected = log.current_content(data_id);
         if content.as_deref() != expected {
@@ -408,7 +408,7 @@ pub fn to_raft_core_message(input: &Input) -> Option<Message<'static>> {
     }
 }
 
-pub fn next_op(online: &Session, number: u64, serial: &mut u16, random: &mut Random) -> Op {
+pub fn random_op(online: &Session, number: u64, serial: &mut u16, random: &mut Random) -> Op {
     let data_id = format!("c{}", random.below(4));
     let listened: Vec<_> = online.configs.configs.iter().collect();
     match random.below(100) {
@@ -426,7 +426,7 @@ pub fn next_op(online: &Session, number: u64, serial: &mut u16, random: &mut Ran
         85..90 => Op::ConfigCancel(random.pick(&PATTERNS)),
         _ => {
             let pattern = random.pick(&PATTERNS);
-            let known = online.configs.names.get(pattern).filter(|_| random.percent(50));
+            let known = online.configs.names.get(pattern).filter(|_| random.chance(50));
             Op::ConfigWatch(pattern, known.map(|known| known.iter().cloned().collect()))
         }
     }

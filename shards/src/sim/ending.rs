@@ -4,7 +4,7 @@ use crate::key::Core;
 use crate::sim::client::Op;
 use crate::sim::reading::DecodedMessage;
 use crate::sim::server::Input;
-use crate::sim::workload::Action;
+use crate::sim::workload::WorkloadAction;
 use crate::sim::world::{Event, World};
 use crate::sim::{oracle, workload};
 
@@ -13,7 +13,7 @@ impl World {
     pub(super) fn end_faults(&mut self) {
         self.log(|_| "heals".to_owned());
         self.healed = true;
-        self.faults.heal();
+        self.faults.end_faults();
         for client in 0..self.clients.len() {
             if let Some(online) = &mut self.clients[client] {
                 online.is_reading = true;
@@ -44,15 +44,15 @@ impl World {
                 _ if self.probe == Some(client) => continue,
                 _ if std::mem::replace(&mut first, false) => {
                     let instances = Vec::new();
-                    Action::Call(Op::Batch(service.clone(), instances))
+                    WorkloadAction::Call(Op::Batch(service.clone(), instances))
                 }
-                0..25 => Action::Call(Op::Unsubscribe(service.clone())),
-                25..40 => Action::Leave { is_graceful: false },
+                0..25 => WorkloadAction::Call(Op::Unsubscribe(service.clone())),
+                25..40 => WorkloadAction::Leave { is_graceful: false },
                 60..70 => {
                     let content = format!("last of {client}");
-                    Action::Call(Op::ConfigPublish("c1".to_owned(), content))
+                    WorkloadAction::Call(Op::ConfigPublish("c1".to_owned(), content))
                 }
-                40..60 => Action::Call(Op::Subscribe(service.clone(), "")),
+                40..60 => WorkloadAction::Call(Op::Subscribe(service.clone(), "")),
                 _ => continue,
             };
             let at_ms = start_ms + self.random.below(20);

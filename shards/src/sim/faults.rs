@@ -6,7 +6,7 @@ use crate::sim::random::Random;
 
 /// Times are in milliseconds, probabilities in percent.
 #[derive(Debug, Clone)]
-pub struct Faults {
+pub struct RunParams {
     pub cores: u16,
     pub clients: u64,
     pub services: u64,
@@ -36,33 +36,33 @@ pub struct Faults {
     pub settings: Settings,
 }
 
-impl Faults {
+impl RunParams {
     pub fn generate(random: &mut Random) -> Self {
         let cores = random.pick(&[1, 2, 2, 3, 4, 8]);
         let mut settings = Settings::default();
         settings.naming.empty_scan_ms = 1_000;
         settings.naming.empty_expired_ms = 2_000;
-        if random.percent(50) {
+        if random.chance(50) {
             settings.idle_ms = 2_000;
             settings.detection_ms = 500;
             settings.setup_ms = 2_000;
             settings.congested_ms = 3_000;
         }
-        if random.percent(20) {
+        if random.chance(20) {
             settings.push_delay_ms = Some(random.pick(&[1, 100, 500]));
-        } else if random.percent(20) {
+        } else if random.chance(20) {
             settings.storm_arrivals = 0;
         }
-        if random.percent(60) {
-            let requests_max = random.between(4, 12) as usize;
-            let changes_max = random.between(1, 3) as usize;
+        if random.chance(60) {
+            let requests_max = random.in_range(4, 12) as usize;
+            let changes_max = random.in_range(1, 3) as usize;
             settings.queues = Some(QueueLimits { requests_max, requests_reserved: 2, changes_max });
         }
         let mut faults = Self {
             cores,
-            clients: random.between(2, 16),
-            services: random.between(1, 10),
-            chaos_ms: random.between(2_000, 12_000),
+            clients: random.in_range(2, 16),
+            services: random.in_range(1, 10),
+            chaos_ms: random.in_range(2_000, 12_000),
             pause_ms_max: random.pick(&[100, 400, 1_500]),
             queue_ms_max: random.pick(&[0, 1, 20, 300]),
             wire_ms_max: random.pick(&[0, 5, 100]),
@@ -73,7 +73,7 @@ impl Faults {
             no_ack_percent: random.pick(&[0, 5, 40]),
             nack_percent: random.pick(&[0, 5, 20]),
             ack_ms_max: random.pick(&[0, 30, 700]),
-            unread_max: random.between(1, 8) as usize,
+            unread_max: random.in_range(1, 8) as usize,
             config_percent: random.pick(&[0, 0, 30, 80]),
             log_ms_max: random.pick(&[0, 5, 300]),
             reject_percent: random.pick(&[0, 0, 10]),
@@ -82,7 +82,7 @@ impl Faults {
         };
         faults.settings.config.push_tries_max = random.pick(&[50, 50, 1]);
         faults.settings.config.fuzzy_batch_size = random.pick(&[1, 20]);
-        if random.percent(30) {
+        if random.chance(30) {
             faults.settings.push_window = PushWindowLimits {
                 // An empty instance list has about 200 bytes, so lists grow past 300 during a run.
                 large_bytes: random.pick(&[0, 300]),
@@ -91,16 +91,16 @@ impl Faults {
                 expiry_ms: 4,
             };
         }
-        if random.percent(15) {
+        if random.chance(15) {
             faults.use_many_clients(random);
         }
         faults
     }
 
     fn use_many_clients(&mut self, random: &mut Random) {
-        self.cores = random.between(1, 2) as u16;
-        self.clients = random.between(16, 30);
-        self.services = random.between(1, 2);
+        self.cores = random.in_range(1, 2) as u16;
+        self.clients = random.in_range(16, 30);
+        self.services = random.in_range(1, 2);
         self.turn_pushes = random.pick(&[1, 2]);
     }
 
@@ -118,7 +118,7 @@ impl Faults {
     }
 
     /// Ends all faults. Queue sizes and delays stay as they are.
-    pub fn heal(&mut self) {
+    pub fn end_faults(&mut self) {
         self.stalls_per_10k = 0;
         self.no_ack_percent = 0;
         self.nack_percent = 0;

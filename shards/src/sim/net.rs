@@ -39,12 +39,12 @@ pub struct SimulatedQueues {
     limits: QueueLimits,
     cores: usize,
     /// The queues, grouped by destination and then by source; two for each source.
-    queues: Vec<Queue>,
+    queues: Vec<DelayQueue>,
     pub messages_sent: u64,
 }
 
 #[derive(Debug, Default)]
-struct Queue {
+struct DelayQueue {
     messages: VecDeque<(u64, CoreMessage)>,
     changes: usize,
     last_ms: u64,
@@ -54,20 +54,20 @@ impl SimulatedQueues {
     pub fn new(map: CoreMap, limits: Option<QueueLimits>) -> Self {
         let limits = limits.unwrap_or(QueueLimits::for_cores(usize::from(map.cores)));
         let cores = usize::from(map.cores);
-        let queues = (0..cores * cores * 2).map(|_| Queue::default()).collect();
+        let queues = (0..cores * cores * 2).map(|_| DelayQueue::default()).collect();
         Self { limits, cores, queues, messages_sent: 0 }
     }
 
-    fn index(&self, addr: ShardAddr) -> usize {
+    fn shard_index(&self, addr: ShardAddr) -> usize {
         usize::from(addr.node) * self.cores + usize::from(addr.core.0)
     }
 
-    fn queues_to(&self, addr: ShardAddr) -> &[Queue] {
-        &self.queues[self.index(addr) * self.cores * 2..][..self.cores * 2]
+    fn queues_to(&self, addr: ShardAddr) -> &[DelayQueue] {
+        &self.queues[self.shard_index(addr) * self.cores * 2..][..self.cores * 2]
     }
 
     fn queue_index(&self, from: ShardAddr, to: ShardAddr, requests: bool) -> usize {
-        (self.index(to) * self.cores + self.index(from)) * 2 + usize::from(requests)
+        (self.shard_index(to) * self.cores + self.shard_index(from)) * 2 + usize::from(requests)
     }
 
     /// Sends a message and returns its arrival time. Fails on overflow, which senders must avoid.
@@ -106,7 +106,7 @@ impl SimulatedQueues {
         random: &mut Random,
     ) -> Option<(ShardAddr, CoreMessage)> {
         let arrived =
-            |queue: &Queue| queue.messages.front().is_some_and(|message| message.0 <= now_ms);
+            |queue: &DelayQueue| queue.messages.front().is_some_and(|message| message.0 <= now_ms);
         let count = self.queues_to(to).iter().filter(|queue| arrived(queue)).count();
         if count == 0 {
             return None;
@@ -114,7 +114,7 @@ impl SimulatedQueues {
         let chosen = random.below(count as u64) as usize;
         let mut queues = self.queues_to(to).iter().enumerate().filter(|(_, queue)| arrived(queue));
         let (at, _) = queues.nth(chosen)?;
-        let start = self.index(to) * self.cores * 2;
+        let start = self.shard_index(to) * self.cores * 2;
         let queue = &mut self.queues[start + at];
         let (_, message) = queue.messages.pop_front()?;
         queue.changes -= usize::from(message.is_change());
@@ -122,7 +122,7 @@ impl SimulatedQueues {
     }
 
     pub fn next_arrival_ms(&self, to: ShardAddr) -> Option<u64> {
-        let first = |queue: &Queue| queue.messages.front().map(|message| message.0);
+        let first = |queue: &DelayQueue| queue.messages.front().map(|message| message.0);
         self.queues_to(to).iter().filter_map(first).min()
     }
 

@@ -1,14 +1,14 @@
 //! The checks of the cores' state at the end of a simulation run.
 
 use crate::key::ServiceKey;
-use crate::sim::client::{Op, Session, matches};
+use crate::sim::client::{Op, Session, matches_pattern};
 use crate::sim::configs;
 use crate::sim::shadow::ExpectedServices;
 use crate::sim::world::World;
 use std::collections::BTreeSet;
 
 /// Describes any work still in progress. A simulation run is finished when this returns `None`.
-pub fn pending_work(world: &World) -> Option<String> {
+pub fn describe_pending_work(world: &World) -> Option<String> {
     if !world.log.is_idle() {
         return Some("commands are waiting in the log".to_owned());
     }
@@ -34,12 +34,12 @@ pub fn verify_final_state(world: &World) -> Result<(), String> {
     for (number, client) in world.clients.iter().enumerate() {
         if let Some(client) = client {
             verify_client(client, &truth)
-                .and_then(|()| configs::verify_client(client, &world.log))
+                .and_then(|()| configs::verify_client_configs(client, &world.log))
                 .map_err(|text| format!("client {number}: {text}"))?;
         }
     }
-    verify_probe(world, &truth)?;
-    verify_counts(world, &truth)
+    verify_probe_results(world, &truth)?;
+    verify_resource_counts(world, &truth)
 }
 
 fn verify_client(client: &Session, truth: &ExpectedServices) -> Result<(), String> {
@@ -50,7 +50,7 @@ fn verify_client(client: &Session, truth: &ExpectedServices) -> Result<(), Strin
         let Some(seen) = client.lists.get(service) else {
             return Err(format!("is subscribed to {service:?} and received no list"));
         };
-        let expected = truth.list(service, clusters);
+        let expected = truth.expected_list(service, clusters);
         if seen.list.hosts != expected {
             return Err(format!(
                 "was last told {:?} of {service:?} at {}, but there is {expected:?}",
@@ -65,7 +65,7 @@ fn verify_client(client: &Session, truth: &ExpectedServices) -> Result<(), Strin
         let expected_names: BTreeSet<String> = truth
             .published_services()
             .map(|service| service.text().to_owned())
-            .filter(|name| matches(pattern, name))
+            .filter(|name| matches_pattern(pattern, name))
             .collect();
         if *known != expected_names {
             return Err(format!("knows {known:?} of {pattern}, but there is {expected_names:?}"));
@@ -74,7 +74,7 @@ fn verify_client(client: &Session, truth: &ExpectedServices) -> Result<(), Strin
     Ok(())
 }
 
-fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
+fn verify_probe_results(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     if let Some(op) = world.probes.front() {
         return Err(format!("{op:?} was never answered"));
     }
@@ -82,7 +82,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
         match op {
             Op::Query(service, clusters) => {
                 let list = response.instance_list().ok_or("a query response without a list")?;
-                let expected = truth.list(service, clusters);
+                let expected = truth.expected_list(service, clusters);
                 if list.hosts != expected {
                     return Err(format!(
                         "a query shows {:?} of {service:?}, but there is {expected:?}",
@@ -114,7 +114,7 @@ fn verify_probe(world: &World, truth: &ExpectedServices) -> Result<(), String> {
 }
 
 /// Checks that the cores hold exactly the state that the connected clients need.
-fn verify_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> {
+fn verify_resource_counts(world: &World, truth: &ExpectedServices) -> Result<(), String> {
     let online = world.clients.iter().flatten().count();
     let all: Vec<_> = world.servers.iter().map(|server| server.shard.metrics()).collect();
     let sum =
@@ -145,7 +145,7 @@ pub fn count_publications(world: &World) -> usize {
 }
 
 /// Checks a stopped node: it must have closed all connections and left every list unchanged.
-pub fn verify_stopped(world: &World) -> Result<(), String> {
+pub fn verify_stopped_node(world: &World) -> Result<(), String> {
     let connections: usize =
         world.servers.iter().map(|server| server.shard.metrics().connections).sum();
     if connections > 0 {

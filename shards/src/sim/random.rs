@@ -20,12 +20,12 @@ impl Random {
     }
 
     /// Returns a random number from `low` to `high`, inclusive.
-    pub fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub fn in_range(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
 
-    pub fn percent(&mut self, percent: u64) -> bool {
-        self.below(100) < percent
+    pub fn chance(&mut self, chance: u64) -> bool {
+        self.below(100) < chance
     }
 
     pub fn pick<T: Clone>(&mut self, from: &[T]) -> T {

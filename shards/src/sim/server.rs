@@ -66,7 +66,7 @@ pub enum Input {
 }
 
 impl Input {
-    pub fn conn(&self) -> Option<ConnKey> {
+    pub fn conn_key(&self) -> Option<ConnKey> {
         match self {
             Input::Started
             | Input::Stopping
@@ -138,11 +138,11 @@ pub struct SimulatedCore {
     pub stalled_until_ms: u64,
     /// Duration of a stall that was not yet reported to the shard, in milliseconds.
     pub gap_ms: u64,
-    slots: Vec<Slot>,
+    slots: Vec<ConnectionSlot>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Slot {
+struct ConnectionSlot {
     generation: u32,
     client: Option<usize>,
 }
@@ -163,7 +163,7 @@ impl SimulatedCore {
     pub fn accept(&mut self, client: usize) -> ConnKey {
         let free = self.slots.iter().position(|slot| slot.client.is_none());
         let at = free.unwrap_or_else(|| {
-            self.slots.push(Slot { generation: 0, client: None });
+            self.slots.push(ConnectionSlot { generation: 0, client: None });
             self.slots.len() - 1
         });
         let slot = &mut self.slots[at];
@@ -179,7 +179,7 @@ impl SimulatedCore {
         slot.client.filter(|_| slot.generation == conn.generation)
     }
 
-    pub fn release(&mut self, conn: ConnKey) {
+    pub fn release_slot(&mut self, conn: ConnKey) {
         if self.client_of(conn).is_some() {
             self.slots[conn.slot as usize].client = None;
         }

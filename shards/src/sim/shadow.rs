@@ -18,7 +18,7 @@ pub struct ExpectedState {
 
 impl ExpectedState {
     /// Updates the expected state for a request that got a successful response.
-    pub fn apply(&mut self, op: &Op) {
+    pub fn apply_op(&mut self, op: &Op) {
         match op {
             Op::Register(service, instance) => {
                 self.published.insert(service.clone(), vec![instance.clone()]);
@@ -60,7 +60,7 @@ impl ExpectedServices {
         truth
     }
 
-    pub fn list(&self, service: &ServiceKey, clusters: &str) -> BTreeSet<String> {
+    pub fn expected_list(&self, service: &ServiceKey, clusters: &str) -> BTreeSet<String> {
         let is_listed = |instance: &&Instance| {
             instance.enabled
                 && (clusters.is_empty()

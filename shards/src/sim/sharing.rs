@@ -27,9 +27,9 @@ use crate::message::config::{Poll, PollItem};
 use crate::message::result::CallResult;
 use crate::message::{self, Message};
 use bytes::Bytes;
-use model::{GROUPS, Model, NAMES, NAMESPACES, name_parts};
+use model::{GROUPS, NAMES, NAMESPACES, SharingModel, name_parts};
 use nacre_proto::request::Kind as Request;
-use node::Node;
+use node::SimNode;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,8 +49,8 @@ struct Client {
 }
 
 struct World {
-    node: Node,
-    model: Model,
+    node: SimNode,
+    model: SharingModel,
     conns: Vec<ConnKey>,
     clients: BTreeMap<ConnKey, Client>,
     /// Each (kind, requested name, source name) that the sharing rules allowed in this round.
@@ -62,8 +62,8 @@ struct World {
 pub fn run(seed: u64) -> [usize; 2] {
     let (mut world, mut crossed) = (World::new(seed), [0; 2]);
     for _ in 0..12 {
-        let polls = world.start_polls();
-        for _ in 0..world.node.random.between(1, 24) {
+        let polls = world.start_long_polls();
+        for _ in 0..world.node.random.in_range(1, 24) {
             world.run_random_action();
             let pause_ms = world.node.random.pick(&[0, 0, 1, 3, 600]);
             world.advance(pause_ms);
@@ -77,23 +77,23 @@ pub fn run(seed: u64) -> [usize; 2] {
         for client in world.clients.values() {
             crossed[0] += usize::from(client.ports.iter().any(|port| port / 10 != client.name));
             crossed[1] +=
-                usize::from(client.content.iter().any(|it| publisher_index(it) != client.name));
+                usize::from(client.content.iter().any(|it| source_name_index(it) != client.name));
         }
     }
-    world.check_cleanup();
+    world.check_nothing_leaks();
     crossed
 }
 
 /// Checks that a link fails over to its source at once, and back only when the service is stable.
-pub fn run_failover(seed: u64) {
+pub fn run_failover_scenario(seed: u64) {
     let mut world = World::new(seed);
     let header = |namespace| examples::header(Kind::Service, [namespace, "r", "*", "*"]);
-    world.apply_edit(examples::export(header("b"), &["a"]));
-    world.apply_edit(Edit::PutLink { link: examples::link(header("a"), &[["b", ""]]) });
+    world.apply_sharing_edit(examples::put_export_edit(header("b"), &["a"]));
+    world.apply_sharing_edit(Edit::PutLink { link: examples::link(header("a"), &[["b", ""]]) });
     let (own, base) = (1, 41);
-    world.set_instance(0, Some(true));
+    world.update_instance(0, Some(true));
     world.advance(900);
-    world.set_instance(4, Some(true));
+    world.update_instance(4, Some(true));
     for (health, after_ms, expected) in [
         (Some(true), 900, &[own][..]),
         (None, 200, &[base]),
@@ -102,7 +102,7 @@ pub fn run_failover(seed: u64) {
         (Some(true), 29_500, &[own, base]),
         (Some(true), 2_500, &[own]),
     ] {
-        world.set_instance(0, health);
+        world.update_instance(0, health);
         let end_ms = world.node.now_ms + after_ms;
         while world.node.now_ms < end_ms {
             world.node.step();
@@ -116,16 +116,16 @@ pub fn run_failover(seed: u64) {
 }
 
 /// Returns the index of the name under which this config content was published.
-fn publisher_index(content: &str) -> usize {
+fn source_name_index(content: &str) -> usize {
     content.split(':').next().and_then(|name| name.parse().ok()).expect("a published content")
 }
 
-fn ports(list: &Value) -> BTreeSet<usize> {
+fn instance_ports(list: &Value) -> BTreeSet<usize> {
     let hosts = list["hosts"].as_array().expect("hosts");
     hosts.iter().map(|host| host["port"].as_u64().expect("a port") as usize).collect()
 }
 
-fn name_fields(name: usize) -> Value {
+fn request_name_fields(name: usize) -> Value {
     let [namespace, group, item] = name_parts(name);
     json!({
         "namespace": namespace, "groupName": group, "serviceName": item, "clusters": "",
@@ -136,28 +136,28 @@ fn name_fields(name: usize) -> Value {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let mut node = Node::new(seed);
+        let mut node = SimNode::new(seed);
         for id in NAMESPACES {
             let draft = NamespaceDraft { at_ms: 1, id, name: id, description: "" };
             node.commit(&Command::CreateNamespace(draft).encode());
         }
         let (model, conns, clients, allowed) = Default::default();
         let mut world = Self { node, model, conns, clients, allowed };
-        world.conns = (0..2 * NAMES).map(|at| world.connect(at % NAMES)).collect();
+        world.conns = (0..2 * NAMES).map(|at| world.connect_client(at % NAMES)).collect();
         world.record_allowed_sources();
         world.advance(1_000);
         world
     }
 
-    fn connect(&mut self, name: usize) -> ConnKey {
+    fn connect_client(&mut self, name: usize) -> ConnKey {
         let conn = self.node.connect();
         self.clients.insert(conn, Client { name, ..Client::default() });
-        let listen = json!({ "listen": true, "configListenContexts": [name_fields(name)] });
+        let listen = json!({ "listen": true, "configListenContexts": [request_name_fields(name)] });
         self.node.send_request(conn, Request::ConfigBatchListen, &listen);
         for kind in
             [Request::SubscribeService, Request::NamingFuzzyWatch, Request::ConfigFuzzyWatch]
         {
-            self.node.send_request(conn, kind, &name_fields(name));
+            self.node.send_request(conn, kind, &request_name_fields(name));
         }
         conn
     }
@@ -173,17 +173,17 @@ impl World {
         let at = self.node.random.below(self.conns.len() as u64) as usize;
         match self.node.random.below(10) {
             0..=3 => {
-                let edit = self.random_edit();
-                self.apply_edit(edit);
+                let edit = self.random_sharing_edit();
+                self.apply_sharing_edit(edit);
             }
             4..=6 => {
                 let health =
                     self.node.random.pick(&[None, None, Some(true), Some(true), Some(false)]);
-                self.set_instance(at, health);
+                self.update_instance(at, health);
             }
             7 if at >= NAMES => {
                 self.disconnect(at);
-                self.conns[at] = self.connect(at % NAMES);
+                self.conns[at] = self.connect_client(at % NAMES);
             }
             _ => self.write_config(at % NAMES),
         }
@@ -191,12 +191,12 @@ impl World {
 
     fn disconnect(&mut self, at: usize) {
         let conn = self.conns[at];
-        self.set_instance(at, None);
+        self.update_instance(at, None);
         self.clients.remove(&conn);
         self.node.handle(conn.home.0, Message::Disconnected { conn });
     }
 
-    fn random_edit(&mut self) -> Edit {
+    fn random_sharing_edit(&mut self) -> Edit {
         let random = &mut self.node.random;
         let (kind, namespace) = (random.pick(Kind::ALL), random.pick(&NAMESPACES));
         let name = format!("{}{}", kind.name(), random.below(2));
@@ -206,18 +206,18 @@ impl World {
             0 => Edit::Delete { side: random.pick(Side::ALL), namespace: namespace.into(), name },
             1 | 2 => {
                 let consumers: Vec<_> =
-                    NAMESPACES.into_iter().filter(|_| random.percent(80)).collect();
-                examples::export(header, &consumers)
+                    NAMESPACES.into_iter().filter(|_| random.chance(80)).collect();
+                examples::put_export_edit(header, &consumers)
             }
             _ => {
                 let groups: &[_] = if group == "*" { &[""] } else { &GROUPS };
-                let sources: Vec<_> = (0..random.between(1, 2))
+                let sources: Vec<_> = (0..random.in_range(1, 2))
                     .map(|_| [random.pick(&NAMESPACES), random.pick(groups)])
                     .collect();
                 let mut link = examples::link(header, &sources);
                 if kind == Kind::Service {
                     link.mode = random.pick(&[Mode::Fallback, Mode::Fallback, Mode::Merge]);
-                    link.min_available = random.between(1, 2) as u32;
+                    link.min_available = random.in_range(1, 2) as u32;
                     link.stable_seconds = STABLE_SECONDS;
                 }
                 Edit::PutLink { link }
@@ -225,15 +225,17 @@ impl World {
         }
     }
 
-    fn apply_edit(&mut self, edit: Edit) {
-        if let CommandReply::Done { .. } = self.node.commit(&sharing::command(None, edit.clone())) {
-            self.model.apply(edit);
+    fn apply_sharing_edit(&mut self, edit: Edit) {
+        if let CommandReply::Done { .. } =
+            self.node.commit(&sharing::edit_command(None, edit.clone()))
+        {
+            self.model.apply_edit(edit);
             self.record_allowed_sources();
         }
     }
 
-    fn set_instance(&mut self, at: usize, health: Option<bool>) {
-        let (mut body, port) = (name_fields(at % NAMES), at % NAMES * 10 + 1 + at / NAMES);
+    fn update_instance(&mut self, at: usize, health: Option<bool>) {
+        let (mut body, port) = (request_name_fields(at % NAMES), at % NAMES * 10 + 1 + at / NAMES);
         body["type"] = health.map_or("deregisterInstance", |_| "registerInstance").into();
         body["instance"] =
             json!({ "ip": "192.0.2.1", "port": port, "healthy": health == Some(true) });
@@ -244,7 +246,7 @@ impl World {
 
     fn write_config(&mut self, name: usize) {
         let (mut body, content) =
-            (name_fields(name), format!("{name}:{}", self.node.random.next_u64()));
+            (request_name_fields(name), format!("{name}:{}", self.node.random.next_u64()));
         body["content"] = content.clone().into();
         let mut kind = Request::ConfigPublish;
         match self.node.random.below(8) {
@@ -286,7 +288,8 @@ impl World {
             }
             let revision = list["lastRefTime"].as_u64().expect("a revision");
             assert!(revision > client.revision || *shared == client.list, "S5: {client:?} {list}");
-            (client.revision, client.ports, client.list) = (revision, ports(list), shared.clone());
+            (client.revision, client.ports, client.list) =
+                (revision, instance_ports(list), shared.clone());
             assert!(client.ports.iter().all(|it| allows("service", it / 10)), "S1, S3: {client:?}");
         }
         for (exists, kind) in client.exists.iter_mut().zip(["SERVICE", "CONFIG"]) {
@@ -297,7 +300,7 @@ impl World {
         if body.kind == "ConfigQueryResponse" {
             client.content = json["content"].as_str().map(str::to_owned);
             assert!(
-                client.content.iter().all(|it| allows("config", publisher_index(it))),
+                client.content.iter().all(|it| allows("config", source_name_index(it))),
                 "S1, S3: {json}"
             );
         } else {
@@ -313,12 +316,12 @@ impl World {
                 [namespace, group, item],
                 "S4"
             );
-            self.node.send_request(conn, Request::ConfigQuery, &name_fields(name));
+            self.node.send_request(conn, Request::ConfigQuery, &request_name_fields(name));
         }
     }
 
     /// Starts a long poll for each config. Returns each poll's ticket and initial content.
-    fn start_polls(&mut self) -> Vec<(u32, Option<String>)> {
+    fn start_long_polls(&mut self) -> Vec<(u32, Option<String>)> {
         let start = |name| {
             let content = self.model.expected_content(name).cloned();
             let md5 = content.as_ref().map(|it| Md5::digest(it).to_hex());
@@ -357,7 +360,7 @@ impl World {
         let CallResult::Instances { view, filter } = &self.node.results[&ticket] else {
             panic!("no list")
         };
-        ports(&serde_json::from_slice(&view.body(filter)).expect("JSON"))
+        instance_ports(&serde_json::from_slice(&view.body(filter)).expect("JSON"))
     }
 
     fn check_final_state(&mut self) {
@@ -389,7 +392,7 @@ impl World {
         assert_eq!(counts.sum::<usize>(), linked.count(), "S7");
     }
 
-    fn check_cleanup(&mut self) {
+    fn check_nothing_leaks(&mut self) {
         (0..self.conns.len()).for_each(|at| self.disconnect(at));
         self.advance(130_000);
         for counts in self.node.shards.iter().map(|shard| shard.metrics().owner) {

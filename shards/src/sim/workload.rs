@@ -14,7 +14,7 @@ const FILTERS: [&str; 4] = ["", "", "east", "west,DEFAULT"];
 pub const PATTERNS: [&str; 4] = ["public>>*>>*", "dev>>g1>>s*", "public>>g0>>s1*", "dev>>*>>s3"];
 
 #[derive(Debug)]
-pub enum Action {
+pub enum WorkloadAction {
     Call(Op),
     SetReading(bool),
     /// The client does nothing for this many milliseconds.
@@ -34,16 +34,16 @@ pub fn services(count: u64) -> Vec<ServiceKey> {
     (0..count).map(service).collect()
 }
 
-pub fn next_action(
+pub fn next_client_action(
     online: &Session,
     number: u64,
     ports: &mut u16,
     services: &[ServiceKey],
     configs: u64,
     random: &mut Random,
-) -> Action {
-    if random.percent(configs) {
-        return Action::Call(configs::next_op(online, number, ports, random));
+) -> WorkloadAction {
+    if random.chance(configs) {
+        return WorkloadAction::Call(configs::random_op(online, number, ports, random));
     }
     let service = random.pick(services);
     let op = match random.below(100) {
@@ -64,17 +64,17 @@ pub fn next_action(
         }
         76..82 => random_fuzzy_watch(online, random),
         82..84 => Op::Cancel(random.pick(&PATTERNS)),
-        84..90 => return Action::SetReading(!online.is_reading),
-        90..93 => return Action::Freeze(random.pick(&[500, 3_000, 30_000])),
-        93..98 => return Action::Leave { is_graceful: random.percent(50) },
+        84..90 => return WorkloadAction::SetReading(!online.is_reading),
+        90..93 => return WorkloadAction::Freeze(random.pick(&[500, 3_000, 30_000])),
+        93..98 => return WorkloadAction::Leave { is_graceful: random.chance(50) },
         _ => Op::Health,
     };
-    Action::Call(op)
+    WorkloadAction::Call(op)
 }
 
 fn random_fuzzy_watch(online: &Session, random: &mut Random) -> Op {
     let pattern = random.pick(&PATTERNS);
-    let known = online.known_names.get(pattern).filter(|_| random.percent(50));
+    let known = online.known_names.get(pattern).filter(|_| random.chance(50));
     Op::Watch(pattern, known.map(|known| known.iter().cloned().collect()))
 }
 
@@ -85,7 +85,7 @@ fn pick_service<'a>(
     random: &mut Random,
 ) -> ServiceKey {
     let own: Vec<_> = own.collect();
-    if own.is_empty() || random.percent(10) { other } else { random.pick(&own).clone() }
+    if own.is_empty() || random.chance(10) { other } else { random.pick(&own).clone() }
 }
 
 fn random_instance(number: u64, ports: &mut u16, random: &mut Random) -> Instance {
@@ -94,6 +94,6 @@ fn random_instance(number: u64, ports: &mut u16, random: &mut Random) -> Instanc
         ip: format!("10.1.0.{number}"),
         port: *ports,
         cluster: random.pick(&CLUSTERS),
-        enabled: random.percent(90),
+        enabled: random.chance(90),
     }
 }

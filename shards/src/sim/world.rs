@@ -8,12 +8,12 @@ use crate::shard::{DrainLimits, Shard};
 use crate::sim::client::{Op, ServerMessage, Session};
 use crate::sim::clock::Clock;
 use crate::sim::configs::{Proposal, SimulatedLog};
-use crate::sim::faults::Faults;
+use crate::sim::faults::RunParams;
 use crate::sim::net::{CoreMessage, ShardAddr, SimulatedQueues};
 use crate::sim::random::Random;
 use crate::sim::reading::DecodedMessage;
 use crate::sim::server::{Input, SimulatedCore};
-use crate::sim::workload::Action;
+use crate::sim::workload::WorkloadAction;
 use crate::sim::{Summary, oracle, workload};
 use crate::time::Now;
 use std::collections::VecDeque;
@@ -33,7 +33,7 @@ pub enum Event {
     MessageArrival(Core, Input),
     ClientStep(usize),
     /// A simulated client performs this action, unless the connection has closed.
-    ClientAction(usize, ConnKey, Action),
+    ClientAction(usize, ConnKey, WorkloadAction),
     Health(usize, ConnKey),
     /// A simulated client that was frozen, or had stopped reading, resumes.
     ResumeClient(usize, ConnKey),
@@ -46,7 +46,7 @@ pub enum Event {
 
 pub struct World {
     pub random: Random,
-    pub faults: Faults,
+    pub faults: RunParams,
     pub clock: Clock<Event>,
     pub net: SimulatedQueues,
     pub log: SimulatedLog,
@@ -75,7 +75,7 @@ pub struct World {
 impl World {
     pub fn new(seed: u64, bug: Option<PlantedBug>, verbose: bool) -> Self {
         let mut random = Random::new(seed);
-        let mut faults = Faults::generate(&mut random);
+        let mut faults = RunParams::generate(&mut random);
         faults.plant_bug(bug);
         let map = CoreMap { cores: faults.cores };
         let log = SimulatedLog::default();
@@ -129,7 +129,7 @@ impl World {
         let mut until = self.clock.now_ms.max(QUIESCE_MS_MIN) + 10_000;
         loop {
             self.run_until(until)?;
-            match oracle::pending_work(self) {
+            match oracle::describe_pending_work(self) {
                 None => break,
                 Some(text) if until > QUIESCE_MS_MAX => {
                     return Err(format!("still in progress at the time limit: {text}"));
@@ -146,7 +146,7 @@ impl World {
         oracle::verify_final_state(self)?;
         self.stop_node();
         self.run_until(until + 10_000)?;
-        oracle::verify_stopped(self)
+        oracle::verify_stopped_node(self)
     }
 
     pub fn summary(&self) -> Summary {
@@ -204,7 +204,7 @@ impl World {
             Event::ClientAction(client, conn, action) => {
                 match action {
                     _ if self.session_mut(client, conn).is_none() => {}
-                    Action::Call(op) => self.send_call(client, op),
+                    WorkloadAction::Call(op) => self.send_call(client, op),
                     action => self.perform_action(client, action),
                 }
                 Ok(())
@@ -259,8 +259,8 @@ impl World {
             self.servers[at].shard.on_stall(now, gap_ms);
         }
         let mut effects = Effects::default();
-        for _ in 0..self.random.between(1, self.faults.turn_inputs_max) {
-            if !self.handle_one_message(core, &mut effects) {
+        for _ in 0..self.random.in_range(1, self.faults.turn_inputs_max) {
+            if !self.handle_message_or_input(core, &mut effects) {
                 break;
             }
             self.apply_effects(core, &mut effects)?;
@@ -287,7 +287,7 @@ impl World {
         let now_ms = self.clock.now_ms;
         let server = &mut self.servers[usize::from(core.0)];
         if self.random.below(10_000) < self.faults.stalls_per_10k {
-            let gap_ms = self.random.between(1, self.faults.stall_ms_max);
+            let gap_ms = self.random.in_range(1, self.faults.stall_ms_max);
             server.stalled_until_ms = now_ms + gap_ms;
             server.gap_ms = gap_ms;
             self.stalls += 1;
@@ -303,10 +303,10 @@ impl World {
         }
     }
 
-    fn handle_one_message(&mut self, core: Core, effects: &mut Effects) -> bool {
+    fn handle_message_or_input(&mut self, core: Core, effects: &mut Effects) -> bool {
         let now = self.now();
         let at = usize::from(core.0);
-        let outside_first = self.random.percent(50);
+        let outside_first = self.random.chance(50);
         if outside_first && self.handle_next_input(core, effects) {
             return true;
         }
@@ -324,12 +324,12 @@ impl World {
         let now = self.now();
         let server = &mut self.servers[usize::from(core.0)];
         let Some(input) = server.inbox.pop_front() else { return false };
-        if input.conn().is_some_and(|conn| server.client_of(conn).is_none()) {
+        if input.conn_key().is_some_and(|conn| server.client_of(conn).is_none()) {
             return true;
         }
         server.shard.handle(now, input.to_message(), effects);
         if let Input::Disconnected { conn } = input {
-            server.release(conn);
+            server.release_slot(conn);
         }
         self.log(|_| format!("{core:?} takes {input:?}"));
         true
@@ -349,7 +349,7 @@ impl World {
                     self.send_to_core(core, to.0, CoreMessage::CoreReply(core_reply))?
                 }
                 Effect::Reply { conn, stream, body, delay_ms } => {
-                    self.require_client(conn, &body)?;
+                    self.require_client_of(conn, &body)?;
                     let decoded = Box::new(DecodedMessage::new(&body));
                     if delay_ms == 0 {
                         self.send_to_client(conn, ServerMessage::Reply(stream, *decoded));
@@ -359,7 +359,7 @@ impl World {
                     }
                 }
                 Effect::Push { conn, body } => {
-                    self.require_client(conn, &body)?;
+                    self.require_client_of(conn, &body)?;
                     if self.stopped.is_some() && body.kind != "ConnectResetRequest" {
                         return Err(format!("{} after the node began to stop", body.kind));
                     }
@@ -393,7 +393,7 @@ impl World {
             return Err(format!("{core:?} proposes {proposal:?}"));
         }
         if self.log.is_idle() {
-            let at_ms = self.clock.now_ms + self.random.between(0, self.faults.log_ms_max);
+            let at_ms = self.clock.now_ms + self.random.in_range(0, self.faults.log_ms_max);
             self.clock.push(at_ms, Event::Commit);
         }
         self.log.propose(proposal);
@@ -405,10 +405,10 @@ impl World {
             self.clock.push(self.clock.now_ms, Event::MessageArrival(self.raft_core(), input));
         }
         if !self.log.is_idle() {
-            let at_ms = self.clock.now_ms + self.random.between(0, self.faults.log_ms_max);
+            let at_ms = self.clock.now_ms + self.random.in_range(0, self.faults.log_ms_max);
             self.clock.push(at_ms, Event::Commit);
         }
-        if self.random.percent(self.faults.reopen_percent) {
+        if self.random.chance(self.faults.reopen_percent) {
             self.clock.push(self.clock.now_ms, Event::Load);
         }
         Ok(())
@@ -422,14 +422,14 @@ impl World {
     }
 
     fn send_to_core(&mut self, from: Core, to: Core, message: CoreMessage) -> Result<(), String> {
-        let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.queue_ms_max);
+        let arrives_ms = self.clock.now_ms + self.random.in_range(0, self.faults.queue_ms_max);
         let addr = |core| ShardAddr { node: 0, core };
         let arrives_ms = self.net.send(addr(from), addr(to), message, arrives_ms)?;
         self.wake(to, arrives_ms);
         Ok(())
     }
 
-    fn require_client(&self, conn: ConnKey, body: &Body) -> Result<usize, String> {
+    fn require_client_of(&self, conn: ConnKey, body: &Body) -> Result<usize, String> {
         let server = &self.servers[usize::from(conn.home.0.0)];
         let client = server.client_of(conn);
         client.ok_or_else(|| format!("{} for {conn:?}, which is gone", body.kind))

@@ -9,7 +9,7 @@ use crate::durable::applies::ApplyLogEntry;
 use crate::durable::batch::BatchBuilder;
 use crate::durable::command::Command;
 use crate::limits::{APPLY_TEXT_BYTES_MAX, BATCH_BYTES_MAX, BATCH_ITEMS_MAX, SOURCE_BYTES_MAX};
-use crate::message::config::{BatchAction, BatchItem, BatchRequest};
+use crate::message::config::{BatchAction, BatchItem, ConfigBatchRequest};
 use crate::message::result::{CallError, ErrorKind};
 use bytes::Bytes;
 use nacre_proto::code::Code;
@@ -21,16 +21,18 @@ pub fn check_item_count(items: usize) -> Result<(), CallError> {
     match items {
         0 => Err(CallError::invalid("the batch has no items")),
         1..=BATCH_ITEMS_MAX => Ok(()),
-        _ => Err(too_large(format!("the batch has {items} items; the limit is {BATCH_ITEMS_MAX}"))),
+        _ => {
+            Err(size_error(format!("the batch has {items} items; the limit is {BATCH_ITEMS_MAX}")))
+        }
     }
 }
 
-fn too_large(text: String) -> CallError {
+fn size_error(text: String) -> CallError {
     CallError::new(ErrorKind::TooLarge, Code::ParameterValidateError, text)
 }
 
 pub fn build_command(
-    batch: &BatchRequest,
+    batch: &ConfigBatchRequest,
     tables: &Tables,
     rules: &ConfigSettings,
     caller: Caller<'_>,
@@ -65,7 +67,7 @@ pub fn build_command(
     match command.len() {
         ..=BATCH_BYTES_MAX => Ok(command),
         bytes => {
-            Err(too_large(format!("the batch has {bytes} bytes; the limit is {BATCH_BYTES_MAX}")))
+            Err(size_error(format!("the batch has {bytes} bytes; the limit is {BATCH_BYTES_MAX}")))
         }
     }
 }
@@ -79,7 +81,7 @@ fn add_item(
 ) -> Result<(), CallError> {
     let request = &item.request;
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
-    let name = config::http_name(parts, rules)?;
+    let name = config::check_name(parts, rules)?;
     let base = match &*item.base_md5 {
         "" => None,
         text => Some(Md5::parse(text).ok_or_else(|| {

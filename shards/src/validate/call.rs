@@ -100,7 +100,7 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
         Call::List { name, clusters, healthy_only, needs, poller } => {
             check(&Params { clusters: Some(&clusters), ..name.params() }, rules)?;
             if clusters.len() > CLUSTERS_BYTES_MAX {
-                return Err(CallError::invalid_param(check::too_long_message(
+                return Err(CallError::invalid_plain(check::too_long_message(
                     "cluster",
                     CLUSTERS_BYTES_MAX,
                 )));
@@ -170,7 +170,7 @@ impl RawName {
         let parts = parts.into_iter().chain([("serviceName", &self.service)]);
         for (name, text) in parts {
             if text.len() > FIELD_BYTES_MAX {
-                return Err(CallError::invalid_param(check::too_long_message(
+                return Err(CallError::invalid_plain(check::too_long_message(
                     name,
                     FIELD_BYTES_MAX,
                 )));
@@ -204,7 +204,7 @@ pub(super) fn check(params: &Params<'_>, rules: &NamingSettings) -> Result<(), C
         return Ok(());
     }
     check::validate_params(params, rules.metadata_units_max)
-        .map_err(|error| CallError::invalid_param(error.to_string()))
+        .map_err(|error| CallError::invalid_plain(error.to_string()))
 }
 
 fn check_instance(
@@ -227,11 +227,11 @@ fn check_stored_field_limits(instance: &Instance<'_>) -> Result<(), CallError> {
     let fields = [("ip", &instance.ip), ("cluster", &instance.cluster_name)];
     for (name, text) in fields {
         if text.as_ref().is_some_and(|text| text.len() > FIELD_BYTES_MAX) {
-            return Err(CallError::invalid_param(check::too_long_message(name, FIELD_BYTES_MAX)));
+            return Err(CallError::invalid_plain(check::too_long_message(name, FIELD_BYTES_MAX)));
         }
     }
     if i32::try_from(instance.port).is_err() {
-        return Err(CallError::invalid_param(check::BAD_PORT.to_owned()));
+        return Err(CallError::invalid_plain(check::BAD_PORT.to_owned()));
     }
     Ok(())
 }
@@ -277,7 +277,7 @@ fn checked_address(
     check(&params, rules)?;
     let service = name.required_key()?;
     let port = i32::try_from(address.port)
-        .map_err(|_| CallError::invalid_param(check::BAD_PORT.to_owned()))?;
+        .map_err(|_| CallError::invalid_plain(check::BAD_PORT.to_owned()))?;
     let checked = InstanceAddr { ip: address.ip.into(), port, cluster: address.cluster.into() };
     Ok((service, checked))
 }
@@ -319,7 +319,7 @@ fn checked_settings(
     Ok((service, settings))
 }
 
-pub fn accepts_datagrams(agent: &str) -> bool {
+pub fn accepts_udp_pushes(agent: &str) -> bool {
     const MIN_VERSIONS: [(&str, [u32; 3]); 6] = [
         ("Nacos-Java-Client:v", [0, 1, 0]),
         ("Nacos-DNS:v", [0, 4, 3]),

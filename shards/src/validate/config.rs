@@ -5,7 +5,7 @@
 //! the number of gray variants) are checked when the command is applied.
 
 use crate::config::class::{ConfigClass, is_internal_group};
-use crate::config::details::{Details, config_type};
+use crate::config::details::{Details, resolve_type};
 use crate::config::entry::Variant;
 use crate::config::gray::addresses;
 use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
@@ -68,7 +68,7 @@ enum WriteOrigin {
 
 impl WriteOrigin {
     /// Returns the limits for a write from this origin. Fails if it may not change this config.
-    fn limits(
+    fn limits_if_allowed(
         self,
         name: ConfigName<'_>,
         rules: &ConfigSettings,
@@ -171,12 +171,12 @@ fn publish_command_for(
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
-    check_handler_name(parts)?;
-    let limits = writer.limits(name, rules)?;
+    check_data_id_and_group(parts)?;
+    let limits = writer.limits_if_allowed(name, rules)?;
     let content = checked_content(request.content.as_deref(), rules)?;
     let member = |key| request.addition.get(key).filter(|value| !is_blank(value));
     check_tag(member("tag"))?;
-    check_attributes(member)?;
+    check_attribute_lengths(member)?;
     let tag_name;
     let gray = match (member("betaIps"), member("tag")) {
         (Some(ips), _) => Some((BETA, RuleKind::Beta, ips)),
@@ -194,7 +194,8 @@ fn publish_command_for(
         GrayDraft { name, rule }
     });
     let mut addresses = String::new();
-    let gray = named.or(gray).map(|gray| normalize_beta(gray, &mut addresses)).transpose()?;
+    let gray =
+        named.or(gray).map(|gray| normalize_beta_addresses(gray, &mut addresses)).transpose()?;
     let entry = tables.get(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let current = formal.map(Variant::details).unwrap_or_default();
@@ -210,7 +211,7 @@ fn publish_command_for(
         cas_md5: request.cas_md5.as_deref().filter(|md5| !is_blank(md5)).unwrap_or(""),
         md5: request.content_md5.map_or_else(|| Md5::digest(content), Md5),
         details: Details {
-            config_type: config_type(member("type").or(named.map(|_| current.config_type))),
+            config_type: resolve_type(member("type").or(named.map(|_| current.config_type))),
             encrypted_data_key: text("encryptedDataKey"),
             app_name: if is_inherited("appName") { current.app_name } else { text("appName") },
             tags: if is_inherited("config_tags") { current.tags } else { text("config_tags") },
@@ -242,7 +243,7 @@ fn checked_content<'a>(
 }
 
 /// Normalizes a beta release's IP list, using `buffer`. Returns other gray releases unchanged.
-fn normalize_beta<'a>(
+fn normalize_beta_addresses<'a>(
     mut gray: GrayDraft<'a>,
     buffer: &'a mut String,
 ) -> Result<GrayDraft<'a>, ValidationError> {
@@ -261,10 +262,15 @@ pub fn removal_command(
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let name = checked_name(parts, rules)?;
-    check_handler_name(parts)?;
+    check_data_id_and_group(parts)?;
     let tag = request.tag.as_deref().filter(|tag| !is_blank(tag));
     check_tag(tag)?;
-    Ok(encode_remove(name, tag.unwrap_or(""), WriteOrigin::Client.limits(name, rules)?, caller))
+    Ok(encode_remove(
+        name,
+        tag.unwrap_or(""),
+        WriteOrigin::Client.limits_if_allowed(name, rules)?,
+        caller,
+    ))
 }
 
 pub fn ai_removal_command(
@@ -273,23 +279,23 @@ pub fn ai_removal_command(
     caller: Caller<'_>,
 ) -> Result<Bytes, ValidationError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
-    let name = http_name(parts, rules)?;
-    Ok(encode_remove(name, "", WriteOrigin::AiRegistry.limits(name, rules)?, caller))
+    let name = check_name(parts, rules)?;
+    Ok(encode_remove(name, "", WriteOrigin::AiRegistry.limits_if_allowed(name, rules)?, caller))
 }
 
 /// Checks that a command of a bulk operation does not change a config of the AI registry.
 pub fn check_bulk_command(command: &[u8], tables: &Tables) -> Result<(), ValidationError> {
     match Command::decode(command) {
         Ok(Command::Publish(publish)) => {
-            check_user_config(publish.name, publish.details.tags, tables)
+            reject_ai_registry_config(publish.name, publish.details.tags, tables)
         }
-        Ok(Command::Remove(remove)) => check_user_config(remove.name, "", tables),
+        Ok(Command::Remove(remove)) => reject_ai_registry_config(remove.name, "", tables),
         _ => Ok(()),
     }
 }
 
 /// Fails if the stored config belongs to the AI registry, or if it would with these `tags`.
-pub fn check_user_config(
+pub fn reject_ai_registry_config(
     name: ConfigName<'_>,
     tags: &str,
     tables: &Tables,
@@ -312,8 +318,8 @@ pub fn gray_removal_command(
 ) -> Result<Bytes, CallError> {
     let parts = [&request.data_id, &request.group, &request.tenant].map(|part| part.as_deref());
     let gray = super::gray::validate_gray_name(request.tag.as_deref().unwrap_or(""))?;
-    let name = http_name(parts, rules)?;
-    Ok(encode_remove(name, gray, WriteOrigin::Client.limits(name, rules)?, caller))
+    let name = check_name(parts, rules)?;
+    Ok(encode_remove(name, gray, WriteOrigin::Client.limits_if_allowed(name, rules)?, caller))
 }
 
 fn encode_remove(name: ConfigName<'_>, gray: &str, limits: Limits, caller: Caller<'_>) -> Bytes {
@@ -338,12 +344,12 @@ pub fn validate_query<'a>(
 }
 
 /// Validates a config name from the HTTP API, which checks reads as strictly as publishes.
-pub fn http_name<'a>(
+pub fn check_name<'a>(
     parts: [NamePart<'a>; 3],
     rules: &ConfigSettings,
 ) -> Result<ConfigName<'a>, ValidationError> {
     let name = checked_name(parts, rules)?;
-    check_handler_name(parts)?;
+    check_data_id_and_group(parts)?;
     Ok(name)
 }
 
@@ -374,7 +380,7 @@ pub fn validate_listen_tag(tag: Option<&str>) -> Result<Option<&str>, GrpcReject
     Ok(tag)
 }
 
-pub fn fuzzy_watch(
+pub fn validate_fuzzy_watch(
     request: &ConfigFuzzyWatchRequest<'_>,
     rules: &ConfigSettings,
 ) -> Result<FuzzyOp, ValidationError> {
@@ -434,7 +440,7 @@ fn check_params(params: &Params<'_>) -> Result<(), ValidationError> {
     })
 }
 
-fn check_handler_name([data_id, group, _]: [NamePart<'_>; 3]) -> Result<(), ValidationError> {
+fn check_data_id_and_group([data_id, group, _]: [NamePart<'_>; 3]) -> Result<(), ValidationError> {
     let legal = |text: &NamePart<'_>| {
         text.is_some_and(|text| !is_blank(text) && has_only_legal_chars(text.trim()))
     };
@@ -464,7 +470,7 @@ fn check_tag(tag: Option<&str>) -> Result<(), ValidationError> {
     Ok(())
 }
 
-fn check_attributes<'a>(
+fn check_attribute_lengths<'a>(
     member: impl Fn(&'static str) -> Option<&'a str>,
 ) -> Result<(), ValidationError> {
     if let Some(tags) = member("config_tags") {

@@ -3,7 +3,7 @@
 use crate::config::gray::{BETA, Rule, RuleKind, TAG_PREFIX};
 use crate::durable::command::GrayDraft;
 use crate::limits::GRAY_EXPRESSION_BYTES_MAX;
-use crate::message::config::NamedGray;
+use crate::message::config::RawGrayRelease;
 use crate::message::result::{CallError, ErrorKind};
 use crate::naming::check::is_longer_than;
 use crate::validate::config::{has_only_legal_chars, truncate_text};
@@ -23,7 +23,7 @@ pub fn validate_gray_name(name: &str) -> Result<&str, CallError> {
 }
 
 /// Validates a named gray release's name, priority, expression, and rule type and version.
-pub fn validate_gray_release(gray: &NamedGray) -> Result<GrayDraft<'_>, CallError> {
+pub fn validate_gray_release(gray: &RawGrayRelease) -> Result<GrayDraft<'_>, CallError> {
     let name = validate_gray_name(&gray.name)?;
     let Some(kind) = RuleKind::from_name(&gray.rule_type, &gray.version) else {
         let text = format!(
@@ -34,7 +34,7 @@ pub fn validate_gray_release(gray: &NamedGray) -> Result<GrayDraft<'_>, CallErro
         );
         return Err(CallError::new(ErrorKind::Invalid, Code::GrayRuleVersionInvalid, text));
     };
-    check_reserved(name, kind, gray.priority)?;
+    check_not_reserved(name, kind, gray.priority)?;
     let invalid = |reason: String| {
         let text = format!("invalid gray rule '{}': {reason}", truncate_text(&gray.expression));
         CallError::new(ErrorKind::Invalid, Code::GrayRuleFormatInvalid, text)
@@ -50,7 +50,7 @@ pub fn validate_gray_release(gray: &NamedGray) -> Result<GrayDraft<'_>, CallErro
 }
 
 /// Rejects gray release names and priorities that are reserved for `betaIps` and `tag` publishes.
-fn check_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), CallError> {
+fn check_not_reserved(name: &str, kind: RuleKind, priority: i32) -> Result<(), CallError> {
     for (owner, rule_type, has_reserved_name) in [
         (RuleKind::Beta, "beta", name == BETA),
         (RuleKind::Tag, "tag", name.starts_with(TAG_PREFIX)),

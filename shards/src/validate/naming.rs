@@ -42,7 +42,7 @@ impl<'a> RawServiceName<'a> {
         }
     }
 
-    pub(crate) fn params_with(self, instance: Option<&'a Instance<'_>>) -> Params<'a> {
+    pub(crate) fn params_with_instance(self, instance: Option<&'a Instance<'_>>) -> Params<'a> {
         instance.map_or(self.params(), |instance| Params {
             ip: instance.ip.as_deref(),
             port: Some(instance.port),
@@ -88,7 +88,7 @@ impl<'a> RawServiceName<'a> {
     /// Builds the key of a service that will be stored. Rejects a blank name with Nacos' message.
     pub(crate) fn required_key(self) -> Result<ServiceKey, GrpcRejection> {
         if self.service.is_none_or(is_blank) {
-            return Err(GrpcRejection::typed(
+            return Err(GrpcRejection::typed_invalid(
                 "Param 'serviceName' is illegal, serviceName is blank",
             ));
         }
@@ -97,7 +97,7 @@ impl<'a> RawServiceName<'a> {
 }
 
 pub(crate) fn missing_param(member: &str) -> GrpcRejection {
-    GrpcRejection::typed(format!("Param '{member}' is illegal, {member} is null"))
+    GrpcRejection::typed_invalid(format!("Param '{member}' is illegal, {member} is null"))
 }
 
 pub(crate) fn check_params(

@@ -21,7 +21,7 @@ pub fn parse_items(text: &str, rules: &ConfigSettings) -> Result<Vec<PollItem>, 
     probes.into_iter().map(to_item).collect()
 }
 
-pub fn hold_ms(timeout_ms: i64, switches: PollSwitches) -> u32 {
+pub fn poll_hold_time_ms(timeout_ms: i64, switches: PollSwitches) -> u32 {
     let PollSwitches { early_ms, hold_ms_min, fixed_ms } = switches;
     let hold = fixed_ms.unwrap_or_else(|| timeout_ms.saturating_sub(early_ms)).max(hold_ms_min);
     hold.clamp(0, i64::from(POLL_MS_MAX)) as u32

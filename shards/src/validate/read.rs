@@ -58,10 +58,10 @@ pub fn find_variant(
     let requested = params.tag.filter(|_| is_present(params.tag));
     let label = params.auto_tag.filter(|_| is_present(params.auto_tag));
     validate::config::check_read_tag(requested)?;
-    let name = validate::config::http_name(params.parts, rules)?;
+    let name = validate::config::check_name(params.parts, rules)?;
     check_ready(tables)?;
     let labels = Labels::new(params.client_ip, requested.or(label));
-    let Some(entry) = tables.for_client(name, labels) else {
+    let Some(entry) = tables.served_config(name, labels) else {
         return Ok(if requested.is_some() { ReadResult::NoSuchTag } else { ReadResult::NotFound });
     };
 
@@ -75,12 +75,12 @@ pub fn find_variant(
 }
 
 /// Reads a config with all its gray variants, without following links to other namespaces.
-pub fn entry(
+pub fn lookup(
     tables: &Tables,
     rules: &ConfigSettings,
     parts: [NamePart<'_>; 3],
 ) -> Result<Option<Arc<Entry>>, CallError> {
-    let name = validate::config::http_name(parts, rules)?;
+    let name = validate::config::check_name(parts, rules)?;
     check_ready(tables)?;
     Ok(tables.get(name))
 }

@@ -3,12 +3,12 @@
 use crate::codec::Writer;
 use crate::durable::command::Command;
 use crate::durable::naming::{
-    ClusterDraft, EncodedInstance, NamingChange, ServiceRef, SettingsDraft,
+    ClusterDraft, EncodedInstance, NamingChange, ServiceRef, ServiceSettingsDraft,
 };
 use crate::health::probe::Probe;
 use crate::key::ServiceKey;
 use crate::limits::SERVICE_TEXT_BYTES_MAX;
-use crate::message::call::{Cluster, RawName};
+use crate::message::call::{RawCluster, RawName};
 use crate::message::checked_call::{ApprovedCommand, CheckedCall, Precondition};
 use crate::message::result::CallError;
 use crate::message::waiter::Purpose;
@@ -52,8 +52,8 @@ pub fn deregister_persistent(
     CheckedCall::ProposeIf { service, check: Precondition::Nothing, approved }
 }
 
-pub fn settings_draft(settings: &ServiceSettings) -> SettingsDraft<'_> {
-    SettingsDraft {
+pub fn settings_draft(settings: &ServiceSettings) -> ServiceSettingsDraft<'_> {
+    ServiceSettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),
         metadata: &settings.metadata,
         selector: &settings.selector,
@@ -62,7 +62,7 @@ pub fn settings_draft(settings: &ServiceSettings) -> SettingsDraft<'_> {
 
 pub(super) fn validate_set_cluster(
     name: &RawName,
-    cluster: &Cluster,
+    cluster: &RawCluster,
     rules: &NamingSettings,
 ) -> Result<CheckedCall, CallError> {
     let params =
@@ -70,10 +70,10 @@ pub(super) fn validate_set_cluster(
     check(&params, rules)?;
     let service = name.required_key()?;
     if cluster.name.len() > FIELD_BYTES_MAX {
-        return Err(CallError::invalid_param(checks::too_long_message("cluster", FIELD_BYTES_MAX)));
+        return Err(CallError::invalid_plain(checks::too_long_message("cluster", FIELD_BYTES_MAX)));
     }
     let check_port = i32::try_from(cluster.check_port)
-        .map_err(|_| CallError::invalid_param(checks::BAD_PORT.to_owned()))?;
+        .map_err(|_| CallError::invalid_plain(checks::BAD_PORT.to_owned()))?;
     if cluster.metadata.len() + cluster.checker.len() > SERVICE_TEXT_BYTES_MAX {
         let text = format!("metadata and healthChecker exceed {SERVICE_TEXT_BYTES_MAX} bytes");
         return Err(CallError::invalid(text));

@@ -2,7 +2,7 @@
 
 use crate::env_number;
 use nacre_shards::settings::PlantedBug;
-use nacre_shards::sim::cluster::{Summary, run};
+use nacre_shards::sim::cluster::{RunCoverage, run};
 
 /// The number of seeds per test run, unless `NACRE_CLUSTER_SEEDS` overrides it.
 const SEEDS: u64 = 300;
@@ -13,7 +13,7 @@ const BUG_SEEDS: u64 = 300;
 /// Runs the even or the odd seeds, so that two tests can share the work in parallel.
 fn run_half_of_seeds(offset: u64) {
     let seeds = env_number("NACRE_CLUSTER_SEEDS").unwrap_or(SEEDS);
-    let mut total = Summary::default();
+    let mut total = RunCoverage::default();
     for seed in (offset..seeds).step_by(2) {
         match run(seed, None, false) {
             Ok(summary) => total += summary,
@@ -89,12 +89,12 @@ fn assert_detected(bug: PlantedBug) {
 }
 
 #[test]
-fn simulation_detects_a_dropped_delta() {
+fn simulation_detects_a_dropped_replication_delta() {
     assert_detected(PlantedBug::DeltaIsDropped);
 }
 
 #[test]
-fn simulation_detects_a_skipped_repair() {
+fn simulation_detects_a_skipped_replication_repair() {
     assert_detected(PlantedBug::RepairIsSkipped);
 }
 
@@ -104,7 +104,7 @@ fn simulation_detects_messages_applied_from_an_old_connection() {
 }
 
 #[test]
-fn simulation_detects_instances_withdrawn_on_redirect() {
+fn simulation_detects_instances_lost_when_a_client_is_redirected() {
     assert_detected(PlantedBug::RedirectWithdraws);
 }
 

@@ -75,7 +75,7 @@ fn runs_are_deterministic() {
 /// Replays one seed with a full trace: `NACRE_SIM_SEED=7 cargo test -p nacre-shards --test sim
 /// nodes::replay -- --nocapture`.
 #[test]
-fn replay() {
+fn replays_the_seed_given_in_nacre_sim_seed() {
     let Some(seed) = env_number("NACRE_SIM_SEED") else { return };
     let bug = std::env::var("NACRE_SIM_BUG").ok();
     let bug = bug.map(|name| {
@@ -104,12 +104,12 @@ fn simulation_detects_an_ack_that_drops_a_coalesced_change() {
 }
 
 #[test]
-fn simulation_detects_a_fan_out_cursor_moved_by_unsubscribe() {
+fn simulation_detects_an_unsubscribe_that_moves_the_fan_out_cursor() {
     assert_detected(PlantedBug::UnsubscribeMovesCursor);
 }
 
 #[test]
-fn simulation_detects_a_dropped_withdrawal() {
+fn simulation_detects_a_lost_deregistration_of_a_disconnected_client() {
     assert_detected(PlantedBug::WithdrawIsRefusable);
 }
 
@@ -119,11 +119,11 @@ fn simulation_detects_reordered_core_requests() {
 }
 
 #[test]
-fn simulation_detects_a_late_response_that_resubscribes() {
+fn simulation_detects_a_late_response_that_restores_a_cancelled_subscription() {
     assert_detected(PlantedBug::LateReplySubscribes);
 }
 
 #[test]
-fn simulation_detects_a_change_lost_behind_a_push_in_flight() {
+fn simulation_detects_a_change_lost_while_a_push_is_in_flight() {
     assert_detected(PlantedBug::PushInFlightCovers);
 }

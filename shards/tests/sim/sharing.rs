@@ -4,7 +4,7 @@ use crate::env_number;
 use nacre_shards::sim::sharing;
 
 #[test]
-fn sharing_invariants_hold() {
+fn namespace_sharing_invariants_hold_in_simulation() {
     let all = 0..env_number("NACRE_SIM_SEEDS").unwrap_or(30);
     let seeds = env_number("NACRE_SIM_SEED").map_or(all, |seed| seed..seed + 1);
     let (mut lists, mut contents) = (0, 0);
@@ -17,6 +17,6 @@ fn sharing_invariants_hold() {
 }
 
 #[test]
-fn fallback_is_immediate_and_failback_waits_until_stable() {
-    (0..10).for_each(sharing::run_failover);
+fn link_fails_over_immediately_and_fails_back_only_once_stable() {
+    (0..10).for_each(sharing::run_failover_scenario);
 }

@@ -1,6 +1,6 @@
 //! The groups and dataIds under which Nacos stores prompts, skills and agent specs.
 
-pub use nacre_shards::config::layout::{data_id, version_group};
+pub use nacre_shards::config::layout::{file_data_id, version_group};
 
 use crate::store::Key;
 use nacre_shards::config::layout;

@@ -7,7 +7,7 @@ use nacre_proto::naming::Instance as WireInstance;
 use nacre_proto::text::Pairs;
 use nacre_runtime::executor;
 use nacre_shards::message::call::{
-    Call, Cluster, ExistenceCheck, RawAddress, RawName, RawSettings,
+    Call, ExistenceCheck, RawAddress, RawCluster, RawName, RawSettings,
 };
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::naming::host::DEFAULT_CLUSTER;
@@ -218,7 +218,7 @@ impl Store {
                 .await?;
         }
         for instance in instances {
-            let cluster = Cluster {
+            let cluster = RawCluster {
                 name: instance.cluster.clone(),
                 check_port: 80,
                 use_instance_port: true,

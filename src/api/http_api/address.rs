@@ -14,7 +14,7 @@ use nacre_proto::naming::Instance;
 use nacre_proto::text::Pairs;
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::{
-    Call, Cluster, ExistenceCheck, RawAddress, RawName, RawSettings,
+    Call, ExistenceCheck, RawAddress, RawCluster, RawName, RawSettings,
 };
 use nacre_shards::message::result::ErrorKind;
 use nacre_transport::http1::StatusCode;
@@ -216,7 +216,7 @@ async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
         Err(error) if error.code != Code::ServiceAlreadyExist => return Err(error),
         _ => {}
     }
-    let cluster = Cluster {
+    let cluster = RawCluster {
         name: key.cluster.to_owned(),
         check_port: CHECK_PORT,
         use_instance_port: true,

@@ -68,10 +68,10 @@ async fn create(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     if !identities.has_role(role) && !identities.permissions().any(|(it, ..)| it == role) {
         return Err(CallError::invalid(format!("role {role:.64} does not exist")));
     }
-    let (text, now) = (api_token::format(name, &rand::random()), api.authenticator.now());
+    let (text, now) = (api_token::format_token(name, &rand::random()), api.authenticator.now());
     let token = ApiToken {
         role: role.to_owned(),
-        hash: api_token::hash(&text),
+        hash: api_token::hash_token(&text),
         created_by: input.claims.as_ref().map(|it| it.user.name.to_string()).unwrap_or_default(),
         created_ms: now.unix_ms,
         expires_ms: now.unix_ms + ttl_s as u64 * 1_000,

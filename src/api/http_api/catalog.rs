@@ -16,7 +16,7 @@ use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_service;
 use nacre_shards::key::{PUBLIC, ServiceKey};
-use nacre_shards::message::call::{Call, Case, ExistenceCheck, Page, RawName};
+use nacre_shards::message::call::{Call, CaseSensitivity, ExistenceCheck, Page, RawName};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use std::cmp::Ordering;
@@ -48,8 +48,8 @@ async fn find_services(
     let skips_empty = input.flag(skip_param)?.unwrap_or(false);
     let has_unhealthy = input.flag("hasUnhealthy")?.unwrap_or(false);
     let case = match input.flag("ignoreCase")? {
-        Some(true) => Case::Insensitive,
-        _ => Case::Sensitive,
+        Some(true) => CaseSensitivity::Insensitive,
+        _ => CaseSensitivity::Sensitive,
     };
     let pattern = ServicePattern::take_from(&mut name, case);
     // The search also validates the names, so it runs even if its result is replaced below.
@@ -126,7 +126,7 @@ async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Out
 async fn list_by_health(
     api: &Api,
     name: &RawName,
-    case: Case,
+    case: CaseSensitivity,
     unhealthy: bool,
     (skipped, size): (usize, usize),
 ) -> Result<(usize, Vec<ServiceKey>), CallError> {
@@ -138,7 +138,11 @@ async fn list_by_health(
             let namespace = Some(namespace.to_owned());
             let filter = RowFilter {
                 namespace,
-                text: if case == Case::Sensitive { name.service.clone() } else { String::new() },
+                text: if case == CaseSensitivity::Sensitive {
+                    name.service.clone()
+                } else {
+                    String::new()
+                },
                 limit: usize::MAX,
                 degraded: unhealthy,
                 congested: false,
@@ -239,7 +243,7 @@ pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let call =
         Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
     let (view, filter) = api.fetch_view(call).await?;
-    let (start, items) = Page { page_no, page_size }.range();
+    let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     Ok(response::page(count, page_no, page_size, &hosts))
 }
@@ -262,7 +266,7 @@ pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
         }
         result => result?,
     };
-    let (start, items) = Page { page_no, page_size }.range();
+    let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (count, hosts) = view.hosts_page(&filter, start, items);
     Ok(list_with_count(input.version, count, key, &hosts))
 }

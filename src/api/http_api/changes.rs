@@ -16,7 +16,7 @@ use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
 use nacre_shards::config::change::ChangeAction;
 use nacre_shards::durable::changes::request::ChangeRef;
-use nacre_shards::message::config::BatchRequest;
+use nacre_shards::message::config::ConfigBatchRequest;
 use nacre_shards::message::result::ErrorKind;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -146,7 +146,7 @@ async fn save_draft(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value
     let plan_size = size.plan.map(|plan| (plan.stages.len(), plan.services.len()));
     session.check_size(size.items.len(), plan_size)?;
     let DraftBody { items, comment, plan, apply } = input.json_body::<DraftBody>()?;
-    let batch = BatchRequest {
+    let batch = ConfigBatchRequest {
         namespace: session.namespace.to_owned(),
         source: input.string("source"),
         apply: apply.map(ApplyLogEntry::into_request).transpose()?,
@@ -177,7 +177,7 @@ async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Document, CallE
     let session = open_session(api, input, Action::Read).await?;
     let (group, data_id) = (input.required("groupName")?, input.required("dataId")?);
     let stored = session.get(change_id_param(input)?).await?;
-    let name = stored.change.names().find(|name| (name.group, name.data_id) == (group, data_id));
+    let name = stored.change.configs().find(|name| (name.group, name.data_id) == (group, data_id));
     let name = name.ok_or_else(|| {
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, "the change has no such item")
     })?;

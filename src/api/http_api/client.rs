@@ -18,7 +18,7 @@ use find::{AddressScan, ClientData};
 pub(super) use find::{count_persistent_clients, for_each_connection};
 use nacre_proto::code::Code;
 use nacre_shards::limits::INSPECTION_ROWS_MAX;
-use nacre_shards::message::inspection::clients::{AddressRole, PublisherRow, SubscriberRow};
+use nacre_shards::message::inspection::clients::{HttpClientRole, PublisherRow, SubscriberRow};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
 use serde_json::{Value, json};
@@ -169,14 +169,14 @@ async fn list_publications(api: &Api, input: &Input<'_>) -> Result<Document, Cal
         ClientData::Connection(row) => find::fetch_publications(api, row.conn).await?,
         ClientData::Addresses(rows) => {
             let published = rows.into_iter().filter_map(|row| match row.role {
-                AddressRole::Publishes { cluster } => Some(PublisherRow {
+                HttpClientRole::Publishes { cluster } => Some(PublisherRow {
                     service: row.service,
                     client: nacre_shards::message::inspection::clients::Client::Heartbeats,
                     ip: row.address.ip,
                     port: row.address.port,
                     cluster,
                 }),
-                AddressRole::Polls { .. } => None,
+                HttpClientRole::Polls { .. } => None,
             });
             published.collect()
         }
@@ -219,7 +219,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
         ClientData::Connection(row) => find::subscriptions(api, row.conn).await?,
         ClientData::Addresses(rows) => {
             let polled = rows.into_iter().filter_map(|row| match row.role {
-                AddressRole::Polls { agent } => Some(SubscriberRow {
+                HttpClientRole::Polls { agent } => Some(SubscriberRow {
                     service: row.service,
                     id: String::new(),
                     ip: row.address.ip.into(),
@@ -228,7 +228,7 @@ async fn list_subscriptions(api: &Api, input: &Input<'_>) -> Result<Document, Ca
                     app: find::NO_APP.into(),
                     clusters: "".into(),
                 }),
-                AddressRole::Publishes { .. } => None,
+                HttpClientRole::Publishes { .. } => None,
             });
             polled.collect()
         }

@@ -232,8 +232,9 @@ pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let filter = ListFilter::from_input(input, "username")?;
     let role_filter = ListFilter { text: input.string("role"), ..filter.clone() };
     let all = api.authenticator.identities().load_full();
-    let rows =
-        all.bindings().filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
+    let rows = all
+        .role_bindings()
+        .filter(|(role, user)| filter.matches(user) && role_filter.matches(role));
     let rows = rows.map(|(role, user)| json!({ "role": role, "username": user }));
     Ok(page_reply(input, &filter, rows))
 }
@@ -241,7 +242,7 @@ pub(super) fn list_roles(api: &Api, input: &Input<'_>) -> Outcome {
 pub(super) fn search_roles(api: &Api, input: &Input<'_>) -> Outcome {
     let part = input.required("role")?;
     let all = api.authenticator.identities().load_full();
-    let mut roles: Vec<&str> = all.bindings().map(|(role, _)| role).collect();
+    let mut roles: Vec<&str> = all.role_bindings().map(|(role, _)| role).collect();
     roles.retain(|role| role.contains(part));
     roles.sort_unstable();
     roles.dedup();

@@ -19,7 +19,7 @@ use nacre_shards::limits;
 use nacre_shards::message::call::{Call, ExistenceCheck, Poller, RawAddress};
 use nacre_shards::message::checked_call::InstanceAddr;
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
-use nacre_shards::naming::host::{Edit, GroupedName, cluster_or_default};
+use nacre_shards::naming::host::{Edit, EscapedName, cluster_or_default};
 use nacre_shards::validate;
 use nacre_transport::http1::{StatusCode, reply};
 use std::net::SocketAddr;
@@ -90,7 +90,7 @@ pub(super) async fn get_instance(api: &Api, input: &Input<'_>) -> Outcome {
         CallResult::Instance { service, host } => (service, host),
         other => return Err(super::unexpected_result(&other)),
     };
-    let (grouped, mut out) = (GroupedName::new(&service), Vec::new());
+    let (grouped, mut out) = (EscapedName::new(&service), Vec::new());
     match input.version {
         Version::V1 => host.write_detail_json("service", &grouped, &mut out),
         Version::V2 => host.write_detail_json("serviceName", &grouped, &mut out),
@@ -125,7 +125,7 @@ fn udp_subscriber(input: &Input<'_>) -> Result<Option<Poller>, CallError> {
         let text = "Param 'port' is illegal, the value should be between 0 and 65535.";
         CallError { is_plain_text: true, ..CallError::invalid(text) }
     })?;
-    let wants_udp = port > 0 && validate::call::accepts_datagrams(input.agent);
+    let wants_udp = port > 0 && validate::call::accepts_udp_pushes(input.agent);
     let user = input.claims.as_ref().map(|claims| Box::new(claims.user.clone()));
     let agent = &input.agent[..input.agent.floor_char_boundary(limits::AGENT_BYTES_MAX)];
     let to = SocketAddr::new(input.source, port);

@@ -13,7 +13,7 @@ use nacre_proto::open_api::{HealthChecker, Selector};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::private::HiddenItems;
 use nacre_shards::auth::resource::for_service;
-use nacre_shards::message::call::{Call, Cluster, RawName, RawSettings};
+use nacre_shards::message::call::{Call, RawCluster, RawName, RawSettings};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::detail::ServiceDetail;
 use nacre_shards::naming::replicated::{Checker, pairs_to_json};
@@ -178,7 +178,7 @@ pub(super) fn list_selector_types(input: &Input<'_>) -> Reply {
 /// Sets the health check and metadata of a cluster (`http-api.md` 3.2, 7.3).
 pub(super) async fn update_cluster(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.service_name()?;
-    let mut cluster = Cluster {
+    let mut cluster = RawCluster {
         name: input.required("clusterName")?.to_owned(),
         check_port: input.required_int("checkPort")?,
         use_instance_port: {

@@ -2,7 +2,7 @@
 
 use nacre_proto::json;
 use nacre_shards::naming::detail::{NO_SELECTOR, ServiceDetail};
-use nacre_shards::naming::host::GroupedName;
+use nacre_shards::naming::host::EscapedName;
 use nacre_shards::naming::replicated::Cluster;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +72,7 @@ fn write_checker(out: &mut Vec<u8>, cluster: &Cluster) {
 }
 
 fn write_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
-    let grouped = GroupedName::new(&service.key);
+    let grouped = EscapedName::new(&service.key);
     out.extend_from_slice(b",\"hosts\":[");
     for (at, host) in service.hosts.iter().filter(|host| host.cluster() == cluster).enumerate() {
         if at > 0 {

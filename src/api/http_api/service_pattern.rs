@@ -3,7 +3,7 @@
 use super::{Api, CallError, unexpected_result};
 use nacre_node::jobs::{self, Deadline};
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Case, RawName};
+use nacre_shards::message::call::{Call, CaseSensitivity, RawName};
 use nacre_shards::message::result::CallResult;
 use regex::bytes::{Regex, RegexBuilder};
 
@@ -18,12 +18,12 @@ const NESTING_MAX: u32 = 16;
 /// A search whose group or name has the syntax of a regular expression.
 pub struct ServicePattern {
     patterns: [String; 2],
-    case: Case,
+    case: CaseSensitivity,
 }
 
 impl ServicePattern {
     /// Moves the group and service patterns out of `name`. `None` if neither has regex syntax.
-    pub fn take_from(name: &mut RawName, case: Case) -> Option<Self> {
+    pub fn take_from(name: &mut RawName, case: CaseSensitivity) -> Option<Self> {
         let texts = [&mut name.group, &mut name.service];
         let has_syntax = texts.iter().any(|text| text.contains(|it| r"\.+*?()|[{^$".contains(it)));
         has_syntax.then(|| Self { patterns: texts.map(std::mem::take), case })
@@ -53,12 +53,12 @@ impl ServicePattern {
 }
 
 /// Compiles a pattern. A leading `*` wildcard is dropped, because the search is unanchored.
-fn compile(text: &str, case: Case) -> Option<Regex> {
+fn compile(text: &str, case: CaseSensitivity) -> Option<Regex> {
     RegexBuilder::new(
         Some(text).filter(|it| it.len() <= PATTERN_BYTES_MAX)?.trim_start_matches('*'),
     )
     .unicode(false)
-    .case_insensitive(case == Case::Insensitive)
+    .case_insensitive(case == CaseSensitivity::Insensitive)
     .size_limit(COMPILED_BYTES_MAX)
     .dfa_size_limit(COMPILED_BYTES_MAX)
     .nest_limit(NESTING_MAX)
@@ -69,7 +69,7 @@ fn compile(text: &str, case: Case) -> Option<Regex> {
 pub async fn fetch_candidates(
     api: &Api,
     name: &RawName,
-    case: Case,
+    case: CaseSensitivity,
 ) -> Result<Vec<ServiceKey>, CallError> {
     let mut all = Vec::new();
     for page_no in 1.. {

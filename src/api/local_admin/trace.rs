@@ -94,7 +94,7 @@ async fn describe_service(handler: &AdminHandler, key: ServiceKey) -> CommandRes
 
 fn describe_config(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
     handler.group()?;
-    let entry = handler.context.replica.tables.for_default_client(name);
+    let entry = handler.context.replica.tables.config_for_default_client(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     Ok(json!({
         "kind": "config",

@@ -15,7 +15,7 @@ use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
 use nacre_shards::config::change::{Change, ChangeAction, ChangeEvent, ChangeItem};
 use nacre_shards::durable::changes::request::ChangeRef;
 use nacre_shards::key::{ConfigKey, PUBLIC};
-use nacre_shards::message::config::BatchRequest;
+use nacre_shards::message::config::ConfigBatchRequest;
 use nacre_transport::grpc::Status;
 use std::pin::pin;
 
@@ -69,7 +69,7 @@ pub async fn save(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
         },
         comment,
         plan: plan.as_ref().map(parse_plan).transpose()?,
-        batch: BatchRequest { namespace, source, apply: None, dry_run: false, items },
+        batch: ConfigBatchRequest { namespace, source, apply: None, dry_run: false, items },
     };
     let tenant = Tenant::new(session.user(), session.namespace);
     let stored = tenant.scope(pin!(session.save_draft(draft))).await?;
@@ -85,7 +85,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let mut response = wire::GetChangeResponse { change, ..Default::default() };
     if item.is_some() {
         let key = config_key(&session, item)?;
-        if !stored.change.names().any(|name| name == key.name()) {
+        if !stored.change.configs().any(|name| name == key.name()) {
             return Err(RpcError::new(Status::NotFound, "the change has no such item"));
         }
         response.base_content =

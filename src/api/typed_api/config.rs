@@ -27,7 +27,7 @@ use nacre_shards::limits::POLL_MS_MAX;
 use nacre_shards::message;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{
-    BatchAction, BatchItem, BatchRequest, Poll, PollItem, WriteSource,
+    BatchAction, BatchItem, ConfigBatchRequest, Poll, PollItem, WriteSource,
 };
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::message::waiter::Purpose;
@@ -169,7 +169,7 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
         format!("items={}", items.len()),
     );
     let tenant = Tenant::new(&author.user, &namespace);
-    let mut batch = BatchRequest {
+    let mut batch = ConfigBatchRequest {
         namespace,
         source: String::new(),
         apply: None,

@@ -118,14 +118,14 @@ impl StreamAccess {
 
     pub fn is_hidden(&self, service: &ServiceKey) -> bool {
         let identities = self.authenticator.identities().load();
-        self.is_restricted() && private::is_hidden(&identities, self.user.as_ref(), service)
+        self.is_restricted() && private::is_service_hidden(&identities, self.user.as_ref(), service)
     }
 
     pub fn may_read(&self, resource: &Resource<'_>) -> bool {
         let is_granted = match &self.user {
             Some(user) => self.authenticator.check_permission(user, Action::Read, resource).is_ok(),
             None if !self.is_restricted() => true,
-            None => !self.authenticator.identities().load().is_private(resource),
+            None => !self.authenticator.identities().load().is_private_ai_resource(resource),
         };
         let is_listed = |listed: &[String]| match resource {
             Resource::Item { namespace, .. } => listed.iter().any(|name| name == namespace),

@@ -2,13 +2,13 @@
 
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
-use nacre_shards::config::sharing::rules::Rules;
+use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::key::PUBLIC;
 
 /// The other namespaces' resources that a read may return through links. Includes inactive sources,
 /// which may be activated after the check. A wildcard read covers each source's whole namespace.
 pub fn linked_resources<'a>(
-    rules: &'a Rules,
+    rules: &'a RuleSet,
     action: Action,
     read: &Resource<'a>,
 ) -> Vec<Resource<'a>> {

@@ -90,9 +90,9 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
             let detail = format!("quota={quota} max_bytes={bytes}");
             ("capacity.set", format!("{scope}/{}", draft.id), detail)
         }
-        Command::Change(change) => describe_change(change.request())?,
+        Command::Change(change) => describe_change(change.decode_request())?,
         Command::CreateToken { name, token } => {
-            let token = api_tokens::decode(token).ok()?;
+            let token = api_tokens::decode_token(token).ok()?;
             (
                 "token.create",
                 format!("token/{name}"),
@@ -164,7 +164,7 @@ fn describe_change(request: ChangeRequest) -> Option<ChangeDescription> {
 }
 
 fn describe_sharing(EditRequest { edit, .. }: EditRequest) -> ChangeDescription {
-    let (side, namespace, name) = edit.target();
+    let (side, namespace, name) = edit.target_record();
     let detail = |Header { kind, group, pattern, comment, .. }: &Header, rest: String| {
         format!("kind={} pattern={group}/{pattern} {rest} comment={comment}", kind.name())
     };

@@ -15,7 +15,7 @@ use nacre_runtime::process::stop::Stop;
 use nacre_shards::distro::assessment::{Assessment, Inbound};
 use nacre_shards::distro::item::RunId;
 use nacre_shards::distro::link::{self, LinkRequest, SlotRange};
-use nacre_shards::distro::peers::{InstanceSync, MessageSource, PeerAction, PeerIdentity, Peers};
+use nacre_shards::distro::peers::{MessageSource, PeerAction, PeerIdentity, Peers, SyncStatus};
 use nacre_shards::distro::{ForwardedCall, Request};
 use nacre_shards::key::{Core, CoreMap};
 use nacre_storage::raft::network::PeerChannel;
@@ -102,7 +102,7 @@ impl Distro {
 
     /// The state of replication from a member. `incarnation` comes from its last probe response.
     pub fn inbound_state(&self, node: u64, incarnation: Option<u64>) -> Inbound {
-        self.peers.borrow().inbound(node, incarnation)
+        self.peers.borrow().inbound_replication_state(node, incarnation)
     }
 
     pub fn set_assessment(self: &Rc<Self>, assessment: &Assessment) {
@@ -111,11 +111,11 @@ impl Distro {
     }
 
     /// How complete the initial sync is after `waited`, or `None` if startup must keep waiting.
-    pub fn initial_sync_result(&self, waited: Duration) -> Option<InstanceSync> {
+    pub fn initial_sync_result(&self, waited: Duration) -> Option<SyncStatus> {
         self.peers.borrow().initial_sync_status(waited.as_millis() as u64)
     }
 
-    pub fn set_serving(&self, instances: InstanceSync) {
+    pub fn set_serving(&self, instances: SyncStatus) {
         self.peers.borrow_mut().finish_startup(instances);
     }
 
@@ -130,7 +130,7 @@ impl Distro {
 
     /// Per peer, the number of slots that differed at the last comparison; `None` if unreachable.
     pub fn mismatched_slots(&self) -> Vec<(String, Option<usize>)> {
-        self.peers.borrow().mismatched_slots()
+        self.peers.borrow().mismatch_counts()
     }
 
     /// Whether many clients of a departed node have not reconnected yet.

@@ -11,7 +11,7 @@ use nacre_shards::config::gray::{BETA, TAG_PREFIX};
 use nacre_shards::config::md5::Md5Hasher;
 use nacre_shards::config::table::Tables;
 use nacre_shards::key::{ConfigName, PUBLIC};
-use nacre_shards::message::config::{BatchAction, BatchRequest};
+use nacre_shards::message::config::{BatchAction, ConfigBatchRequest};
 use nacre_shards::message::result::CallError;
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,7 +55,7 @@ impl PluginSettings {
     pub async fn prepare_batch(
         &self,
         tables: &Tables,
-        batch: &mut BatchRequest,
+        batch: &mut ConfigBatchRequest,
     ) -> Result<(), CallError> {
         for item in &mut batch.items {
             let entry = current_entry(tables, &item.request).filter(|_| self.encryption);

@@ -55,7 +55,7 @@ mod tests {
 
     fn reply_for_stream(stream: u32) -> DelayedReply {
         let conn = ConnKey { home: Home(Core(0)), slot: 1, generation: 1 };
-        DelayedReply { conn, stream, body: response::naming::health() }
+        DelayedReply { conn, stream, body: response::naming::health_check_response() }
     }
 
     #[test]

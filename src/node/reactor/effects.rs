@@ -20,7 +20,7 @@ use nacre_shards::limits::{REJECTION_DELAY_MS, RETAINED_CAPACITY};
 use nacre_shards::message::Message;
 use nacre_shards::message::body::{Body, Json};
 use nacre_shards::message::effect::{CloseReason, Effect};
-use nacre_shards::response::naming::{failure_with_type, typed_error};
+use nacre_shards::response::naming::{failure_of_response_type, typed_error};
 use nacre_transport::grpc::{self, Outcome};
 
 impl CoreState {
@@ -48,7 +48,7 @@ impl CoreState {
                 let code = Code::ServerError.number();
                 let body = match Kind::ALL.iter().find(|kind| kind.response_kind() == body.kind) {
                     Some(kind) => typed_error(*kind, code, &text),
-                    None => failure_with_type(body.kind, code, &text),
+                    None => failure_of_response_type(body.kind, code, &text),
                 };
                 // The delay throttles SDKs, which retry a config query until it succeeds.
                 let delay_ms = REJECTION_DELAY_MS;

@@ -232,7 +232,7 @@ impl IncomingHandler<'_> {
         let connection = calls.connection(conn);
         let Some(handler) = calls.handler() else {
             let (code, text) = (Code::ServerNotImplemented.number(), "the AI registry is disabled");
-            let body = response::naming::failure_with_type(response_kind, code, text);
+            let body = response::naming::failure_of_response_type(response_kind, code, text);
             return connection.respond(stream, body);
         };
         let peer = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
@@ -268,7 +268,7 @@ impl IncomingHandler<'_> {
     }
 
     fn record_push_latency(&mut self) {
-        let Some(delivery) = self.shard.take_delivery() else { return };
+        let Some(delivery) = self.shard.take_acked_push() else { return };
         match delivery.latency_us(self.now_ns / 1_000) {
             Some(us) => self.metrics.record_latency(Series::Push(delivery.module), us * 1_000),
             None => self.metrics.inc(Counter::LimitChangeTimes),

@@ -19,7 +19,7 @@ use nacre_shards::durable::command::Command;
 use nacre_shards::durable::locks::change::{
     Acquire, LockChange, LockOperation, LockOutcome, LockTarget,
 };
-use nacre_shards::durable::locks::claim::{Claim, Lock, LockApi, LockKey, Session};
+use nacre_shards::durable::locks::claim::{Claim, Lock, LockApi, LockKey, LockSession};
 use nacre_shards::durable::locks::{LockEvent, Locks};
 use nacre_shards::limits::{
     LOCK_CLAIMS_MAX, LOCK_NAME_BYTES_MAX, LOCK_OWNER_BYTES_MAX, LOCK_WAITERS_MAX,
@@ -126,7 +126,7 @@ impl LockService {
             (None, LockAction::Acquire { wait_ms: wait_ms @ 1.., .. }) => {
                 return self.start_blocking_acquire(waiter, request, cluster, wait_ms);
             }
-            (None, _) => Session::NONE,
+            (None, _) => LockSession::NONE,
         };
         let predecessor = self.find_previous_claim(&request, session);
         let service = self.clone();
@@ -173,7 +173,7 @@ impl LockService {
 
     /// The lock's holder, if it appears to be an earlier connection of the same client. Clients
     /// before Nacos 3.3 send no owner, so only their address identifies them after a reconnect.
-    fn find_previous_claim(&self, request: &LockRequest, session: Session) -> Option<Claim> {
+    fn find_previous_claim(&self, request: &LockRequest, session: LockSession) -> Option<Claim> {
         let connection = request.connection.as_ref().filter(|it| !it.address.is_empty())?;
         if !matches!(request.action, LockAction::Renew { .. } | LockAction::Release { .. }) {
             return None;
@@ -232,7 +232,7 @@ impl LockService {
     async fn refresh_waiter(
         &self,
         request: &LockRequest,
-        session: Session,
+        session: LockSession,
         cluster: u64,
     ) -> Result<LockOutcome, LockError> {
         let mut refresh = to_lock_operation(request, None, session, cluster);
@@ -337,7 +337,7 @@ impl LockService {
 fn to_lock_operation<'a>(
     request: &'a LockRequest,
     predecessor: Option<&'a Claim>,
-    session: Session,
+    session: LockSession,
     cluster: u64,
 ) -> LockOperation<'a> {
     let owner = predecessor.map_or(&request.owner, |holder| &holder.owner);

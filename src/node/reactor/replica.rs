@@ -124,7 +124,7 @@ impl Machine for Replica {
     type Output = Decision;
 
     fn check_supported(&self, command: &[u8]) -> Result<(), MachineError> {
-        Ok(version::check_supported(command)?)
+        Ok(version::check_command_supported(command)?)
     }
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> Decision {
@@ -132,7 +132,7 @@ impl Machine for Replica {
     }
 
     fn publish_applied(&mut self) {
-        let removals = self.state.take_removals();
+        let removals = self.state.take_removed_configs();
         let lock_events = self.state.take_lock_events();
         let changes = self.state.publish_tables();
         self.notify_lock_listener(lock_events);
@@ -366,7 +366,7 @@ impl ReplicaHandle {
             Err(outcome) => return respond(outcome),
         };
         let respond = move |outcome| {
-            admission.borrow_mut().release(reservation);
+            admission.borrow_mut().release_reservation(reservation);
             respond(outcome);
         };
         if let Some(database) = self.database_for(&command) {
@@ -437,7 +437,7 @@ impl ReplicaHandle {
         let (outbox, state_reads) = (self.outbox.clone(), self.state_reads.clone());
         let respond =
             move |respond| outbox.push(Message::StateRead { to: from, waiter, result: respond });
-        if let Some(reply) = query.reply_without_history() {
+        if let Some(reply) = query.empty_reply_if_internal() {
             return respond(CallResult::StateReply(Box::new(reply)));
         }
         let syncs_log = matches!(query, StateQuery::SyncConfigs(_)) && self.database().is_none();

@@ -26,7 +26,7 @@ pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], r
     for (stored, event) in transitions {
         let request = Request::record_transition(&stored.change, event);
         if event.kind == EventKind::Completed {
-            let command = &contents::completion_batch(stored, event.at_ms);
+            let command = &contents::batch_to_publish(stored, event.at_ms);
             if let Some(submission) = CommandSubmission::new(Some(request), command) {
                 submission.finish(Ok(&reply));
             }
@@ -41,14 +41,14 @@ pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], r
 /// command returns the revision of an earlier one.
 fn is_caused_by_command(command: Command<'_>, event: &ChangeEvent) -> bool {
     match command {
-        Command::Change(change) => change.request().at_ms == event.at_ms,
+        Command::Change(change) => change.decode_request().at_ms == event.at_ms,
         Command::Identity(_) | Command::RevokeToken { .. } => {
             event.reason == Reason::ApproverRemoved
         }
         write => write
-            .flatten()
+            .unbatch()
             .iter()
-            .filter_map(Command::config_write)
+            .filter_map(Command::single_write_details)
             .any(|(_, at_ms, _)| at_ms == event.at_ms),
     }
 }

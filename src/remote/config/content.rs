@@ -70,7 +70,7 @@ impl ContentValidator {
         let Some(check_format) = self.check_format else { return };
         let rules = ConfigSettings::default();
         let name = [Some(&*key.data_id), Some(&*key.group), None];
-        if is_new && let Err(error) = validate::config::http_name(name, &rules) {
+        if is_new && let Err(error) = validate::config::check_name(name, &rules) {
             report(&crate::explain::explain_invalid(&error.text));
         }
         if is_longer_than(content, rules.content_units_max) {

@@ -6,7 +6,7 @@ use crate::rows::TenantMapping;
 use crate::session::{Session, SqlError};
 use nacre_shards::config::md5::Md5;
 use nacre_shards::durable::answer::CommandReply;
-use nacre_shards::durable::batch::{Batch, Operation};
+use nacre_shards::durable::batch::{Batch, ItemOperation};
 use nacre_shards::durable::command::{Command, Publish};
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState};
 use nacre_shards::key::ConfigKey;
@@ -42,7 +42,7 @@ pub fn execute_batch(
         // server has created the config meanwhile.
         let base = item.base.unwrap_or(Md5([0; 16])).to_hex();
         let command = match (item.operation, item.command()) {
-            (Operation::Publish(mut publish), _) => {
+            (ItemOperation::Publish(mut publish), _) => {
                 publish.limits.quotas = None;
                 Command::Publish(Publish { cas_md5: base.as_str(), ..publish })
             }

@@ -55,7 +55,7 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
         let Some(chunk) = item::unpack(&mut packed) else { break };
         items.extend(chunk);
     }
-    Ok(unsaved::compact(&items))
+    Ok(unsaved::compact_items(&items))
 }
 
 pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {

@@ -7,7 +7,7 @@ fn add_role(identities: &mut Identities, name: &str, rows: &[(&str, PermissionAc
         action: *action,
     });
     identities.permissions.insert(name.into(), Arc::new(rows.collect()));
-    *identities = identities.clone().with_indexes(identities);
+    *identities = identities.clone().with_role_indexes(identities);
 }
 
 fn add_user(identities: &mut Identities, name: &str, roles: &[&str]) {
@@ -95,7 +95,7 @@ fn namespace_is_readable_only_with_a_read_permission() {
 }
 
 #[test]
-fn role_and_permission_lookups_match_the_table() {
+fn role_and_permission_lookups_find_exactly_the_stored_rows() {
     let all = sample_identities();
     assert!(all.has_administrator() && !Identities::default().has_administrator());
     assert!(all.has_role("reader") && !all.has_role("nothing"));
@@ -106,7 +106,7 @@ fn role_and_permission_lookups_match_the_table() {
         !all.has_permission("both", "dev:G:*", PermissionAction::Read),
         "the text must be equal, not matched"
     );
-    assert_eq!(all.bindings().filter(|(_, user)| *user == "two").count(), 2);
+    assert_eq!(all.role_bindings().filter(|(_, user)| *user == "two").count(), 2);
     assert!(all.permissions().any(|row| row == ("legacy", ":*:*", PermissionAction::ReadWrite)));
     for text in ["r", "w", "rw"] {
         assert_eq!(PermissionAction::parse(text).map(PermissionAction::text), Some(text));
@@ -126,13 +126,13 @@ fn debug_hides_secrets() {
 }
 
 #[test]
-fn storing_a_table_increments_the_epoch() {
+fn storing_the_identity_table_increments_its_epoch() {
     let shared = SharedIdentities::default();
     let before = shared.load().epoch();
     shared.store(&sample_identities());
     let table = shared.load_full();
     assert!(table.epoch() > before && table.user("root").is_some());
-    assert_eq!(table.permissions_of(&"root".into()).epoch(), table.epoch());
+    assert_eq!(table.permissions_of(&"root".into()).identities_epoch(), table.epoch());
     shared.store(&sample_identities());
     assert!(shared.load().epoch() > table.epoch(), "also if the content is equal");
 }

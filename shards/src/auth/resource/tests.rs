@@ -45,7 +45,7 @@ fn typical_patterns_cover_the_expected_resources() {
 }
 
 #[test]
-fn listing_group_or_namespace_needs_wildcard() {
+fn listing_a_whole_group_or_namespace_needs_a_wildcard_permission() {
     assert!(covers("ns:*:*", config_resource("ns", "", "")));
     assert!(!covers("ns:G:config/*", config_resource("ns", "", "")));
     assert!(covers("ns:G:config/*", config_resource("ns", "G", "")));
@@ -53,7 +53,7 @@ fn listing_group_or_namespace_needs_wildcard() {
 }
 
 #[test]
-fn patterns_match_their_namespaces() {
+fn permission_patterns_match_the_namespaces_that_they_name() {
     for (stored, namespace, expected) in [
         ("dev:*:*", "dev", true),
         ("dev:G:config/a", "dev", true),
@@ -103,7 +103,7 @@ fn named_resources_are_matched_verbatim() {
 }
 
 #[test]
-fn stored_text_round_trips() {
+fn resource_pattern_round_trips_through_its_stored_text() {
     for stored in ["", ":*:*", "dev:G:config/a", "*", "::", ":"] {
         assert_eq!(ResourcePattern::new(stored).stored_text(), stored);
     }
@@ -124,7 +124,7 @@ fn reference_glob(pattern: &[u8], text: &[u8]) -> bool {
 
 proptest! {
     #[test]
-    fn glob_matches_recursive_oracle(pattern in "[ab*]{0,8}", first in "[ab]{0,6}", second in "[ab]{0,6}") {
+    fn glob_agrees_with_a_recursive_reference_implementation(pattern in "[ab*]{0,8}", first in "[ab]{0,6}", second in "[ab]{0,6}") {
         let whole = format!("{first}{second}");
         let found = glob_matches(pattern.as_bytes(), &Segments::new(&[&first, &second]));
         prop_assert_eq!(found, reference_glob(pattern.as_bytes(), whole.as_bytes()));

@@ -3,7 +3,7 @@
 //! Missing data blocks progress, but only a confirmed loss causes a rollback.
 
 use super::limits::SAMPLE_MAX;
-use super::plan::{self, AddressSample, Baseline};
+use super::plan::{self, AddressSample, StageBaseline};
 use super::{Change, ChangeState, Reason};
 use crate::codec::fields::encoded;
 use std::collections::BTreeMap;
@@ -31,7 +31,7 @@ const INTERVAL_MS_MAX: u64 = 3_000;
 
 encoded! {
     pub enum Step {
-        StartStage { threshold: u64, baseline: Baseline } = 1,
+        StartStage { threshold: u64, baseline: StageBaseline } = 1,
         Complete = 2,
         Pause { reason: Reason } = 3,
         Resume = 4,
@@ -58,7 +58,7 @@ pub struct Observation {
 
 impl Observation {
     pub fn add_listeners(&mut self, change: &Change, ip: String, counts: ListenerCounts) {
-        let sum = self.listeners.entry((plan::position(change.id, &ip), ip)).or_default();
+        let sum = self.listeners.entry((plan::rollout_position(change.id, &ip), ip)).or_default();
         sum.total = sum.total.saturating_add(counts.total);
         sum.updated = sum.updated.saturating_add(counts.updated);
     }
@@ -79,7 +79,7 @@ impl Observation {
         self.healthy.as_ref().map(|all| all.get(ip).copied().unwrap_or(0))
     }
 
-    fn is_complete(&self) -> bool {
+    fn has_data_from_all_nodes(&self) -> bool {
         self.unreachable.is_empty() && self.healthy.is_some()
     }
 }
@@ -132,7 +132,7 @@ impl RolloutGate {
         }
         let elapsed_ms = now_ms.saturating_sub(self.last_ms).min(INTERVAL_MS_MAX);
         self.last_ms = now_ms;
-        if !observed.is_complete() {
+        if !observed.has_data_from_all_nodes() {
             self.grace_until_ms = now_ms + RECONNECT_GRACE_MS;
         }
         let was_baking = std::mem::take(&mut self.was_baking);
@@ -143,7 +143,7 @@ impl RolloutGate {
         if progress.is_advance_requested {
             return Some(next_stage_step(change, observed));
         }
-        if let Some((reason, text)) = blocking_reason(change, observed, loss) {
+        if let Some((reason, text)) = failed_gate_reason(change, observed, loss) {
             let is_due = now_ms >= *self.blocked_since_ms.get_or_insert(now_ms) + PAUSE_AFTER_MS;
             if !is_due || progress.needs_manual_resume() || progress.pause_reason == Some(reason) {
                 return None;
@@ -169,9 +169,9 @@ impl RolloutGate {
         observed: &Observation,
         elapsed_ms: u64,
     ) -> Option<String> {
-        let Baseline { selected, control } = &change.progress.baseline;
+        let StageBaseline { selected, control } = &change.progress.baseline;
         let [selected, control] =
-            [selected, control].map(|it| self.instance_loss(change, it, observed));
+            [selected, control].map(|it| self.count_lost_instances(change, it, observed));
         let exceeds = |own, other| selected.ratio(own) > control.ratio(other) + LOSS_MARGIN;
         let has_loss = exceeds(selected.confirmed, control.possible);
         match (std::mem::replace(&mut self.had_loss, has_loss), has_loss) {
@@ -189,7 +189,7 @@ impl RolloutGate {
 
     /// Counts the instances lost at the sampled addresses. An address that stopped listening counts
     /// as fully lost, because its listed instances are only waiting to expire.
-    fn instance_loss(
+    fn count_lost_instances(
         &self,
         change: &Change,
         samples: &[AddressSample],
@@ -201,7 +201,7 @@ impl RolloutGate {
             let total = u64::from(*healthy).max(1);
             let unhealthy =
                 observed.healthy_instances_at(ip).map_or(0, |now| healthy.saturating_sub(now));
-            let key = (plan::position(change.id, ip), ip.clone());
+            let key = (plan::rollout_position(change.id, ip), ip.clone());
             let lost = if observed.listeners.contains_key(&key) { unhealthy.into() } else { total };
             loss.total += total;
             loss.possible += lost;
@@ -211,12 +211,12 @@ impl RolloutGate {
     }
 }
 
-fn blocking_reason(
+fn failed_gate_reason(
     change: &Change,
     observed: &Observation,
     loss: Option<String>,
 ) -> Option<(Reason, String)> {
-    if !observed.is_complete() {
+    if !observed.has_data_from_all_nodes() {
         let text = match &observed.unreachable[..] {
             [] => "the leader's instance lists are incomplete".to_owned(),
             nodes => format!("no response from {}", nodes.join(", ")),
@@ -250,7 +250,7 @@ fn next_stage_step(change: &Change, observed: &Observation) -> (Step, String) {
         healthy: observed.healthy_instances_at(ip).unwrap_or(0),
     };
     let selected = positions.partition_point(|position| *position < threshold);
-    let baseline = Baseline {
+    let baseline = StageBaseline {
         // Sample the selected addresses from the end, to get those that this rollout stage adds.
         selected: addresses[..selected].iter().rev().take(SAMPLE_MAX).map(sample).collect(),
         control: addresses[selected..].iter().take(SAMPLE_MAX).map(sample).collect(),

@@ -51,7 +51,7 @@ encoded! {
     /// A sample of client addresses at the start of a stage. It is replicated, so that a new leader
     /// also detects clients that were lost before its election.
     #[derive(Default)]
-    pub struct Baseline {
+    pub struct StageBaseline {
         pub selected: Vec<AddressSample>,
         pub control: Vec<AddressSample>,
     }
@@ -103,7 +103,7 @@ impl StageSize {
 
 impl Plan {
     /// Checks the counts early, so that an oversized plan is rejected before it is parsed.
-    pub fn check_size(stages: usize, services: usize) -> Result<(), String> {
+    pub fn check_stage_and_service_counts(stages: usize, services: usize) -> Result<(), String> {
         if (1..=STAGES_MAX).contains(&stages) && services <= LIST_ENTRIES_MAX {
             return Ok(());
         }
@@ -111,7 +111,7 @@ impl Plan {
     }
 
     pub fn validate(&self) -> Result<(), String> {
-        Self::check_size(self.stages.len(), self.services.len())?;
+        Self::check_stage_and_service_counts(self.stages.len(), self.services.len())?;
         if !self.stages.is_sorted_by(|earlier, later| earlier.size < later.size) {
             return Err("stages must grow: numbers of clients first, then percentages".into());
         }
@@ -129,7 +129,7 @@ impl Plan {
 }
 
 /// Hashes an address to its position in a change's rollout order. Must be stable across releases.
-pub fn position(change: u64, ip: &str) -> u64 {
+pub fn rollout_position(change: u64, ip: &str) -> u64 {
     let mut hasher = Md5Hasher::default();
     hasher.update(&change.to_be_bytes());
     hasher.update(ip.as_bytes());
@@ -144,5 +144,5 @@ pub fn rule_expression(change: u64, threshold: u64) -> String {
 pub fn rule_matches(expression: &str, ip: &str) -> bool {
     let Some((change, threshold)) = expression.split_once(':') else { return false };
     let parsed = change.parse().ok().zip(threshold.parse::<u64>().ok());
-    parsed.is_some_and(|(change, threshold)| position(change, ip) < threshold)
+    parsed.is_some_and(|(change, threshold)| rollout_position(change, ip) < threshold)
 }

@@ -106,7 +106,7 @@ pub struct Review<'a> {
 
 impl<'a> Review<'a> {
     pub fn new(change: &'a Change, policies: &'a [Policy]) -> Self {
-        let applies = |policy: &&Policy| change.names().any(|name| policy.covers(name));
+        let applies = |policy: &&Policy| change.configs().any(|name| policy.covers(name));
         Self { change, policies: policies.iter().filter(applies).collect() }
     }
 
@@ -146,9 +146,9 @@ impl<'a> Review<'a> {
         let Change { state, progress, .. } = self.change;
         let is_valid_state = match action {
             Approve | Publish | Bypass | Withdraw => *state == ChangeState::Draft,
-            Pause => state.has_rollout() && !progress.needs_manual_resume(),
+            Pause => state.in_rollout() && !progress.needs_manual_resume(),
             Resume => *state == ChangeState::Paused,
-            Advance | Rollback => state.has_rollout(),
+            Advance | Rollback => state.in_rollout(),
             Revert => *state == ChangeState::Completed,
             Delete => !state.is_open(),
         };

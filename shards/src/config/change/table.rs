@@ -60,11 +60,11 @@ impl ChangeTable {
 
     pub fn rollout_id(&self, name: ConfigName<'_>) -> Option<u64> {
         let mut all = self.in_namespace(name.namespace).map(|stored| &stored.change);
-        all.find(|it| it.state.has_rollout() && it.names().any(|it| it == name)).map(|it| it.id)
+        all.find(|it| it.state.in_rollout() && it.configs().any(|it| it == name)).map(|it| it.id)
     }
 
     /// The ID of the change that reverts `change`, unless it was withdrawn.
-    pub fn revert_id(&self, change: &Change) -> Option<u64> {
+    pub fn reverted_by(&self, change: &Change) -> Option<u64> {
         let mut all = self.in_namespace(&change.namespace).map(|stored| &stored.change);
         all.find(|it| it.reverts == Some(change.id) && it.state != ChangeState::Withdrawn)
             .map(|it| it.id)

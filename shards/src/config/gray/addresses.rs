@@ -21,7 +21,7 @@ pub fn normalize(addresses: &str) -> Result<String, AddressError> {
 }
 
 /// Whether `addresses` contains `client`. Also accepts unnormalized lists from other servers.
-pub(super) fn contains(addresses: &str, client: &str) -> bool {
+pub(super) fn contains_client(addresses: &str, client: &str) -> bool {
     let address = parse(client);
     // Compare parsed addresses only for IPv6, since an IPv4 address has a single spelling.
     let is_equal = |text: &str| {
@@ -37,10 +37,10 @@ mod tests {
     #[test]
     fn address_list_matches_any_spelling_of_an_address() {
         for client in ["10.0.0.2", "::ffff:10.0.0.2", "[0:0:0:0:0:0:0:1]", "host"] {
-            assert!(contains("10.0.0.1, 10.0.0.2，::1\nhost", client), "{client}");
+            assert!(contains_client("10.0.0.1, 10.0.0.2，::1\nhost", client), "{client}");
         }
         for client in ["", "10.0.0.22", "::2", "a:b"] {
-            assert!(!contains("10.0.0.2,,::1,c:d", client), "{client}");
+            assert!(!contains_client("10.0.0.2,,::1,c:d", client), "{client}");
         }
     }
 }

@@ -19,7 +19,7 @@ pub enum ExpressionError {
 }
 
 /// Validates an expression of version 1.0.0: a single condition.
-pub(super) fn validate_single(expression: &str) -> Result<(), ExpressionError> {
+pub(super) fn validate_single_condition(expression: &str) -> Result<(), ExpressionError> {
     if expression.contains(OR) || expression.contains(AND) {
         return Err(ExpressionError::Operator);
     }
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn grammar_matches_nacos() {
+    fn label_expression_grammar_matches_nacos() {
         for valid in ["a=b", " a.b:c = x-1 , y_2 ", "a=1&&b=2", "a=1 || a=2 && b=3"] {
             assert_eq!(validate(valid), Ok(()), "{valid}");
         }
@@ -80,8 +80,8 @@ mod tests {
             assert_eq!(validate(invalid), Err(ExpressionError::Syntax), "{invalid}");
         }
         assert_eq!(validate("a=1 && a=2"), Err(ExpressionError::DuplicateKey));
-        assert_eq!(validate_single("a=1,2"), Ok(()));
-        assert_eq!(validate_single("a=1||b=2"), Err(ExpressionError::Operator));
+        assert_eq!(validate_single_condition("a=1,2"), Ok(()));
+        assert_eq!(validate_single_condition("a=1||b=2"), Err(ExpressionError::Operator));
     }
 
     #[test]

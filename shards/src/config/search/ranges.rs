@@ -10,7 +10,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 #[derive(Debug)]
-pub struct NameRanges<'a> {
+pub struct RangeSearch<'a> {
     names: Arc<NameIndex>,
     namespace: &'a str,
     data_id: NameRange<'a>,
@@ -20,7 +20,7 @@ pub struct NameRanges<'a> {
     rest: Range<usize>,
 }
 
-impl<'a> NameRanges<'a> {
+impl<'a> RangeSearch<'a> {
     /// Returns `None` if the filter tests more than names, or its matches have gaps in the index.
     pub fn new(filter: &'a Filter, tables: &Tables) -> Option<Self> {
         let Filter { namespace, data_id, group, .. } = filter;
@@ -28,11 +28,11 @@ impl<'a> NameRanges<'a> {
             Some(NameRange::Exact(group)) => hidden.may_hide_in_group(group),
             _ => true,
         });
-        if has_gaps || !filter.is_name_only() {
+        if has_gaps || !filter.filters_only_by_name() {
             return None;
         }
         let data_id = data_id.name_range()?;
-        let names = tables.names();
+        let names = tables.config_names();
         let (ranges, rest) = (Vec::new(), names.namespace_range(namespace));
         let mut search = Self { names, namespace, data_id, filter, ranges, rest };
         match (group.name_range(), data_id) {
@@ -91,7 +91,7 @@ impl<'a> NameRanges<'a> {
         self.rest.is_empty()
     }
 
-    pub fn total(&self) -> usize {
+    pub fn match_count(&self) -> usize {
         self.ranges.iter().map(Range::len).sum()
     }
 

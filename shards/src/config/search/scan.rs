@@ -40,10 +40,10 @@ impl<'a> NameScan<'a> {
         all_max: usize,
         page: Range<usize>,
     ) -> Option<Self> {
-        if !filter.is_name_only() {
+        if !filter.filters_only_by_name() {
             return None;
         }
-        let names = tables.names();
+        let names = tables.config_names();
         let remaining = match filter.group.name_range() {
             Some(NameRange::Exact(group)) => {
                 names.data_id_range(&filter.namespace, group, filter.data_id.literal_prefix())
@@ -81,7 +81,7 @@ impl<'a> NameScan<'a> {
         self.remaining.is_empty()
     }
 
-    pub fn total(&self) -> usize {
+    pub fn total_matches(&self) -> usize {
         self.total
     }
 

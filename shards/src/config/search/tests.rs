@@ -26,7 +26,7 @@ fn wildcards_match_any_text() {
 }
 
 #[test]
-fn full_scan_applies_every_criterion() {
+fn full_scan_applies_every_search_filter_field() {
     let mut fixture = ConfigFixture::new(Settings::default());
     for number in 0..20 {
         let members = format!(r#""type":"yaml","config_tags":"x,t{number}","appName":"shop""#);
@@ -78,7 +78,7 @@ fn assert_name_scan_finds(tables: &Tables, filter: &Filter, matches: &[ConfigKey
     for (all_max, slice) in [(usize::MAX, usize::MAX), (matches.len(), 7), (7, 100)] {
         let mut scan = NameScan::new(filter, tables, all_max, 7..12).expect("names alone decide");
         while !scan.scan_names(slice) {}
-        assert_eq!(scan.total(), matches.len(), "{filter:?}");
+        assert_eq!(scan.total_matches(), matches.len(), "{filter:?}");
         let expected = match matches.len() <= all_max {
             true => ScanResult::All(matches.to_vec()),
             false => ScanResult::Page(matches.iter().skip(7).take(5).cloned().collect()),
@@ -88,7 +88,7 @@ fn assert_name_scan_finds(tables: &Tables, filter: &Filter, matches: &[ConfigKey
 }
 
 #[test]
-fn name_scan_finds_non_contiguous_matches() {
+fn name_scan_finds_wildcard_matches_that_are_not_adjacent_in_name_order() {
     let mut fixture = ConfigFixture::new(Settings::default());
     for number in 0..600 {
         let data_id = format!("app-{}.d{number:03}", number % 7);
@@ -109,7 +109,7 @@ fn name_scan_finds_non_contiguous_matches() {
 }
 
 #[test]
-fn name_ranges_match_full_scan() {
+fn name_range_search_finds_the_same_configs_as_a_full_scan() {
     let mut fixture = ConfigFixture::new(Settings::default());
     for number in 0..600 {
         let data_id = format!("app-{}.d{number:03}", number % 7);
@@ -133,19 +133,19 @@ fn name_ranges_match_full_scan() {
             };
             let expected = full_scan_keys(tables, &filter);
             assert_name_scan_finds(tables, &filter, &expected);
-            let mut ranges = NameRanges::new(&filter, tables).expect("names alone decide");
+            let mut ranges = RangeSearch::new(&filter, tables).expect("names alone decide");
             let mut steps = 1;
             while !ranges.search_groups(4) {
                 steps += 1;
             }
             assert!(steps < 10);
-            assert_eq!(ranges.total(), expected.len(), "{filter:?}");
+            assert_eq!(ranges.match_count(), expected.len(), "{filter:?}");
             assert_eq!(ranges.page(0, usize::MAX), expected, "{filter:?}");
             let page: Vec<_> = expected.iter().skip(7).take(5).cloned().collect();
             assert_eq!(ranges.page(7, 5), page, "{filter:?}");
         }
     }
-    let has_ranges = |filter: Filter| NameRanges::new(&filter, tables).is_some();
+    let has_ranges = |filter: Filter| RangeSearch::new(&filter, tables).is_some();
     assert!(!has_ranges(Filter { data_id: Pattern::wildcard("*x"), ..Filter::default() }));
     assert!(!has_ranges(Filter { app_name: Pattern::exact("x"), ..Filter::default() }));
     assert!(!has_ranges(Filter { content: Pattern::containing("x"), ..Filter::default() }));

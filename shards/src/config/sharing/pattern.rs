@@ -8,10 +8,10 @@ pub fn matches(pattern: &str, text: &str) -> bool {
 }
 
 /// Whether some string matches both patterns. Here, patterns may contain any number of `*`.
-pub fn overlap(left: &str, right: &str) -> bool {
+pub fn intersects(left: &str, right: &str) -> bool {
     match (prefix_and_suffix(left), prefix_and_suffix(right)) {
         (None, None) => left == right,
-        (None, Some(_)) => overlap(right, left),
+        (None, Some(_)) => intersects(right, left),
         (Some((start, end)), None) => {
             let middle = right.strip_prefix(start).and_then(|rest| rest.strip_suffix(end));
             let mut parts = left[start.len()..left.len() - end.len()].split('*');
@@ -57,7 +57,7 @@ mod tests {
             ("ab*ba", "aba", false),
             ("a", "b", false),
         ] {
-            assert_eq!([overlap(left, right), overlap(right, left)], [expected; 2], "{left}");
+            assert_eq!([intersects(left, right), intersects(right, left)], [expected; 2], "{left}");
         }
     }
 }

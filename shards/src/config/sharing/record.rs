@@ -1,6 +1,6 @@
 //! The stored form of namespace exports and sharing links (`docs/formats.md`), and their limits.
 
-use crate::codec::fields::{Field, encoded, named};
+use crate::codec::fields::{Encodable, encoded, named};
 use crate::codec::{DecodeError, Reader};
 use crate::config::sharing::pattern;
 
@@ -103,7 +103,7 @@ encoded! {
     }
 }
 
-pub fn decode<T: Field>(bytes: &[u8]) -> Result<T, DecodeError> {
+pub fn decode<T: Encodable>(bytes: &[u8]) -> Result<T, DecodeError> {
     let mut reader = Reader::new(bytes);
     let value = T::read(&mut reader)?;
     reader.finish().map(|()| value)
@@ -130,7 +130,7 @@ fn validate_pattern(field: &str, text: &str, stars_max: usize) -> Result<(), Str
 }
 
 impl Edit {
-    pub fn target(&self) -> (Side, &str, &str) {
+    pub fn target_record(&self) -> (Side, &str, &str) {
         match self {
             Self::PutExport { export: it } => (Side::Export, &it.header.namespace, &it.header.name),
             Self::PutLink { link } => (Side::Link, &link.header.namespace, &link.header.name),
@@ -140,7 +140,7 @@ impl Edit {
 
     /// Checks everything that does not depend on the replicated state.
     pub fn validate(&self) -> Result<(), String> {
-        let (_, _, name) = self.target();
+        let (_, _, name) = self.target_record();
         let is_legal = name.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it));
         ensure(
             is_legal && (1..=NAME_BYTES_MAX).contains(&name.len()),
@@ -155,7 +155,7 @@ impl Edit {
 }
 
 impl Header {
-    pub fn matches(&self, kind: Kind, group: &str, name: &str) -> bool {
+    pub fn covers_resource(&self, kind: Kind, group: &str, name: &str) -> bool {
         self.kind == kind
             && pattern::matches(&self.group, group)
             && pattern::matches(&self.pattern, name)

@@ -1,7 +1,7 @@
 //! The table of all exports and sharing links, which resolves a linked name to its sources.
 
 use crate::config::class::{ConfigClass, MCP_SERVICE_GROUP};
-use crate::config::sharing::pattern::{overlap, specificity};
+use crate::config::sharing::pattern::{intersects, specificity};
 use crate::config::sharing::record::{Export, Header, Kind, Link, LinkSource};
 use crate::key::slot_of;
 use std::cmp::Reverse;
@@ -16,7 +16,7 @@ pub type Parts<'a> = [&'a str; 3];
 pub(crate) type ByNamespace<T> = HashMap<String, Vec<Arc<T>>, BuildHasherDefault<ahash::AHasher>>;
 
 #[derive(Debug, Clone, Default)]
-pub struct Rules {
+pub struct RuleSet {
     pub(crate) exports: ByNamespace<Export>,
     pub(crate) sharing_links: ByNamespace<Link>,
     /// Increases with each change on this node.
@@ -42,7 +42,7 @@ pub fn is_ai_registry_name(kind: Kind, group: &str, name: &str) -> bool {
     }
 }
 
-impl Rules {
+impl RuleSet {
     pub fn epoch(&self) -> u64 {
         self.epoch
     }
@@ -67,7 +67,7 @@ impl Rules {
     pub fn find_link(&self, kind: Kind, [namespace, group, name]: Parts<'_>) -> Option<&Link> {
         let links = self.links_of(namespace).iter().map(|link| &**link);
         links
-            .filter(|link| link.header.matches(kind, group, name))
+            .filter(|link| link.header.covers_resource(kind, group, name))
             .min_by_key(|it| {
                 Reverse([&it.header.pattern, &it.header.group].map(|it| specificity(it)))
             })
@@ -80,7 +80,8 @@ impl Rules {
         [namespace, group, name]: Parts<'a>,
     ) -> impl Iterator<Item = &'a Arc<Export>> {
         self.exports_of(namespace).iter().filter(move |export| {
-            export.header.matches(kind, group, name) && !is_ai_registry_name(kind, group, name)
+            export.header.covers_resource(kind, group, name)
+                && !is_ai_registry_name(kind, group, name)
         })
     }
 
@@ -109,7 +110,7 @@ impl Rules {
             let group =
                 if link.header.group.contains('*') { source[1] } else { &link.header.group };
             let name = [consumer, group, source[2]];
-            if link.header.matches(kind, group, source[2])
+            if link.header.covers_resource(kind, group, source[2])
                 && !found.contains(&name)
                 && self.sources(kind, name).any(|other| other == source)
             {
@@ -139,7 +140,7 @@ impl Rules {
 
     /// Whether the namespace of `source` exports any name that the sharing link matches.
     pub fn is_exported_for_link(&self, link: &Link, source: &LinkSource) -> bool {
-        self.exports_of(&source.namespace).iter().any(|export| serves_link(export, link, source))
+        self.exports_of(&source.namespace).iter().any(|export| covers_source(export, link, source))
     }
 
     pub fn dependent_links<'a>(
@@ -147,7 +148,7 @@ impl Rules {
         export: &'a Export,
     ) -> impl Iterator<Item = &'a Arc<Link>> {
         let links = export.consumers.iter().flat_map(|consumer| self.links_of(consumer));
-        links.filter(|link| link.sources.iter().any(|source| serves_link(export, link, source)))
+        links.filter(|link| link.sources.iter().any(|source| covers_source(export, link, source)))
     }
 
     /// Whether the sharing sources of a namespace's linked configs may have changed after `epoch`.
@@ -161,10 +162,10 @@ impl Rules {
         self.authorization_epochs.get(namespace).is_some_and(|changed| *changed > epoch)
     }
 
-    fn controlled_exports<'a>(&'a self, consumer: &'a str) -> Vec<&'a Header> {
+    fn ext_authz_exports<'a>(&'a self, consumer: &'a str) -> Vec<&'a Header> {
         let exports = self.controlled.iter().flat_map(|source| self.exports_of(source));
         let uses =
-            |link: &Link, export| link.sources.iter().any(|it| serves_link(export, link, it));
+            |link: &Link, export| link.sources.iter().any(|it| covers_source(export, link, it));
         exports
             .filter(|export| self.links_of(consumer).iter().any(|link| uses(link, export)))
             .map(|export| &export.header)
@@ -174,7 +175,7 @@ impl Rules {
     /// Computes the `authorization_epochs` entry of the namespace `consumer`. Any change of its
     /// sharing links advances that epoch, because removing a link can activate a less specific one.
     fn authorization_epoch(&self, previous: &Self, consumer: &str) -> Option<u64> {
-        let (old, new) = (previous.controlled_exports(consumer), self.controlled_exports(consumer));
+        let (old, new) = (previous.ext_authz_exports(consumer), self.ext_authz_exports(consumer));
         let is_old = |new: &&Header| {
             old.iter().any(|old| old.namespace == new.namespace && old.has_same_patterns(new))
         };
@@ -214,10 +215,10 @@ impl Rules {
     }
 }
 
-fn serves_link(export: &Export, link: &Link, source: &LinkSource) -> bool {
+fn covers_source(export: &Export, link: &Link, source: &LinkSource) -> bool {
     export.header.namespace == source.namespace
         && export.header.kind == link.header.kind
         && export.allows(&link.header.namespace)
-        && overlap(&export.header.group, source.group_for(&link.header.group))
-        && overlap(&export.header.pattern, &link.header.pattern)
+        && intersects(&export.header.group, source.group_for(&link.header.group))
+        && intersects(&export.header.pattern, &link.header.pattern)
 }

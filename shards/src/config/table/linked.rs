@@ -4,7 +4,7 @@ use super::{Slot, Tables};
 use crate::config::entry::Entry;
 use crate::config::gray::Labels;
 use crate::config::sharing::record::Kind;
-use crate::config::sharing::rules::{Parts, Rules};
+use crate::config::sharing::rules::{Parts, RuleSet};
 use crate::key::{ConfigKey, ConfigName, slot_of_hash};
 use crate::naming::fuzzy::MatchableName;
 use arc_swap::Guard;
@@ -58,12 +58,12 @@ impl Tables {
         })
     }
 
-    pub fn for_client(&self, name: ConfigName<'_>, labels: Labels<'_>) -> Option<Arc<Entry>> {
-        Some(self.resolve(name, |entry| entry.gray_for(labels).is_some())?.entry().clone())
+    pub fn served_config(&self, name: ConfigName<'_>, labels: Labels<'_>) -> Option<Arc<Entry>> {
+        Some(self.resolve(name, |entry| entry.match_gray(labels).is_some())?.entry().clone())
     }
 
     /// The config that is served to a client that matches no gray release.
-    pub fn for_default_client(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
+    pub fn config_for_default_client(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         Some(self.resolve(name, |_| false)?.entry().clone())
     }
 
@@ -78,17 +78,17 @@ impl Tables {
         found
     }
 
-    pub(crate) fn has_formal(&self, name: ConfigName<'_>) -> bool {
+    pub(crate) fn has_formal_content(&self, name: ConfigName<'_>) -> bool {
         self.slot(name.slot()).get(name).is_some_and(|entry| entry.formal.is_some())
     }
 
     /// The linked names that resolve to `source` because no higher-priority formal config exists.
-    pub fn names_resolving_to(&self, rules: &Rules, source: ConfigName<'_>) -> Vec<ConfigKey> {
+    pub fn names_resolving_to(&self, rules: &RuleSet, source: ConfigName<'_>) -> Vec<ConfigKey> {
         let source = [source.namespace, source.group, source.data_id];
         let mut names = rules.dependents(Kind::Config, source);
         names.retain(|name| {
             let all = std::iter::once(*name).chain(rules.sources(Kind::Config, *name));
-            !all.take_while(|it| *it != source).any(|it| self.has_formal(config_name(it)))
+            !all.take_while(|it| *it != source).any(|it| self.has_formal_content(config_name(it)))
         });
         names.into_iter().map(|name| ConfigKey::from_valid(config_name(name))).collect()
     }
@@ -101,8 +101,8 @@ impl Tables {
     }
 
     /// The configs linked into `namespace` whose source has formal content. Scans all source names.
-    pub fn linked_configs(&self, rules: &Rules, namespace: &str) -> BTreeSet<ConfigKey> {
-        let (names, mut found) = (self.names(), BTreeSet::new());
+    pub fn linked_configs(&self, rules: &RuleSet, namespace: &str) -> BTreeSet<ConfigKey> {
+        let (names, mut found) = (self.config_names(), BTreeSet::new());
         for source in rules.source_namespaces(Kind::Config, namespace) {
             let range = names.namespace_range(source);
             let mut scan = names.scan(range.start);

@@ -82,11 +82,11 @@ impl Cluster {
 }
 
 #[test]
-fn only_the_leader_of_a_healthy_cluster_cleans_up() {
+fn only_the_leader_of_a_healthy_cluster_may_run_cleanup() {
     let cluster = Cluster::new(3);
     assert_eq!(cluster.map_nodes(|node| node.may_clean_up), [true, false, false]);
     assert_eq!(cluster.map_nodes(|node| node.report.lists), [ListState::Complete; 3]);
-    assert_eq!(cluster.map_nodes(|node| node.visibility), [Visibility::Complete; 3]);
+    assert_eq!(cluster.map_nodes(|node| node.visibility), [Reach::Complete; 3]);
 }
 
 #[test]
@@ -107,21 +107,21 @@ fn followers_partitioned_from_each_other_become_unready_after_delay() {
 }
 
 #[test]
-fn peers_may_differ_only_during_and_just_after_a_fault() {
+fn peers_may_differ_is_true_only_during_and_just_after_a_network_fault() {
     let faults: [fn(&mut Cluster); 2] =
         [|cluster| cluster.blocked = vec![(1, 2), (2, 1)], |cluster| cluster.isolate(1)];
     for fault in faults {
         let mut cluster = Cluster::new(3);
         cluster.run_for(INTERRUPTION_MS_MAX);
-        assert_eq!(cluster.map_nodes(Assessment::peers_may_differ), [false; 3]);
+        assert_eq!(cluster.map_nodes(Assessment::peer_lists_may_differ), [false; 3]);
         fault(&mut cluster);
         cluster.run_for(INCOMPLETE_UNREADY_MS);
-        assert!(cluster.nodes[0].peers_may_differ());
+        assert!(cluster.nodes[0].peer_lists_may_differ());
         cluster.blocked.clear();
         cluster.run_for(INTERRUPTION_MS_MAX - STEP_MS);
-        assert!(cluster.nodes[0].peers_may_differ(), "redirected clients are still arriving");
+        assert!(cluster.nodes[0].peer_lists_may_differ(), "redirected clients are still arriving");
         cluster.run_for(2 * INTERRUPTION_MS_MAX);
-        assert_eq!(cluster.map_nodes(Assessment::peers_may_differ), [false; 3]);
+        assert_eq!(cluster.map_nodes(Assessment::peer_lists_may_differ), [false; 3]);
     }
 }
 
@@ -137,7 +137,7 @@ fn lagging_node_owns_no_health_checks_unless_all_nodes_lag() {
 }
 
 #[test]
-fn failing_core_links_cause_unreadiness_only_if_a_peer_is_complete() {
+fn failing_core_links_make_a_node_unready_only_if_a_peer_has_complete_lists() {
     let mut cluster = Cluster::new(3);
     cluster.failing_links = vec![(2, 1)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
@@ -175,13 +175,13 @@ fn brief_isolation_suspends_expiry_only_briefly() {
     cluster.run_for(2 * STEP_MS);
     cluster.blocked.clear();
     cluster.run_for((RECONNECT_GRACE_FACTOR - 1) * STEP_MS);
-    assert_eq!(cluster.nodes[1].visibility, Visibility::Isolated);
+    assert_eq!(cluster.nodes[1].visibility, Reach::Isolated);
     cluster.run_for(STEP_MS);
-    assert_eq!(cluster.nodes[1].visibility, Visibility::Complete);
+    assert_eq!(cluster.nodes[1].visibility, Reach::Complete);
 }
 
 #[test]
-fn node_that_receives_no_instances_is_excluded_by_all() {
+fn node_that_receives_no_instances_from_peers_is_excluded_by_all_nodes() {
     let mut cluster = Cluster::new(3);
     cluster.failing_links = vec![(1, 0), (2, 0)];
     cluster.run_for(INCOMPLETE_UNREADY_MS);
@@ -202,22 +202,22 @@ fn leadership_is_transferred_when_any_leader_link_fails() {
 }
 
 #[test]
-fn isolated_node_stays_ready_and_blocks_cleanup_while_absent() {
+fn isolated_node_stays_ready_and_its_absence_blocks_cleanup_on_other_nodes() {
     let mut cluster = Cluster::new(3);
     cluster.isolate(2);
     cluster.run_for(179_000);
     assert_eq!(cluster.readiness(), [true; 3]);
     assert_eq!(cluster.map_nodes(|node| node.is_in_minority), [false, false, true]);
     let visibility = |cluster: &Cluster| [0, 2].map(|node| cluster.nodes[node].visibility);
-    assert_eq!(visibility(&cluster), [Visibility::MemberUnreachable, Visibility::Isolated]);
+    assert_eq!(visibility(&cluster), [Reach::MemberUnreachable, Reach::Isolated]);
     cluster.run_for(2_000);
-    assert_eq!(visibility(&cluster), [Visibility::Complete, Visibility::Isolated]);
+    assert_eq!(visibility(&cluster), [Reach::Complete, Reach::Isolated]);
     assert!(!cluster.nodes[0].may_clean_up);
     cluster.blocked.clear();
     cluster.run_for(RECONNECT_GRACE_MS - STEP_MS);
-    assert_eq!(visibility(&cluster), [Visibility::Complete, Visibility::Isolated]);
+    assert_eq!(visibility(&cluster), [Reach::Complete, Reach::Isolated]);
     cluster.run_for(STEP_MS);
-    assert_eq!(visibility(&cluster), [Visibility::Complete; 2]);
+    assert_eq!(visibility(&cluster), [Reach::Complete; 2]);
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn node_that_cannot_send_leaves_other_nodes_ready() {
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
     assert_eq!(cluster.readiness(), [true; 3]);
     assert_eq!(cluster.map_nodes(|node| node.is_in_minority), [false, false, true]);
-    assert_eq!(cluster.nodes[0].visibility, Visibility::MemberUnreachable);
+    assert_eq!(cluster.nodes[0].visibility, Reach::MemberUnreachable);
 }
 
 #[test]
@@ -237,11 +237,11 @@ fn last_node_after_graceful_shutdowns_is_not_isolated() {
     cluster.run_for(STEP_MS);
     let survivor = &cluster.nodes[2];
     assert!(!survivor.has_quorum && !survivor.is_in_minority);
-    assert_eq!(survivor.visibility, Visibility::Complete);
+    assert_eq!(survivor.visibility, Reach::Complete);
 }
 
 #[test]
-fn incomplete_nodes_stay_ready_briefly_after_a_peer_recovers() {
+fn nodes_with_incomplete_lists_stay_ready_briefly_after_a_peer_recovers() {
     let mut cluster = Cluster::new(3);
     cluster.failing_links = vec![(2, 1), (1, 0), (0, 2)];
     cluster.run_for(2 * INCOMPLETE_UNREADY_MS);
@@ -253,7 +253,7 @@ fn incomplete_nodes_stay_ready_briefly_after_a_peer_recovers() {
 }
 
 #[test]
-fn lost_member_makes_visibility_incomplete_with_an_old_release_voter() {
+fn losing_a_member_degrades_visibility_when_a_voter_runs_an_old_release() {
     let response = Some(ProbeResponse { is_serving: true, report: None });
     let voters = [
         Voter { node: 1, inbound: Inbound::Synced, response },
@@ -269,7 +269,7 @@ fn lost_member_makes_visibility_incomplete_with_an_old_release_voter() {
         voters: &voters,
         retention_ms: 1,
     };
-    assert_eq!(Assessment::default().reassess(0, &inputs).visibility, Visibility::Incomplete);
+    assert_eq!(Assessment::default().reassess(0, &inputs).visibility, Reach::Incomplete);
 }
 
 #[test]
@@ -282,13 +282,13 @@ fn a_node_that_starts_with_a_missing_member_is_unready_immediately() {
 }
 
 #[test]
-fn ring_of_one_way_partitions_ends_isolation_after_grace_period() {
+fn nodes_in_ring_of_one_way_links_stop_being_isolated_after_grace_period() {
     let mut cluster = Cluster::new(3);
     (0..3).for_each(|node| cluster.isolate(node));
     cluster.run_for(RECONNECT_GRACE_MS);
     for (blocked, during_grace, afterwards) in [
-        (vec![(0, 1), (1, 2), (2, 0)], Visibility::Isolated, Visibility::Fragmented),
-        (vec![], Visibility::Fragmented, Visibility::Complete),
+        (vec![(0, 1), (1, 2), (2, 0)], Reach::Isolated, Reach::Fragmented),
+        (vec![], Reach::Fragmented, Reach::Complete),
     ] {
         cluster.blocked = blocked;
         cluster.run_for(RECONNECT_GRACE_MS - STEP_MS);
@@ -326,7 +326,7 @@ fn node_is_isolated_only_if_all_its_connections_are_blocked() {
         for (node, assessment) in (0..).zip(&cluster.nodes) {
             let cuts = cluster.blocked.iter().filter(|(from, to)| node == *from || node == *to);
             assert_eq!(
-                assessment.visibility == Visibility::Isolated,
+                assessment.visibility == Reach::Isolated,
                 cuts.count() == 4,
                 "node {node}, blocked {:?}, failing {:?}",
                 cluster.blocked,
@@ -337,10 +337,10 @@ fn node_is_isolated_only_if_all_its_connections_are_blocked() {
 }
 
 #[test]
-fn follower_that_reaches_only_an_incomplete_leader_is_not_isolated() {
+fn follower_reaching_only_a_leader_with_incomplete_lists_is_not_isolated() {
     let mut cluster = Cluster::new(5);
     cluster.blocked = (2..5).flat_map(|node| [(1, node), (node, 1)]).collect();
     cluster.failing_links = vec![(2, 0)];
     cluster.run_for(RECONNECT_GRACE_MS);
-    assert_eq!(cluster.nodes[1].visibility, Visibility::Fragmented);
+    assert_eq!(cluster.nodes[1].visibility, Reach::Fragmented);
 }

@@ -8,7 +8,7 @@ const HIGH_SLOTS: SlotRange = SlotRange { first: 2, end: 4 };
 fn open_two_links() -> CoreLinks<u32> {
     let mut links = CoreLinks::new(Core(0));
     for (link, slots) in [(1, LOW_SLOTS), (2, HIGH_SLOTS)] {
-        links.open(link, slots, true);
+        links.open_outgoing(link, slots, true);
         links.wait_for_message(link, None, link);
     }
     links
@@ -20,18 +20,18 @@ fn replies(links: &mut CoreLinks<u32>) -> Vec<(u32, LinkReply)> {
     replies
 }
 
-fn change_item(slot: u16, bytes: usize) -> Item {
+fn change_item(slot: u16, bytes: usize) -> SlotItem {
     (slot, vec![1; bytes].into())
 }
 
-fn sample_digests() -> Digests {
-    Digests { first: 0, digests: vec![10, 11, 12, 13] }
+fn sample_digests() -> DigestSpan {
+    DigestSpan { first: 0, digests: vec![10, 11, 12, 13] }
 }
 
 #[test]
 fn link_sends_only_changes_of_its_slots() {
     let mut links = open_two_links();
-    let revision = Bytes::from(item::served_revision(7));
+    let revision = Bytes::from(item::encode_revision(7));
     links.queue_changes(&vec![(0, revision.clone()), change_item(3, 1)], None);
     let [(2, LinkReply::Send(sent))] = &replies(&mut links)[..] else { panic!("one message") };
     assert_eq!(message::decode(sent.clone()), Some((vec![(2, revision), change_item(3, 1)], None)));
@@ -44,7 +44,7 @@ fn link_sends_only_changes_of_its_slots() {
 }
 
 #[test]
-fn a_full_queue_closes_its_link_only() {
+fn full_send_queue_closes_only_its_own_link() {
     let mut links = open_two_links();
     links.queue_repair_page(0, 2, &vec![change_item(2, 2 * LINK_QUEUE_BYTES_MIN)], None);
     for _ in 0..2 {
@@ -70,16 +70,16 @@ fn repair_is_paged_and_skipped_on_a_stopping_node() {
     links.queue_changes(&Vec::new(), Some(&sample_digests()));
     replies(&mut links);
     links.wait_for_message(1, differ(vec![0, 1, 3]), 1);
-    assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 0)));
+    assert_eq!(links.next_link_to_repair(), Some((1, &[0, 1][..], 0)));
     links.queue_repair_page(0, 1, &vec![change_item(0, 1)], Some(1));
-    assert_eq!(links.next_repair(), None);
+    assert_eq!(links.next_link_to_repair(), None);
     replies(&mut links);
     links.wait_for_message(1, None, 1);
-    assert_eq!(links.next_repair(), Some((1, &[0, 1][..], 1)));
+    assert_eq!(links.next_link_to_repair(), Some((1, &[0, 1][..], 1)));
     links.queue_repair_page(0, 1, &vec![change_item(1, 1)], None);
     links.begin_shutdown();
     links.wait_for_message(2, differ(vec![2]), 2);
-    assert_eq!(links.next_repair(), None);
+    assert_eq!(links.next_link_to_repair(), None);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn only_the_latest_connection_of_a_peer_is_admitted() {
     for (peer, connection, slots) in
         [(1, 5, LOW_SLOTS), (1, 6, HIGH_SLOTS), (2, 7, LOW_SLOTS), (1, 8, LOW_SLOTS)]
     {
-        links.admit(PeerId(peer), connection, slots);
+        links.admit_connection(PeerId(peer), connection, slots);
     }
     let admitted = |links: &CoreLinks<u32>| {
         [5, 6, 7, 8].map(|connection| links.admitted_peer(connection).is_some())
@@ -109,9 +109,9 @@ fn repaired_slot_is_not_reported_as_mismatched() {
         };
         differ
     };
-    links.admit(PeerId(1), 7, LOW_SLOTS);
-    links.on_received(7, &vec![change_item(0, 1), (1, item::encode_full_slot(0).into())]);
+    links.admit_connection(PeerId(1), 7, LOW_SLOTS);
+    links.record_repaired_slots(7, &vec![change_item(0, 1), (1, item::encode_full_slot(0).into())]);
     assert_eq!(report_mismatches(&mut links, 7), [0]);
-    links.admit(PeerId(1), 8, LOW_SLOTS);
+    links.admit_connection(PeerId(1), 8, LOW_SLOTS);
     assert_eq!(report_mismatches(&mut links, 8), [0, 1]);
 }

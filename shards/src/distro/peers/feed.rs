@@ -4,7 +4,7 @@ use super::polling::PollCursor;
 use crate::distro::item::RunId;
 use crate::distro::link::SlotRange;
 use crate::distro::message::SyncResponse;
-use crate::distro::queue::{DigestSlots, Queue, QueueEntry, RepairRate};
+use crate::distro::queue::{DigestSlots, PeerQueue, QueueEntry, RepairLimiter};
 use crate::key::SLOTS;
 use crate::limits::{FEED_BYTES_MAX, HELLO_RETRY_MS};
 use bytes::Bytes;
@@ -33,11 +33,11 @@ enum ConnectionState {
 }
 
 #[derive(Debug)]
-pub struct Feed {
+pub struct PeerFeed {
     /// An ID of this feed that is unique until this node restarts.
     pub number: u32,
     state: ConnectionState,
-    queue: Queue,
+    queue: PeerQueue,
     /// The slots whose digests were sent in the message that awaits a response.
     compared_slots: Option<DigestSlots>,
     /// The peer's identity; `None` while it is unreachable.
@@ -45,7 +45,7 @@ pub struct Feed {
     /// The peer's run (incarnation) that was sent the initial state: the retained publications.
     pub retained_sent_to: Option<RunId>,
     pub is_repairing: bool,
-    repair_rate: RepairRate,
+    repair_rate: RepairLimiter,
     pub waiting_jobs: Vec<u32>,
     /// The number of slots whose digests differed at the last comparison, for each slot range.
     mismatched: BTreeMap<(u16, u16), usize>,
@@ -60,17 +60,17 @@ pub struct Feed {
     pub poll: PollCursor,
 }
 
-impl Feed {
+impl PeerFeed {
     pub fn new(number: u32) -> Self {
         Self {
             number,
             state: ConnectionState::Down { until_ms: 0 },
-            queue: Queue::default(),
+            queue: PeerQueue::default(),
             compared_slots: None,
             identity: None,
             retained_sent_to: None,
             is_repairing: false,
-            repair_rate: RepairRate::default(),
+            repair_rate: RepairLimiter::default(),
             waiting_jobs: Vec::new(),
             mismatched: BTreeMap::new(),
             was_synced: false,
@@ -105,10 +105,10 @@ impl Feed {
     }
 
     pub fn is_idle(&self) -> bool {
-        self.state == ConnectionState::Idle && self.queue.bytes() == 0
+        self.state == ConnectionState::Idle && self.queue.queued_bytes() == 0
     }
 
-    pub fn has_sent_retained(&self) -> bool {
+    pub fn has_sent_initial_state(&self) -> bool {
         self.retained_sent_to.is_some()
             && self.retained_sent_to == self.identity.map(|identity| identity.run)
     }
@@ -116,24 +116,24 @@ impl Feed {
     /// Queues changes for the peer. Changes are dropped until the peer has the initial state, and
     /// the queue is cleared on overflow. The next digest comparison repairs both losses.
     pub fn queue_changes(&mut self, changes: QueueEntry) {
-        if self.has_sent_retained() {
-            self.queue(changes);
+        if self.has_sent_initial_state() {
+            self.queue_entry(changes);
         }
     }
 
     /// Queues an entry for the peer, even if the peer has not been sent the initial state yet.
-    pub fn queue(&mut self, batch: QueueEntry) {
+    pub fn queue_entry(&mut self, batch: QueueEntry) {
         if self.is_down() {
             return;
         }
         self.queue.push(batch);
-        if self.queue.bytes() > FEED_BYTES_MAX {
+        if self.queue.queued_bytes() > FEED_BYTES_MAX {
             self.queue.clear();
         }
     }
 
     /// Takes the next message for the peer, unless a message is in flight or the peer is down.
-    pub fn next(&mut self) -> Option<Bytes> {
+    pub fn next_message(&mut self) -> Option<Bytes> {
         if self.state != ConnectionState::Idle {
             return None;
         }
@@ -151,29 +151,29 @@ impl Feed {
 
     /// Whether a repair or transfer job should wait before it queues another page.
     pub fn is_full(&self) -> bool {
-        self.queue.bytes() >= FEED_BYTES_MAX / 2
+        self.queue.queued_bytes() >= FEED_BYTES_MAX / 2
     }
 
     /// Records a digest comparison, and returns whether to repair the differing slots. Digests
     /// older than the last repair are ignored, because each would trigger another repair.
-    pub fn on_compared(&mut self, response: &SyncResponse) -> bool {
+    pub fn record_comparison(&mut self, response: &SyncResponse) -> bool {
         let Some(compared) = self.compared_slots.take().filter(|_| response.has_compared) else {
             return false;
         };
-        self.set_mismatched(
+        self.set_mismatch_count(
             SlotRange { first: compared.first, end: compared.end },
             response.slots.len(),
         );
         !self.queue.is_stale_comparison(compared)
     }
 
-    pub fn set_mismatched(&mut self, slots: SlotRange, count: usize) {
+    pub fn set_mismatch_count(&mut self, slots: SlotRange, count: usize) {
         self.mismatched.retain(|(first, _), _| !slots.contains(*first));
         self.mismatched.insert((slots.first, slots.end), count);
-        self.was_synced |= self.is_synced();
+        self.was_synced |= self.all_slots_match();
     }
 
-    fn is_synced(&self) -> bool {
+    fn all_slots_match(&self) -> bool {
         let mut end = 0;
         let is_contiguous_and_equal = |((first, next_slot), count): (&(u16, u16), &usize)| {
             std::mem::replace(&mut end, *next_slot) == *first && *count == 0
@@ -182,7 +182,7 @@ impl Feed {
     }
 
     /// The number of slots whose digests last differed from the peer's; `None` if the peer is down.
-    pub fn mismatched_count(&self) -> Option<usize> {
+    pub fn mismatched_slots(&self) -> Option<usize> {
         (!self.is_down()).then(|| self.mismatched.values().sum())
     }
 }

@@ -3,7 +3,7 @@
 use super::take_over::RetainedTransfer;
 use crate::distro::item::RunId;
 use crate::distro::link::SlotRange;
-use crate::distro::{Digests, PurgeScope, Request};
+use crate::distro::{DigestSpan, PurgeScope, Request};
 use crate::key::{Core, PeerId};
 use std::collections::VecDeque;
 
@@ -20,7 +20,7 @@ pub enum JobKind {
     /// Send notifications to cores, ignoring their replies.
     Notify,
     /// Apply another node's message, then send the response.
-    Apply { number: u64, peer: PeerId, digests: Option<Digests>, mismatched: Vec<u16> },
+    Apply { number: u64, peer: PeerId, digests: Option<DigestSpan>, mismatched: Vec<u16> },
     /// Read a page of replication slots for a polling node, and send it as the response.
     Poll { number: u64, slots: SlotRange },
     /// Apply a page of replication slots that this node has fetched from `peer`.

@@ -19,7 +19,7 @@ use crate::key::{Core, CoreMap};
 use crate::limits::HELLO_RETRY_MS;
 
 #[derive(Debug)]
-pub struct Link {
+pub struct OutLink {
     feed: u32,
     core: Core,
     slots: SlotRange,
@@ -100,7 +100,7 @@ impl Peers {
     pub(super) fn send_heartbeat(&mut self, now_ms: u64, number: u32) {
         let uses_links = self.uses_core_links;
         let Some(feed) = self.feed_mut(number).filter(|_| uses_links) else { return };
-        if feed.has_sent_retained() && feed.is_idle() && now_ms >= feed.next_heartbeat_ms {
+        if feed.has_sent_initial_state() && feed.is_idle() && now_ms >= feed.next_heartbeat_ms {
             feed.next_heartbeat_ms = now_ms + LINK_HEARTBEAT_MS;
             self.send_control(number, &Control::CoreLinks);
         }
@@ -124,11 +124,11 @@ impl Peers {
 
     fn add_link(&mut self, feed: u32, slots: SlotRange, until_ms: u64) {
         if let Some(feed) = self.feed_mut(feed) {
-            feed.set_mismatched(slots, slots.count());
+            feed.set_mismatch_count(slots, slots.count());
         }
         let (number, core) = (self.next_id(), self.map.core_of_slot(slots.first.into()));
         self.links
-            .insert(number, Link { feed, core, slots, state: LinkState::Closed { until_ms } });
+            .insert(number, OutLink { feed, core, slots, state: LinkState::Closed { until_ms } });
     }
 
     /// Opens a feed's links that are due. All peers may connect to one node at once, so each uses
@@ -138,14 +138,14 @@ impl Peers {
         let Some(feed) = self.feed_mut(number).filter(|feed| feed.has_core_links) else { return };
         let is_synced = feed.was_synced || feed.identity.is_some_and(|peer| peer.serves);
         let is_connecting =
-            |link: &&Link| link.feed == number && link.state == LinkState::Connecting;
+            |link: &&OutLink| link.feed == number && link.state == LinkState::Connecting;
         let free = share.saturating_sub(self.links.values().filter(is_connecting).count());
         let due = self.links.iter_mut().filter(|(_, link)| {
             link.feed == number
                 && matches!(link.state, LinkState::Closed { until_ms } if until_ms <= now_ms)
         });
         let mut requests = Vec::new();
-        for (&link, Link { core, slots, state, .. }) in due.take(free) {
+        for (&link, OutLink { core, slots, state, .. }) in due.take(free) {
             *state = LinkState::Connecting;
             requests.push((*core, LinkRequest::Open { link, slots: *slots, is_synced }));
         }
@@ -172,7 +172,7 @@ impl Peers {
     }
 
     /// The address and run id of the link's peer; `None` if replication to it has failed since.
-    fn peer_of_link(&self, link: &Link) -> Option<(String, RunId)> {
+    fn peer_of_link(&self, link: &OutLink) -> Option<(String, RunId)> {
         let mut feeds = self.feeds.iter();
         let (address, feed) =
             feeds.find(|(_, feed)| feed.number == link.feed && feed.has_core_links)?;
@@ -205,10 +205,10 @@ impl Peers {
     pub(super) fn on_link_report(&mut self, now_ms: u64, report: LinkReport) {
         match report {
             LinkReport::Compared { link, mismatched } => {
-                if let Some(&Link { feed, slots, .. }) = self.links.get(&link)
+                if let Some(&OutLink { feed, slots, .. }) = self.links.get(&link)
                     && let Some(feed) = self.feed_mut(feed)
                 {
-                    feed.set_mismatched(slots, mismatched);
+                    feed.set_mismatch_count(slots, mismatched);
                 }
             }
             LinkReport::Closed { link, is_overflow } => {

@@ -77,7 +77,7 @@ impl Peers {
         };
         let Some(run) = feed.identity.map(|peer| peer.run) else { return };
         let runs = self.senders.values().filter(|sender| sender.run.node == run.node);
-        let connection = runs.map(|sender| sender.connection()).max().unwrap_or(0);
+        let connection = runs.map(|sender| sender.connection_id()).max().unwrap_or(0);
         let caller = MessageSource { run, address: address.clone(), connection };
         let Some(peer) = self.resolve_peer(now_ms, &caller) else { return };
         let Some(sender) = self.senders.get_mut(&peer) else { return };

@@ -6,7 +6,7 @@ use super::{PeerAction, Peers};
 use crate::distro::assessment::{Assessment, Inbound};
 use crate::distro::limits::LINKS_OPEN_MS;
 use crate::distro::link::LinkRequest;
-use crate::distro::retention::{Conditions, Visibility};
+use crate::distro::retention::{ClusterState, Reach};
 use crate::distro::{PurgeScope, Reachability, Request, Route};
 use crate::key::{Core, PeerId};
 use crate::limits::SENDERS_RETAINED_MAX;
@@ -15,11 +15,13 @@ use crate::settings::PlantedBug;
 impl Peers {
     /// Whether many clients of a departed node have yet to register again.
     pub fn awaits_reconnecting_clients(&self) -> bool {
-        self.senders.values().any(|sender| sender.is_departed && sender.departure.awaits_clients())
+        self.senders
+            .values()
+            .any(|sender| sender.is_departed && sender.departure.has_many_clients())
     }
 
     /// The retention conditions that were last sent to the cores.
-    pub fn conditions(&self) -> Conditions {
+    pub fn retention_conditions(&self) -> ClusterState {
         self.reachability.conditions
     }
 
@@ -30,7 +32,7 @@ impl Peers {
     }
 
     /// The state of replication from a member. `incarnation` is from its last probe response.
-    pub fn inbound(&self, node: u64, incarnation: Option<u64>) -> Inbound {
+    pub fn inbound_replication_state(&self, node: u64, incarnation: Option<u64>) -> Inbound {
         let Some(sender) =
             self.senders.values().find(|other| other.run.node == node && !other.is_departed)
         else {
@@ -55,13 +57,13 @@ impl Peers {
     /// Notifies the cores if the cluster assessment changes which instances they may delete.
     pub fn set_assessment(&mut self, assessment: &Assessment) {
         let visibility = match self.has_bug(PlantedBug::UnreachableIsDown) {
-            true => Visibility::Complete,
+            true => Reach::Complete,
             false => assessment.visibility,
         };
         let awaits_clients = self.awaits_reconnecting_clients();
         let reachability = Reachability {
             has_started: !self.is_starting,
-            conditions: Conditions {
+            conditions: ClusterState {
                 visibility,
                 is_synced: assessment.is_synced,
                 retention_ms: self.retention_ms,
@@ -70,7 +72,7 @@ impl Peers {
             is_excluded: assessment.excluded.contains(&self.local_node),
             awaits_clients,
             blocks_cleanup: !assessment.may_clean_up || awaits_clients,
-            peers_may_differ: assessment.peers_may_differ(),
+            peers_may_differ: assessment.peer_lists_may_differ(),
             is_in_minority: assessment.is_in_minority,
         };
         self.excluded.clone_from(&assessment.excluded);
@@ -109,7 +111,7 @@ impl Peers {
     /// Starts the due purges of instances from departed nodes and from core links that stay down.
     pub(super) fn sweep_departed(&mut self, now_ms: u64) {
         let conditions = match () {
-            () if self.senders.len() > SENDERS_RETAINED_MAX => Conditions::default(),
+            () if self.senders.len() > SENDERS_RETAINED_MAX => ClusterState::default(),
             // The cores have not been notified of this node's start yet.
             () if !self.reachability.has_started => return,
             () => self.reachability.conditions,

@@ -1,7 +1,7 @@
 //! Tests when an absent member's instances expire, depending on why the member is absent.
 
 use super::*;
-use crate::distro::Digests;
+use crate::distro::DigestSpan;
 use crate::distro::assessment::{Assessment, AssessmentInputs, Inbound, ProbeResponse, Voter};
 use crate::distro::control::RetainedEnd;
 use crate::limits::{
@@ -27,7 +27,7 @@ struct Node {
     polls: Vec<u16>,
 }
 
-fn first_run(node: u64) -> RunId {
+fn first_run_id(node: u64) -> RunId {
     RunId { node, incarnation: 1 }
 }
 
@@ -36,7 +36,7 @@ impl Node {
         let mut peers = Peers::new(CoreMap { cores: 1 }, 0, UNREACHABLE_RETENTION_MS);
         peers.start(1);
         peers.set_addresses(0, &["2".to_owned(), "3".to_owned()]);
-        let live = live.iter().copied().map(first_run).collect();
+        let live = live.iter().copied().map(first_run_id).collect();
         let (assessment, dropped_ms, purged_slots, polls) = Default::default();
         Self {
             peers,
@@ -54,7 +54,7 @@ impl Node {
     fn serving() -> Self {
         let mut node = Self::starting(&[2, 3]);
         node.run_for(TICK_MS);
-        node.peers.finish_startup(InstanceSync::Complete);
+        node.peers.finish_startup(SyncStatus::Complete);
         node
     }
 
@@ -68,26 +68,28 @@ impl Node {
 
     fn run_for(&mut self, ms: u64) {
         let digests =
-            [EncodedDigests::new(&Digests { first: 0, digests: vec![0; self.compared_slots] })];
+            [EncodedDigests::new(&DigestSpan { first: 0, digests: vec![0; self.compared_slots] })];
         for step in 0..ms / TICK_MS {
             self.now_ms += TICK_MS;
             for run in self.live.clone().into_iter().filter(|_| step % 30 == 0) {
                 self.deliver_message(run, &Vec::new(), &digests);
             }
-            self.assess();
+            self.assess_members();
             self.peers.tick(self.now_ms);
             self.execute_actions();
         }
     }
 
-    fn assess(&mut self) {
+    fn assess_members(&mut self) {
         let voter = |address: &String| {
             let node = address.parse().expect("a node");
             let run = self.live.iter().find(|run| run.node == node);
             let response = run.map(|_| ProbeResponse { is_serving: true, report: None });
             Voter {
                 node,
-                inbound: self.peers.inbound(node, run.map(|live| live.incarnation)),
+                inbound: self
+                    .peers
+                    .inbound_replication_state(node, run.map(|live| live.incarnation)),
                 response,
             }
         };
@@ -154,7 +156,7 @@ impl Node {
     }
 
     /// Runs for an hour. Returns the time from node 3's last message until its instances expired.
-    fn measure_expiry_ms(mut self) -> Option<u64> {
+    fn ms_until_member_is_dropped(mut self) -> Option<u64> {
         self.run_for(3_600_000);
         self.dropped_ms.get(&3).map(|at_ms| at_ms - TICK_MS)
     }
@@ -164,14 +166,14 @@ impl Node {
 fn an_unreachable_member_is_retained_for_the_retention_time() {
     let mut node = Node::serving();
     node.make_unreachable(3);
-    let expiry_ms = node.measure_expiry_ms().expect("the member expires");
+    let expiry_ms = node.ms_until_member_is_dropped().expect("the member expires");
     assert_eq!(expiry_ms, UNREACHABLE_RETENTION_MS);
 }
 
 #[test]
 fn stopped_restarted_or_removed_member_expires_early() {
     let reasons: [fn(&mut Node); 3] = [
-        |node| node.deliver_message(first_run(3), &vec![Control::Shutdown.to_item(0)], &[]),
+        |node| node.deliver_message(first_run_id(3), &vec![Control::Shutdown.to_item(0)], &[]),
         |node| node.peers.set_addresses(node.now_ms, &["2".to_owned()]),
         |node| node.live.push(RunId { node: 3, incarnation: 2 }),
     ];
@@ -179,7 +181,7 @@ fn stopped_restarted_or_removed_member_expires_early() {
         let mut node = Node::serving();
         node.make_unreachable(3);
         reason(&mut node);
-        assert_eq!(node.measure_expiry_ms(), Some(DISTRO_EXPIRY_MS), "reason {number}");
+        assert_eq!(node.ms_until_member_is_dropped(), Some(DISTRO_EXPIRY_MS), "reason {number}");
     }
 }
 
@@ -189,10 +191,10 @@ fn expiry_waits_for_quorum_and_grace_period() {
     node.make_unreachable(2);
     node.make_unreachable(3);
     node.run_for(3_600_000);
-    node.live.push(first_run(2));
+    node.live.push(first_run_id(2));
     node.run_for(DISTRO_EXPIRY_MS - 1_000);
     assert_eq!(node.dropped_ms, BTreeMap::new());
-    assert!(node.measure_expiry_ms().is_some());
+    assert!(node.ms_until_member_is_dropped().is_some());
 }
 
 #[test]
@@ -200,7 +202,7 @@ fn startup_without_quorum_is_partial_after_the_sync_timeout() {
     let mut node = Node::starting(&[]);
     node.run_for(INITIAL_SYNC_WAIT_MS);
     assert_eq!(node.peers.initial_sync_status(INITIAL_SYNC_WAIT_MS - 1), None);
-    assert_eq!(node.peers.initial_sync_status(INITIAL_SYNC_WAIT_MS), Some(InstanceSync::Partial));
+    assert_eq!(node.peers.initial_sync_status(INITIAL_SYNC_WAIT_MS), Some(SyncStatus::Partial));
 }
 
 #[test]
@@ -209,22 +211,22 @@ fn startup_waits_for_relayed_instances_unless_peer_is_an_old_release() {
     let mut node = Node::starting(&[2]);
     node.run_for(2 * RELAY_REQUEST_DELAY_MS);
     for (end, expected) in [
-        (None, Some(InstanceSync::Partial)),
+        (None, Some(SyncStatus::Partial)),
         (end(false), None),
-        (end(true), Some(InstanceSync::Complete)),
+        (end(true), Some(SyncStatus::Complete)),
     ] {
-        node.deliver_message(first_run(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
+        node.deliver_message(first_run_id(2), &vec![Control::RetainedEnd(end).to_item(0)], &[]);
         assert_eq!(node.peers.initial_sync_status(60_000), expected, "{end:?}");
     }
 }
 
 impl Node {
     /// Node 2 announces core-to-core links, and opens one for each given half of the slots.
-    fn open_links(&mut self, halves: &[u16]) {
-        self.deliver_message(first_run(2), &vec![Control::CoreLinks.to_item(0)], &[]);
+    fn open_core_links(&mut self, halves: &[u16]) {
+        self.deliver_message(first_run_id(2), &vec![Control::CoreLinks.to_item(0)], &[]);
         for half in halves {
             let slots = SlotRange { first: half * 2_048, end: (half + 1) * 2_048 };
-            self.peers.on_link_request(self.now_ms, first_run(2), 10 + u64::from(*half), slots);
+            self.peers.on_link_request(self.now_ms, first_run_id(2), 10 + u64::from(*half), slots);
         }
         self.execute_actions();
     }
@@ -233,14 +235,14 @@ impl Node {
 #[test]
 fn core_link_that_stays_down_delays_expiry_by_the_retention_time() {
     let mut node = Node::serving();
-    node.open_links(&[0, 1]);
+    node.open_core_links(&[0, 1]);
     node.peers.on_link_report(node.now_ms, link::LinkReport::Ended { connection: 11 });
     node.make_unreachable(3);
     node.compared_slots = 2_048;
     node.run_for(UNREACHABLE_RETENTION_MS - TICK_MS);
     assert_eq!(node.dropped_ms, BTreeMap::new());
     assert_eq!(node.peers.down_peers(), ["2"]);
-    assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
+    assert_eq!(node.peers.inbound_replication_state(2, None), Inbound::Failing);
     node.run_for(TICK_MS);
     assert_eq!(node.dropped_ms, BTreeMap::from([(2, node.now_ms), (3, node.now_ms)]));
     node.run_for(UNREACHABLE_RETENTION_MS);
@@ -248,36 +250,36 @@ fn core_link_that_stays_down_delays_expiry_by_the_retention_time() {
 }
 
 #[test]
-fn polled_member_is_not_purged_and_still_counts_as_failing() {
+fn member_polled_without_a_core_link_is_not_purged_but_counts_as_failing() {
     let mut node = Node::starting(&[2]);
     node.peers.enable_core_links();
     node.execute_actions();
-    node.peers.finish_startup(InstanceSync::Complete);
-    node.open_links(&[0]);
+    node.peers.finish_startup(SyncStatus::Complete);
+    node.open_core_links(&[0]);
     node.compared_slots = 2_048;
     node.run_for(2 * UNREACHABLE_RETENTION_MS);
     assert_eq!(node.polls[..3], [0, 2_048, 0]);
     assert!(node.polls.len() as u64 <= 4 * UNREACHABLE_RETENTION_MS / DISTRO_COMPARE_MS);
     assert_eq!(node.purged_slots, []);
-    assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
+    assert_eq!(node.peers.inbound_replication_state(2, None), Inbound::Failing);
 }
 
 #[test]
 fn unopened_core_link_counts_as_syncing_then_as_failing() {
     let mut node = Node::serving();
-    node.open_links(&[0]);
-    assert_eq!(node.peers.inbound(2, None), Inbound::Syncing);
+    node.open_core_links(&[0]);
+    assert_eq!(node.peers.inbound_replication_state(2, None), Inbound::Syncing);
     node.run_for(crate::distro::limits::LINKS_OPEN_MS);
-    assert_eq!(node.peers.inbound(2, None), Inbound::Failing);
+    assert_eq!(node.peers.inbound_replication_state(2, None), Inbound::Failing);
 }
 
 #[test]
 fn flapping_core_link_is_reported_until_it_stays_open() {
     let mut node = Node::serving();
-    node.open_links(&[0, 1]);
+    node.open_core_links(&[0, 1]);
     for round in 1..=10 {
         // The core link is accepted, but no digest comparison succeeds on it.
-        node.open_links(&[1]);
+        node.open_core_links(&[1]);
         for _ in 0..20 {
             node.now_ms += TICK_MS;
             node.peers.tick(node.now_ms);
@@ -293,11 +295,11 @@ fn flapping_core_link_is_reported_until_it_stays_open() {
 fn flapping_core_link_delays_startup_for_a_limited_time() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
-    node.open_links(&[0, 1]);
+    node.open_core_links(&[0, 1]);
     assert_eq!(node.peers.initial_sync_status(UNREACHABLE_RETENTION_MS), None);
     assert_eq!(
         node.peers.initial_sync_status(2 * UNREACHABLE_RETENTION_MS),
-        Some(InstanceSync::Partial)
+        Some(SyncStatus::Partial)
     );
 }
 
@@ -305,7 +307,7 @@ fn flapping_core_link_delays_startup_for_a_limited_time() {
 fn startup_waits_for_a_slow_core_link() {
     let mut node = Node::starting(&[2, 3]);
     node.run_for(TICK_MS);
-    node.open_links(&[0, 1]);
+    node.open_core_links(&[0, 1]);
     node.peers.last_tick_ms += 60_000;
     assert_eq!(node.peers.initial_sync_status(60_000), None);
 }

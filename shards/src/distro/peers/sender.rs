@@ -1,11 +1,11 @@
 //! The inbound replication state of one run (incarnation) of a peer.
 
-use crate::distro::Digests;
+use crate::distro::DigestSpan;
 use crate::distro::control::{ExpirySchedule, RetainedEnd};
 use crate::distro::item::RunId;
 use crate::distro::limits::LINKS_DOWN_REPORT_MS;
 use crate::distro::link::SlotRange;
-use crate::distro::retention::{Cause, Conditions, Departure, Retained};
+use crate::distro::retention::{Cause, ClusterState, PurgeTimer, Retained};
 use crate::key::SLOTS;
 use crate::limits::{MEMBER_TIMEOUT_MS, SYNC_MS_MAX};
 
@@ -15,7 +15,7 @@ pub struct Sender {
     /// The peer's listening address; empty if its instances were only relayed by other nodes.
     pub address: String,
     /// When the peer's replicated instances expire while it is disconnected.
-    pub departure: Departure,
+    pub departure: PurgeTimer,
     pub running_purges: u32,
     /// How long the node had been gone when another peer relayed the node's instances here.
     relayed_ms: u64,
@@ -51,7 +51,7 @@ impl Sender {
         Self {
             run,
             address,
-            departure: Departure::NODE,
+            departure: PurgeTimer::NODE,
             running_purges: 0,
             relayed_ms: 0,
             last_seen_ms: now_ms,
@@ -72,9 +72,9 @@ impl Sender {
     }
 
     /// Creates the state of a departed node whose instances another peer has relayed.
-    pub fn departed(run: RunId, now_ms: u64, expiry: ExpirySchedule) -> Self {
+    pub fn new_departed(run: RunId, now_ms: u64, expiry: ExpirySchedule) -> Self {
         Self {
-            departure: Departure::from_relayed(expiry),
+            departure: PurgeTimer::from_relayed(expiry),
             relayed_ms: expiry.elapsed_ms.into(),
             is_departed: true,
             ..Self::new(run, String::new(), now_ms)
@@ -98,7 +98,7 @@ impl Sender {
             .fill(Some(self.last_seen_ms));
     }
 
-    pub fn connection(&self) -> u64 {
+    pub fn connection_id(&self) -> u64 {
         self.connection
     }
 
@@ -147,7 +147,11 @@ impl Sender {
     }
 
     /// Takes the next range of slots whose replicated instances expired while their link was down.
-    pub fn take_expired_slots(&mut self, now_ms: u64, conditions: Conditions) -> Option<SlotRange> {
+    pub fn take_expired_slots(
+        &mut self,
+        now_ms: u64,
+        conditions: ClusterState,
+    ) -> Option<SlotRange> {
         if !self.has_links_down(now_ms) {
             return None;
         }
@@ -168,7 +172,7 @@ impl Sender {
         }
     }
 
-    pub fn shift_timers(&mut self, gap_ms: u64) {
+    pub fn postpone_timers(&mut self, gap_ms: u64) {
         self.last_seen_ms += gap_ms;
         self.contact_since_ms += gap_ms;
         self.compared_ms.iter_mut().flatten().for_each(|at_ms| *at_ms += gap_ms);
@@ -188,12 +192,12 @@ impl Sender {
         now_ms.saturating_sub(self.last_seen_ms) + self.relayed_ms
     }
 
-    pub fn expiry(&self, now_ms: u64) -> ExpirySchedule {
-        let departure = if self.is_departed { self.departure } else { Departure::NODE };
+    pub fn expiry_schedule(&self, now_ms: u64) -> ExpirySchedule {
+        let departure = if self.is_departed { self.departure } else { PurgeTimer::NODE };
         departure.export_schedule(self.ms_since_last_message(now_ms))
     }
 
-    pub fn on_compared(&mut self, digests: &Digests, mismatched: &[u16]) {
+    pub fn on_digests_compared(&mut self, digests: &DigestSpan, mismatched: &[u16]) {
         self.record_comparison(digests.first, digests.digests.len(), mismatched);
     }
 

@@ -2,10 +2,10 @@
 //! that it retains for departed nodes, then those of its own clients. If a member sends nothing,
 //! the starting node requests that member's publications from the other peers.
 
-use super::feed::Feed;
+use super::feed::PeerFeed;
 use super::job::JobKind;
 use super::sender::Sender;
-use super::{InstanceSync, Peers};
+use super::{Peers, SyncStatus};
 use crate::distro::Request;
 use crate::distro::control::{Control, ExpirySchedule, RetainedEnd, RetentionStage};
 use crate::distro::item::{Items, RunId};
@@ -25,7 +25,7 @@ pub struct RetainedTransfer {
 
 impl Peers {
     /// Whether a starting node has all instances after `waited_ms`; `None` if it must keep waiting.
-    pub fn initial_sync_status(&self, waited_ms: u64) -> Option<InstanceSync> {
+    pub fn initial_sync_status(&self, waited_ms: u64) -> Option<SyncStatus> {
         let (mut synced, mut has_all) = (Vec::new(), true);
         let longest_ms = self.retention_ms.max(INITIAL_SYNC_WAIT_MS);
         for (address, feed) in &self.feeds {
@@ -50,22 +50,22 @@ impl Peers {
         let is_relayed = synced.iter().all(|(sender, _)| has_relayed(sender));
         if synced.len() == self.feeds.len() || has_quorum && is_relayed {
             let has_all = has_all && !synced.is_empty();
-            return Some(if has_all { InstanceSync::Complete } else { InstanceSync::Partial });
+            return Some(if has_all { SyncStatus::Complete } else { SyncStatus::Partial });
         }
-        let can_relay = |(sender, feed): &(&Sender, &Feed)| {
+        let can_relay = |(sender, feed): &(&Sender, &PeerFeed)| {
             sender.retained_end.is_some() && !has_relayed(sender) && !feed.is_down()
         };
         let timeout_ms =
             if synced.iter().any(can_relay) { longest_ms } else { INITIAL_SYNC_WAIT_MS };
-        (waited_ms >= timeout_ms).then_some(InstanceSync::Partial)
+        (waited_ms >= timeout_ms).then_some(SyncStatus::Partial)
     }
 
-    pub fn finish_startup(&mut self, instances: InstanceSync) {
+    pub fn finish_startup(&mut self, instances: SyncStatus) {
         self.is_starting = false;
-        self.is_complete = instances == InstanceSync::Complete;
+        self.is_complete = instances == SyncStatus::Complete;
     }
 
-    fn connected_sender(&self, address: &str, feed: &Feed) -> Option<&Sender> {
+    fn connected_sender(&self, address: &str, feed: &PeerFeed) -> Option<&Sender> {
         let is_current = |sender: &Sender| feed.identity.is_none_or(|peer| peer.run == sender.run);
         let is_match =
             |other: &&Sender| other.address == address && !other.is_departed && is_current(other);
@@ -73,12 +73,12 @@ impl Peers {
     }
 
     /// During startup, requests the publications of unreachable members from the other peers.
-    pub(super) fn request_relay(&mut self, now_ms: u64) {
+    pub(super) fn request_relayed_publications(&mut self, now_ms: u64) {
         if !self.is_starting {
             return;
         }
         let since_ms = *self.first_tick_ms.get_or_insert(now_ms);
-        let connected = |(address, feed): (&String, &Feed)| {
+        let connected = |(address, feed): (&String, &PeerFeed)| {
             let sender = self.connected_sender(address, feed)?;
             let can_relay = sender.retained_end.is_some_and(|end| !end.is_relay) && !feed.is_down();
             Some((sender.run.node, feed.number, can_relay && now_ms >= feed.next_relay_request_ms))
@@ -111,7 +111,7 @@ impl Peers {
         let rest =
             self.senders.iter().filter(|(_, other)| is_missing(other)).map(|(peer, _)| *peer);
         let rest = rest.collect();
-        self.send_retained(RetainedTransfer {
+        self.send_retained_publications(RetainedTransfer {
             feed: feed.number,
             to: *run,
             remaining: rest,
@@ -121,7 +121,7 @@ impl Peers {
 
     /// Sends a starting node the next departed or unreachable node's publications, or the end
     /// marker.
-    pub(super) fn send_retained(&mut self, mut retained_transfer: RetainedTransfer) {
+    pub(super) fn send_retained_publications(&mut self, mut retained_transfer: RetainedTransfer) {
         let RetainedTransfer { feed: number, to, is_relay, .. } = retained_transfer;
         if self
             .feed_mut(number)
@@ -131,7 +131,7 @@ impl Peers {
         }
         while let Some(peer) = retained_transfer.remaining.pop() {
             let Some(sender) = self.senders.get(&peer) else { continue };
-            let (run, expiry) = (sender.run, sender.expiry(self.last_tick_ms));
+            let (run, expiry) = (sender.run, sender.expiry_schedule(self.last_tick_ms));
             self.send_control(number, &Control::RetainedExpiry { run, expiry });
             let steps =
                 (0..self.map.cores).map(|core| (Core(core), Request::Retained { peer, from: 0 }));
@@ -150,9 +150,9 @@ impl Peers {
 
     pub(super) fn send_control(&mut self, feed_id: u32, control: &Control) {
         if let Some(feed) = self.feed_mut(feed_id) {
-            feed.queue(QueueEntry::page(&vec![control.to_item(0)]));
+            feed.queue_entry(QueueEntry::page(&vec![control.to_item(0)]));
         }
-        self.send_next(feed_id);
+        self.send_next_message(feed_id);
     }
 
     /// Handles the control items of a peer's message, and returns its remaining items.
@@ -222,7 +222,7 @@ impl Peers {
             return (sender.is_departed && !sender.is_dropped).then_some(*peer);
         }
         let peer = self.unused_peer_id()?;
-        self.senders.insert(peer, Sender::departed(run, now_ms, expiry));
+        self.senders.insert(peer, Sender::new_departed(run, now_ms, expiry));
         self.notify_cores(|| Request::Departed { peer, is_departed: true });
         Some(peer)
     }

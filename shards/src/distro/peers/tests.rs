@@ -48,18 +48,18 @@ fn stall_repeats_handshake_with_all_nodes() {
     let late_ms = 10 * STALL_MS;
     peers.on_hello(late_ms, first, Some(identity));
     assert_eq!(next_hello(&mut peers), None);
-    assert!(peers.mismatched_slots() == [("other".to_owned(), None)], "late response is ignored");
+    assert!(peers.mismatch_counts() == [("other".to_owned(), None)], "late response is ignored");
     peers.tick(late_ms + HELLO_RETRY_MS);
     let second = next_hello(&mut peers).expect("a second Hello action");
     peers.on_hello(late_ms + HELLO_RETRY_MS, second, Some(identity));
-    assert!(peers.mismatched_slots() == [("other".to_owned(), Some(0))]);
+    assert!(peers.mismatch_counts() == [("other".to_owned(), Some(0))]);
 }
 
 const PEER_RUN: RunId = RunId { node: 2, incarnation: 1 };
 const ALL_SLOTS: SlotRange = SlotRange { first: 0, end: SLOTS as u16 };
 
 /// Replies `Done` to all core requests. Returns those requests and the other actions.
-fn execute(peers: &mut Peers) -> (Vec<Request>, Vec<PeerAction>) {
+fn run_queued(peers: &mut Peers) -> (Vec<Request>, Vec<PeerAction>) {
     let (mut requests, mut others) = (Vec::new(), Vec::new());
     while let Some(action) = peers.next_action() {
         match action {
@@ -97,17 +97,17 @@ fn links_open_only_after_control_connection_is_drained() {
         ((7, Bytes::from_static(b"\x01")), SyncResponse::default().encode()),
         (Control::CoreLinks.to_item(0), link::encode_core_count(CoreMap { cores: 3 })),
     ] {
-        let (requests, actions) = execute(&mut peers);
+        let (requests, actions) = run_queued(&mut peers);
         assert_eq!(requests.iter().filter(opens).count(), 0);
         let Some(PeerAction::Send { message, .. }) = actions.last() else { panic!("{actions:?}") };
         assert_eq!(message::decode(message.clone()), Some((vec![item], None)));
         peers.on_sent(0, feed, Some((response, PEER_RUN.incarnation)));
     }
-    assert_eq!(execute(&mut peers).0.iter().filter(opens).count(), 3);
+    assert_eq!(run_queued(&mut peers).0.iter().filter(opens).count(), 3);
 }
 
 #[test]
-fn links_are_revoked_before_departure_and_admitted_after_return() {
+fn links_are_revoked_before_a_peer_departs_and_admitted_after_it_returns() {
     let mut peers = Peers::new(ONE_CORE, 0, UNREACHABLE_RETENTION_MS);
     let announce = |peers: &mut Peers, connection| {
         let from = MessageSource { run: PEER_RUN, address: "other".to_owned(), connection };
@@ -115,14 +115,14 @@ fn links_are_revoked_before_departure_and_admitted_after_return() {
     };
     let is_rejected = |peers: &mut Peers| {
         peers.on_link_request(0, PEER_RUN, 20, ALL_SLOTS);
-        matches!(execute(peers).1[..], [PeerAction::Admit { connection: 20, core: None }])
+        matches!(run_queued(peers).1[..], [PeerAction::Admit { connection: 20, core: None }])
     };
     assert!(is_rejected(&mut peers), "before the announcement");
     announce(&mut peers, 1);
-    execute(&mut peers);
+    run_queued(&mut peers);
     assert!(!is_rejected(&mut peers));
     peers.on_disconnect(PEER_RUN, 1);
-    let (peer, (mut requests, _)) = (PeerId(1), execute(&mut peers));
+    let (peer, (mut requests, _)) = (PeerId(1), run_queued(&mut peers));
     requests.retain(|request| !matches!(request, Request::Purge { .. }));
     let revoke = Request::Link(LinkRequest::Revoke { peer });
     assert_eq!(requests, [revoke, Request::Departed { peer, is_departed: true }]);
@@ -130,5 +130,5 @@ fn links_are_revoked_before_departure_and_admitted_after_return() {
     announce(&mut peers, 2);
     peers.on_link_request(0, PEER_RUN, 21, ALL_SLOTS);
     let admit = Request::Link(LinkRequest::Admit { peer, connection: 21, slots: ALL_SLOTS });
-    assert_eq!(execute(&mut peers).0, [Request::Departed { peer, is_departed: false }, admit]);
+    assert_eq!(run_queued(&mut peers).0, [Request::Departed { peer, is_departed: false }, admit]);
 }

@@ -2,16 +2,16 @@ use super::*;
 
 const NEVER_S: u64 = u64::MAX / 1_000;
 
-const VISIBILITIES: [Visibility; 5] = [
-    Visibility::Complete,
-    Visibility::MemberUnreachable,
-    Visibility::Incomplete,
-    Visibility::Fragmented,
-    Visibility::Isolated,
+const VISIBILITIES: [Reach; 5] = [
+    Reach::Complete,
+    Reach::MemberUnreachable,
+    Reach::Incomplete,
+    Reach::Fragmented,
+    Reach::Isolated,
 ];
 
-fn conditions(visibility: Visibility) -> Conditions {
-    Conditions { visibility, is_synced: false, retention_ms: 180_000 }
+fn conditions(visibility: Reach) -> ClusterState {
+    ClusterState { visibility, is_synced: false, retention_ms: 180_000 }
 }
 
 /// The expected values are those of the table in `docs/instance-availability.md`, in seconds.
@@ -49,7 +49,7 @@ fn retention_time_depends_on_cause_and_visibility() {
 
 #[test]
 fn outage_grace_period_does_not_delay_handover_or_repair_expiry() {
-    let recovering = Conditions { is_synced: true, ..conditions(Visibility::Isolated) };
+    let recovering = ClusterState { is_synced: true, ..conditions(Reach::Isolated) };
     for (cause, until_ms) in [
         (Cause::Repair, 3_000),
         (Cause::Handover { timeout_ms: 15_000 }, 8_000),
@@ -63,8 +63,8 @@ fn outage_grace_period_does_not_delay_handover_or_repair_expiry() {
 /// Returns the time in seconds and the scope of each sweep that drops connection-based clients.
 /// `outstanding` maps a time to the number of retained publications.
 fn purge_schedule(
-    mut departure: Departure,
-    visibility: Visibility,
+    mut departure: PurgeTimer,
+    visibility: Reach,
     guarded: u32,
     outstanding: impl Fn(u32) -> u32,
 ) -> Vec<(u32, PurgeScope)> {
@@ -90,22 +90,21 @@ fn departed_node_publications_expire_in_stages() {
     let few =
         |departure, visibility, guarded| purge_schedule(departure, visibility, guarded, |_| 1);
     let (within_limit, all) = ((15, PurgeScope::WithinLossLimit), (120, PurgeScope::All));
-    assert_eq!(few(Departure::NODE, Visibility::Complete, 0), [within_limit, all]);
+    assert_eq!(few(PurgeTimer::NODE, Reach::Complete, 0), [within_limit, all]);
     let guarded = (30, PurgeScope::ExceptSlowRedo);
-    assert_eq!(few(Departure::NODE, Visibility::Complete, 1), [within_limit, guarded, all]);
+    assert_eq!(few(PurgeTimer::NODE, Reach::Complete, 1), [within_limit, guarded, all]);
     assert_eq!(
-        few(Departure::LAST_RUN, Visibility::Complete, 1),
+        few(PurgeTimer::LAST_RUN, Reach::Complete, 1),
         [(15, PurgeScope::ExceptSlowRedo), all]
     );
-    assert_eq!(few(Departure::NODE, Visibility::MemberUnreachable, 1), [(180, PurgeScope::All)]);
-    assert_eq!(few(Departure::NODE, Visibility::Isolated, 1), []);
+    assert_eq!(few(PurgeTimer::NODE, Reach::MemberUnreachable, 1), [(180, PurgeScope::All)]);
+    assert_eq!(few(PurgeTimer::NODE, Reach::Isolated, 1), []);
 }
 
 #[test]
 fn reconnecting_clients_extend_the_retention() {
     let first = |guarded, outstanding: fn(u32) -> u32| {
-        purge_schedule(Departure::NODE, Visibility::Complete, guarded, outstanding)
-            [guarded as usize]
+        purge_schedule(PurgeTimer::NODE, Reach::Complete, guarded, outstanding)[guarded as usize]
     };
     let three_are_dead = |second: u32| 6_000u32.saturating_sub(100 * second) + 3;
     assert_eq!(first(0, three_are_dead), (75, PurgeScope::WithinLossLimit));
@@ -114,12 +113,12 @@ fn reconnecting_clients_extend_the_retention() {
 }
 
 #[test]
-fn a_relayed_departure_keeps_its_deadline() {
-    let relayed = Departure::from_relayed(Departure::NODE.export_schedule(170_000));
-    let due = |elapsed_ms| relayed.due_sweep(elapsed_ms, conditions(Visibility::Incomplete));
+fn departure_relayed_by_another_node_keeps_its_purge_deadline() {
+    let relayed = PurgeTimer::from_relayed(PurgeTimer::NODE.export_schedule(170_000));
+    let due = |elapsed_ms| relayed.due_sweep(elapsed_ms, conditions(Reach::Incomplete));
     assert_eq!((due(179_999), due(180_000)), (None, Some(PurgeScope::All)));
 
-    let mut returning = Departure::NODE;
+    let mut returning = PurgeTimer::NODE;
     returning.on_swept(0, PurgeScope::Moved, 0, 500);
-    assert!(Departure::from_relayed(returning.export_schedule(10_000)).awaits_clients());
+    assert!(PurgeTimer::from_relayed(returning.export_schedule(10_000)).has_many_clients());
 }

@@ -123,7 +123,7 @@ fn one_failed_check_rejects_the_whole_batch() {
 }
 
 #[test]
-fn baselines_survive_other_writes_and_are_capped_per_config() {
+fn baselines_survive_other_writes_and_their_count_per_config_is_capped() {
     let mut state = ReplicatedState::new(Arc::default());
     let baseline =
         |source: &str, content, is_owner| (source.to_owned(), Md5::digest(content), is_owner);

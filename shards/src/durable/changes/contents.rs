@@ -2,13 +2,13 @@
 
 use super::request::{ChangeCommand, ChangeRequest};
 use crate::codec::Writer;
-use crate::codec::fields::Field;
+use crate::codec::fields::Encodable;
 use crate::config::change::plan::Plan;
 use crate::config::change::table::StoredChange;
 use crate::config::change::{ChangeItem, Digest};
 use crate::config::details::Details;
 use crate::config::entry::Variant;
-use crate::durable::batch::{Batch, BatchBuilder, Item, Operation};
+use crate::durable::batch::{Batch, BatchBuilder, BatchEntry, ItemOperation};
 use crate::durable::command::{Command, Publish, Remove};
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
@@ -20,27 +20,27 @@ impl ChangeRequest {
     }
 }
 
-pub fn decode(batch: &[u8]) -> Option<Batch<'_>> {
+pub fn decode_batch(batch: &[u8]) -> Option<Batch<'_>> {
     match Command::decode(batch) {
         Ok(Command::Batch(batch)) => Some(batch),
         _ => None,
     }
 }
 
-pub fn items(batch: &[u8]) -> impl Iterator<Item = Item<'_>> {
-    decode(batch).into_iter().flat_map(|batch| batch.items())
+pub fn items(batch: &[u8]) -> impl Iterator<Item = BatchEntry<'_>> {
+    decode_batch(batch).into_iter().flat_map(|batch| batch.items())
 }
 
-pub fn publishes(batch: &[u8]) -> impl Iterator<Item = Publish<'_>> {
+pub fn publish_commands(batch: &[u8]) -> impl Iterator<Item = Publish<'_>> {
     items(batch).filter_map(|item| match item.operation {
-        Operation::Publish(publish) => Some(publish),
+        ItemOperation::Publish(publish) => Some(publish),
         _ => None,
     })
 }
 
-pub(super) fn summarize(item: Item<'_>) -> ChangeItem {
+pub(super) fn summarize_item(item: BatchEntry<'_>) -> ChangeItem {
     let md5 = match item.operation {
-        Operation::Publish(publish) => Some(publish.md5),
+        ItemOperation::Publish(publish) => Some(publish.md5),
         _ => None,
     };
     let (group, data_id) = (item.name().group.to_owned(), item.name().data_id.to_owned());
@@ -48,13 +48,13 @@ pub(super) fn summarize(item: Item<'_>) -> ChangeItem {
 }
 
 /// Hashes everything that a config change writes, except for times, authors and comments.
-pub fn digest(batch: &[u8], plan: &Option<Plan>) -> Digest {
+pub fn change_digest(batch: &[u8], plan: &Option<Plan>) -> Digest {
     let mut writer = Writer::default();
     plan.write(&mut writer);
-    writer.text(decode(batch).map_or("", |batch| batch.source));
+    writer.text(decode_batch(batch).map_or("", |batch| batch.source));
     for item in items(batch) {
-        summarize(item).write(&mut writer);
-        if let Operation::Publish(publish) = item.operation {
+        summarize_item(item).write(&mut writer);
+        if let ItemOperation::Publish(publish) = item.operation {
             Details { source_user: "", source_ip: "", ..publish.details }.write(&mut writer);
             writer.raw(&Sha256::digest(publish.content));
         }
@@ -71,9 +71,9 @@ pub(super) fn undo_batch(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes
     let mut builder = BatchBuilder::default();
     for (item, base) in batch.items().zip(bases) {
         let (at_ms, limits, name, md5) = match item.operation {
-            Operation::Publish(it) => (it.at_ms, it.limits, it.name, Some(it.md5)),
-            Operation::Remove(it) => (it.at_ms, it.limits, it.name, None),
-            Operation::Keep { .. } => continue,
+            ItemOperation::Publish(it) => (it.at_ms, it.limits, it.name, Some(it.md5)),
+            ItemOperation::Remove(it) => (it.at_ms, it.limits, it.name, None),
+            ItemOperation::Keep { .. } => continue,
         };
         let command = match base {
             Some(base) => Command::Publish(Publish {
@@ -104,14 +104,14 @@ pub(super) fn undo_batch(batch: &Batch<'_>, bases: &[Option<&Variant>]) -> Bytes
 /// Copies into a draft the config attributes that others edited after it was saved, except those
 /// that the draft itself changes. `bases` has the current config for each item.
 pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Variant>]) {
-    let Some(batch) = decode(&stored.batch) else { return };
+    let Some(batch) = decode_batch(&stored.batch) else { return };
     let mut builder = BatchBuilder::default();
     for ((item, original), current) in batch.items().zip(items(&stored.undo)).zip(bases) {
         let Some(mut command) = item.command() else { continue };
-        if let (Command::Publish(draft), Operation::Publish(original), Some(current)) =
+        if let (Command::Publish(draft), ItemOperation::Publish(original), Some(current)) =
             (&mut command, original.operation, current)
         {
-            draft.details = draft.details.merge(original.details, current.details());
+            draft.details = draft.details.three_way_merge(original.details, current.details());
         }
         builder.add_write(item.base, &command.encode());
     }
@@ -121,12 +121,12 @@ pub(super) fn merge_attributes(stored: &mut StoredChange, bases: &[Option<&Varia
 }
 
 /// Builds the batch that publishes a config change at `at_ms`, in the name of its author.
-pub fn completion_batch(stored: &StoredChange, at_ms: u64) -> Bytes {
+pub fn batch_to_publish(stored: &StoredChange, at_ms: u64) -> Bytes {
     let (change, mut builder) = (&stored.change, BatchBuilder::default());
     let (source_user, source_ip) = (&*change.author, &*change.author_ip);
     for item in items(&stored.batch) {
         let command = match item.operation {
-            Operation::Publish(publish) => {
+            ItemOperation::Publish(publish) => {
                 let comment = match (publish.comment, &*change.comment) {
                     ("", "") => format!("change {}", change.id),
                     ("", comment) | (comment, _) => format!("change {}: {comment}", change.id),
@@ -134,12 +134,12 @@ pub fn completion_batch(stored: &StoredChange, at_ms: u64) -> Bytes {
                 let details = Details { source_user, source_ip, ..publish.details };
                 Command::Publish(Publish { at_ms, details, comment: &comment, ..publish }).encode()
             }
-            Operation::Remove(remove) => {
+            ItemOperation::Remove(remove) => {
                 Command::Remove(Remove { at_ms, source_user, source_ip, ..remove }).encode()
             }
-            Operation::Keep { .. } => continue,
+            ItemOperation::Keep { .. } => continue,
         };
         builder.add_write(item.base, &command);
     }
-    builder.finish(&change.namespace, decode(&stored.batch).map_or("", |it| it.source), None)
+    builder.finish(&change.namespace, decode_batch(&stored.batch).map_or("", |it| it.source), None)
 }

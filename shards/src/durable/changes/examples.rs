@@ -8,7 +8,7 @@ use crate::config::change::{Actor, ChangeAction};
 use bytes::Bytes;
 
 /// Sets a policy, and starts an approved rollout of `batch` as change 1.
-pub fn commands(namespace: &str, batch: &[u8]) -> [Bytes; 4] {
+pub fn example_commands(namespace: &str, batch: &[u8]) -> [Bytes; 4] {
     let request = |user: &str, operation| ChangeRequest {
         at_ms: 10,
         closed_bytes_max: 1 << 20,
@@ -33,7 +33,7 @@ pub fn commands(namespace: &str, batch: &[u8]) -> [Bytes; 4] {
     };
     let stages = vec![Stage { size: StageSize::Percent { percent: 50 }, bake_seconds: 60 }];
     let plan = Some(Plan { stages, services: Vec::new() });
-    let digest = contents::digest(batch, &plan);
+    let digest = contents::change_digest(batch, &plan);
     let act =
         |action| ChangeOperation::Act { target: ChangeRef { id: 1, digest }, action, stage: 0 };
     [

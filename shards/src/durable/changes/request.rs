@@ -1,6 +1,6 @@
 //! The Raft command that modifies a config change (a draft or rollout) or an approval policy.
 
-use crate::codec::fields::{Field, encoded};
+use crate::codec::fields::{Encodable, encoded};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::change::gate::Step;
 use crate::config::change::plan::Plan;
@@ -60,8 +60,8 @@ impl<'a> ChangeCommand<'a> {
         Reader::new(self.request).text().expect("validated when it was decoded")
     }
 
-    pub fn request(&self) -> ChangeRequest {
-        Field::read(&mut Reader::new(self.request)).expect("validated when it was decoded")
+    pub fn decode_request(&self) -> ChangeRequest {
+        Encodable::read(&mut Reader::new(self.request)).expect("validated when it was decoded")
     }
 
     pub(in crate::durable) fn write(&self, writer: &mut Writer) {

@@ -1,7 +1,7 @@
 //! The state machine's mutable copy of config changes and approval policies, and their records.
 
 use crate::budget::usage::Amount;
-use crate::codec::fields::{Field, encoded};
+use crate::codec::fields::{Encodable, encoded};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::config::change::ChangeState;
 use crate::config::change::limits::CLOSED_MAX;
@@ -34,18 +34,18 @@ encoded! {
 }
 
 impl RecordKey {
-    fn put(&self, write: &dyn Fn(&mut Writer)) -> Record {
-        let mut writer = record::value(OBJECT_BYTES);
+    fn put_record(&self, write: &dyn Fn(&mut Writer)) -> Record {
+        let mut writer = record::value_writer(OBJECT_BYTES);
         write(&mut writer);
         record::put(Table::Change, encode(self).into(), writer)
     }
 
-    fn delete(&self) -> Record {
-        record::delete(Table::Change, encode(self).into())
+    fn delete_record(&self) -> Record {
+        record::delete_record(Table::Change, encode(self).into())
     }
 }
 
-fn encode(value: &impl Field) -> Vec<u8> {
+fn encode(value: &impl Encodable) -> Vec<u8> {
     let mut writer = Writer::default();
     value.write(&mut writer);
     writer.finish()
@@ -78,8 +78,8 @@ impl ChangeStore {
         let key = RecordKey::Policies { namespace: namespace.to_owned() };
         cx.revision += 1;
         cx.records.push(match policies.is_empty() {
-            true => key.delete(),
-            false => key.put(&|writer| policies.write(writer)),
+            true => key.delete_record(),
+            false => key.put_record(&|writer| policies.write(writer)),
         });
         self.modify(namespace, |all| all.policies = Arc::new(policies));
     }
@@ -97,25 +97,28 @@ impl ChangeStore {
             let (namespace, id) = (&*stored.change.namespace.clone(), stored.change.id);
             if id > self.last_id {
                 self.last_id = id;
-                cx.records.push(RecordKey::LastId.put(&|writer| writer.u64(id)));
+                cx.records.push(RecordKey::LastId.put_record(&|writer| writer.u64(id)));
             }
             let key = |part| RecordKey::Change { namespace: namespace.to_owned(), id, part };
-            cx.records.push(key(ChangePart::Change).put(&|writer| stored.change.write(writer)));
+            cx.records
+                .push(key(ChangePart::Change).put_record(&|writer| stored.change.write(writer)));
             let old = self.table.get(namespace, id);
             if old.is_none_or(|old| old.batch != stored.batch || old.undo != stored.undo) {
-                cx.records.push(key(ChangePart::Batch).put(&|writer| writer.bytes(&stored.batch)));
-                cx.records.push(key(ChangePart::Undo).put(&|writer| writer.bytes(&stored.undo)));
+                cx.records
+                    .push(key(ChangePart::Batch).put_record(&|writer| writer.bytes(&stored.batch)));
+                cx.records
+                    .push(key(ChangePart::Undo).put_record(&|writer| writer.bytes(&stored.undo)));
             }
-            self.replace(namespace, id, Some(stored), cx);
+            self.replace_change(namespace, id, Some(stored), cx);
         }
     }
 
     pub fn remove(&mut self, namespace: &str, id: u64, cx: &mut ApplyContext) {
         for part in [ChangePart::Change, ChangePart::Batch, ChangePart::Undo] {
             let key = RecordKey::Change { namespace: namespace.to_owned(), id, part };
-            cx.records.push(key.delete());
+            cx.records.push(key.delete_record());
         }
-        self.replace(namespace, id, None, cx);
+        self.replace_change(namespace, id, None, cx);
     }
 
     pub fn evict_closed(&mut self, namespace: &str, bytes_max: u64, cx: &mut ApplyContext) {
@@ -136,7 +139,7 @@ impl ChangeStore {
         }
     }
 
-    fn replace(
+    fn replace_change(
         &mut self,
         namespace: &str,
         id: u64,
@@ -170,11 +173,11 @@ impl ChangeStore {
         value: &[u8],
         cx: &mut ApplyContext,
     ) -> Result<(), DecodeError> {
-        let mut value = record::read_value(value)?;
+        let mut value = record::open_value(value)?;
         match RecordKey::read(&mut Reader::new(key))? {
             RecordKey::LastId => self.last_id = value.u64()?,
             RecordKey::Policies { namespace } => {
-                let policies = Arc::new(Field::read(&mut value)?);
+                let policies = Arc::new(Encodable::read(&mut value)?);
                 self.modify(&namespace, |all| all.policies = policies);
             }
             RecordKey::Change { namespace, id, part } => {
@@ -187,11 +190,11 @@ impl ChangeStore {
                     false => Bytes::copy_from_slice(new),
                 };
                 match part {
-                    ChangePart::Change => stored.change = Field::read(&mut value)?,
+                    ChangePart::Change => stored.change = Encodable::read(&mut value)?,
                     ChangePart::Batch => stored.batch = share(&visible.batch, value.bytes()?),
                     ChangePart::Undo => stored.undo = share(&visible.undo, value.bytes()?),
                 }
-                self.replace(&namespace, id, Some(stored), cx);
+                self.replace_change(&namespace, id, Some(stored), cx);
             }
         }
         value.finish()

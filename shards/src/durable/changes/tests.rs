@@ -6,24 +6,24 @@ use crate::auth::api_token::{ApiToken, TOKENS_MAX};
 use crate::config::change::ChangeAction::*;
 use crate::config::change::gate::{ListenerCounts, Observation, RolloutGate, Step};
 use crate::config::change::limits::*;
-use crate::config::change::plan::{ALL_ADDRESSES, Baseline, position};
+use crate::config::change::plan::{ALL_ADDRESSES, StageBaseline, rollout_position};
 use crate::config::change::policy::Policy;
 use crate::config::change::{Change, ChangeState, Reason};
 use crate::durable::command::Command;
 use crate::durable::identity::change::IdentityChange;
 use crate::durable::state::ReplicatedState;
 use crate::durable::{Table, api_tokens, kinds};
-use fixture::{Replicas, name, plan, policy};
+use fixture::{Replicas, name, policy, rollout_plan};
 use nacre_proto::code::Code;
 use std::collections::BTreeMap;
 
 fn start_rollout(replicas: &mut Replicas, data_id: &str) -> Result<Change, Code> {
-    let change = replicas.save_draft("ann", None, &[(data_id, "1")], plan())?;
+    let change = replicas.save_draft("ann", None, &[(data_id, "1")], rollout_plan())?;
     replicas.apply_action("ann", &change, Publish).map(|()| replicas.change(change.id))
 }
 
 #[test]
-fn every_covering_policy_must_be_satisfied() {
+fn change_must_satisfy_every_approval_policy_that_covers_it() {
     let mut replicas = Replicas::new(&["p"], policy(2));
     let (approver_roles, bypass_roles) = (vec!["dba".into()], Vec::new());
     let policy = Policy { name: "database".into(), approver_roles, bypass_roles, ..policy(1) };
@@ -47,7 +47,7 @@ fn only_the_latest_change_is_reverted_without_approval() {
     replicas.apply_action("ann", &changes[0], Revert).unwrap();
     assert_eq!(replicas.change(4).state, ChangeState::Draft);
     replicas.apply_action("ann", &changes[2], Revert).unwrap();
-    assert_eq!(replicas.formal_content("p").unwrap(), "2");
+    assert_eq!(replicas.non_gray_content("p").unwrap(), "2");
     assert_eq!(replicas.apply_action("ann", &changes[2], Revert), Err(Code::ResourceConflict));
     replicas.apply_action("ann", &replicas.change(5), Revert).unwrap();
     assert_eq!(replicas.change(6).state, ChangeState::Draft);
@@ -69,7 +69,7 @@ fn an_editors_token_and_a_deleted_user_do_not_count_as_approvers() {
 }
 
 #[test]
-fn a_publish_and_a_revert_keep_later_edits_of_attributes() {
+fn publish_and_revert_keep_a_description_edited_after_the_draft() {
     let mut replicas = Replicas::new(&["a"], policy(1));
     let change = replicas.save_draft("ann", None, &[("a", "1")], None).unwrap();
     for (content, action) in [("0", Publish), ("1", Revert)] {
@@ -102,7 +102,7 @@ fn republishing_the_old_content_ends_a_rollout() {
 fn rollout_has_lower_priority_than_gray_release_and_blocks_new_policy() {
     let mut replicas = Replicas::new(&["a"], policy(1));
     let change = start_rollout(&mut replicas, "a").unwrap();
-    let step = Step::StartStage { threshold: ALL_ADDRESSES, baseline: Baseline::default() };
+    let step = Step::StartStage { threshold: ALL_ADDRESSES, baseline: StageBaseline::default() };
     replicas.apply_step(&change, step).unwrap();
     replicas.write_config("", "a", "beta", &[("betaIps", "10.0.0.1")]).unwrap();
     assert_eq!(
@@ -140,7 +140,7 @@ fn limits_reject_new_records_and_evict_closed_changes() {
     }
     assert_eq!(replicas.change(1).events.len(), EVENTS_MAX);
     for change in replicas.changes() {
-        let action = if change.state.has_rollout() { Rollback } else { Withdraw };
+        let action = if change.state.in_rollout() { Rollback } else { Withdraw };
         replicas.apply_action("ann", &change, action).unwrap();
     }
     let last = replicas.save_draft("ann", None, &[("last", "1")], None).unwrap();
@@ -153,13 +153,13 @@ fn limits_reject_new_records_and_evict_closed_changes() {
 }
 
 /// Whether a client listens, has the new content, and is listed as healthy.
-type ClientState = [bool; 3];
-const HEALTHY_CLIENT: ClientState = [true; 3];
-const EXITED_CLIENT: ClientState = [false; 3];
+type RolloutClientFlags = [bool; 3];
+const HEALTHY_CLIENT: RolloutClientFlags = [true; 3];
+const EXITED_CLIENT: RolloutClientFlags = [false; 3];
 
 /// Runs a rollout from stage 1 until its health gate first acts. Returns the elapsed seconds and
 /// the action. `state` gets the time and whether the rollout has selected the client.
-fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, Step) {
+fn first_step(is_node_down: bool, state: fn(u64, bool) -> RolloutClientFlags) -> (u64, Step) {
     let mut replicas = Replicas::new(&["a"], policy(1));
     let mut change = start_rollout(&mut replicas, "a").unwrap();
     let mut gate = RolloutGate::new(&change, 0);
@@ -168,7 +168,7 @@ fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, 
         observed.unreachable.extend((is_node_down && second > 0).then(|| "node".to_owned()));
         for ip in (0..10).map(|number| format!("10.0.0.{number}")) {
             let [listens, is_updated, is_healthy] =
-                if second == 0 { HEALTHY_CLIENT } else { state(second, change.selects(&ip)) };
+                if second == 0 { HEALTHY_CLIENT } else { state(second, change.selects_ip(&ip)) };
             healthy.insert(ip.clone(), is_healthy.into());
             if listens {
                 observed.add_listeners(
@@ -190,7 +190,7 @@ fn first_step(is_node_down: bool, state: fn(u64, bool) -> ClientState) -> (u64, 
 }
 
 #[test]
-fn gate_rolls_back_only_if_selected_clients_lose_instances() {
+fn rollout_gate_rolls_back_only_if_selected_clients_lose_instances() {
     let pause = |reason| (11, Step::Pause { reason });
     assert!(matches!(first_step(false, |_, _| HEALTHY_CLIENT), (4, Step::StartStage { .. })));
     let reconnect = |second, _| [second != 2, true, true];
@@ -212,7 +212,7 @@ fn gate_rolls_back_only_if_selected_clients_lose_instances() {
 
 /// The fixture has the example commands of cluster version 5, and the records that they write.
 #[test]
-fn encodings_match_the_fixture() {
+fn change_command_and_record_encodings_match_the_fixture() {
     let (mut state, mut lines) = (ReplicatedState::new(Default::default()), String::new());
     let kinds = kinds::ALL.iter().filter(|kind| ["configs", "api_tokens"].contains(&kind.name));
     for command in kinds.flat_map(|kind| (kind.examples)()) {
@@ -228,5 +228,5 @@ fn encodings_match_the_fixture() {
         }
     }
     assert!(lines == include_str!("tests/version-5.txt"), "\n{lines}");
-    assert_eq!(position(1, "10.0.0.1"), 0x54c_2a14_6db6);
+    assert_eq!(rollout_position(1, "10.0.0.1"), 0x54c_2a14_6db6);
 }

@@ -27,7 +27,7 @@ impl Configs {
         command: &ChangeCommand<'_>,
         cx: &mut ApplyContext,
     ) -> CommandReply {
-        let request = &command.request();
+        let request = &command.decode_request();
         let mut transaction = Transaction { configs: self, cx, request, modified: Vec::new() };
         let result = match &request.operation {
             ChangeOperation::SetPolicy { policy } => {
@@ -76,7 +76,7 @@ fn check_limit(count: usize, max: usize, unit: &str) -> CheckResult {
     Err(CommandReply::rejected(Code::OverThreshold, format!("the limit is {max} {unit}")))
 }
 
-fn rejection(verb: &str, id: u64, error: &ActionError) -> CommandReply {
+fn action_rejection(verb: &str, id: u64, error: &ActionError) -> CommandReply {
     let code = match error {
         ActionError::State(_) | ActionError::AlreadyApproved => Code::ResourceConflict,
         _ => Code::AccessDenied,
@@ -85,11 +85,12 @@ fn rejection(verb: &str, id: u64, error: &ActionError) -> CommandReply {
 }
 
 fn decode(batch: &[u8]) -> CheckResult<Batch<'_>> {
-    contents::decode(batch).map_or_else(|| invalid("the items of the change are malformed"), Ok)
+    contents::decode_batch(batch)
+        .map_or_else(|| invalid("the items of the change are malformed"), Ok)
 }
 
 impl<'a> Transaction<'a> {
-    fn cause(&self, reason: Reason) -> TransitionCause<'a> {
+    fn transition_cause(&self, reason: Reason) -> TransitionCause<'a> {
         let ChangeRequest { at_ms, actor, comment, .. } = self.request;
         TransitionCause { at_ms: *at_ms, user: &actor.user, reason, text: comment }
     }
@@ -98,15 +99,15 @@ impl<'a> Transaction<'a> {
         self.configs.changes.table.in_namespace(&self.request.namespace).map(|it| &it.change)
     }
 
-    fn find(&self, id: u64) -> CheckResult<StoredChange> {
+    fn find_change(&self, id: u64) -> CheckResult<StoredChange> {
         let stored = self.configs.changes.table.get(&self.request.namespace, id);
         stored.map(|stored| StoredChange::clone(stored)).ok_or_else(|| {
             CommandReply::rejected(Code::ResourceNotFound, format!("change {id} does not exist"))
         })
     }
 
-    fn find_version(&self, ChangeRef { id, digest }: ChangeRef) -> CheckResult<StoredChange> {
-        match self.find(id)? {
+    fn find_by_digest(&self, ChangeRef { id, digest }: ChangeRef) -> CheckResult<StoredChange> {
+        match self.find_change(id)? {
             stored if stored.change.digest == digest => Ok(stored),
             _ => conflict(format!("change {id} was edited meanwhile: review it again")),
         }
@@ -128,7 +129,7 @@ impl<'a> Transaction<'a> {
         let new = policy.map(std::slice::from_ref).unwrap_or_default();
         let unapproved = self.changes().find(|change| {
             let draft = || Change { state: ChangeState::Draft, ..(*change).clone() };
-            change.state.has_rollout() && Review::new(&draft(), new).approvals_missing() > 0
+            change.state.in_rollout() && Review::new(&draft(), new).approvals_missing() > 0
         });
         if let Some(change) = unapproved {
             return conflict(format!(
@@ -155,17 +156,17 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    fn check_open_limit(&self) -> CheckResult {
+    fn check_open_change_limit(&self) -> CheckResult {
         let open = self.changes().filter(|change| change.state.is_open()).count();
         check_limit(open + 1, OPEN_MAX, "open changes per namespace")
     }
 
-    fn check_edit(&self, change: &Change) -> CheckResult {
+    fn check_may_edit(&self, change: &Change) -> CheckResult {
         let checked = self.configs.changes.table.review(change).check_edit(&self.request.actor);
-        checked.map_err(|error| rejection("edit", change.id, &error))
+        checked.map_err(|error| action_rejection("edit", change.id, &error))
     }
 
-    fn check_bases(&self, change: &Change) -> CheckResult {
+    fn check_bases_unchanged(&self, change: &Change) -> CheckResult {
         let Some(item) = self.configs.stale_item(change) else { return Ok(()) };
         conflict(format!("{} differs from its base: merge the current content", item.label()))
     }
@@ -178,18 +179,20 @@ impl<'a> Transaction<'a> {
         encoded: &[u8],
     ) -> CheckResult {
         let (old, kind) = match replaces {
-            Some(target) => (self.find_version(target)?.change, EventKind::Edited),
-            None => (self.check_open_limit().map(|()| self.new_change())?, EventKind::Created),
+            Some(target) => (self.find_by_digest(target)?.change, EventKind::Edited),
+            None => {
+                (self.check_open_change_limit().map(|()| self.new_change())?, EventKind::Created)
+            }
         };
-        self.check_edit(&old)?;
+        self.check_may_edit(&old)?;
         let batch = decode(encoded)?;
         if batch.namespace != old.namespace || batch.items().any(|it| it.command().is_none()) {
             return invalid("each item must publish a config, or delete one that exists");
         }
-        let (items, plan) = (batch.items().map(contents::summarize).collect(), plan.clone());
+        let (items, plan) = (batch.items().map(contents::summarize_item).collect(), plan.clone());
         let (comment, source) = (self.request.comment.clone(), batch.source.to_owned());
         let mut change = Change { digest, plan, items, comment, source, reverts: None, ..old };
-        self.check_edit(&change)?;
+        self.check_may_edit(&change)?;
         if !change.editors.contains(&self.request.actor.user) {
             change.editors.push(self.request.actor.user.clone());
         }
@@ -198,25 +201,26 @@ impl<'a> Transaction<'a> {
             return invalid("a rollout needs an item that modifies an existing config's content");
         }
         self.configs.check_batch(&batch)?;
-        let bases: Vec<_> = change.names().map(|name| self.configs.formal_variant(name)).collect();
+        let bases: Vec<_> =
+            change.configs().map(|name| self.configs.formal_variant(name)).collect();
         let replaced = bases.iter().flatten().map(|it| it.escaped.len() + it.details().byte_len());
         check_limit(replaced.sum(), BATCH_BYTES_MAX, "bytes of replaced content per change")?;
         let undo = contents::undo_batch(&batch, &bases);
-        self.configs.record_apply(&batch, self.cx)?;
-        change.transition(kind, self.cause(Reason::User));
+        self.configs.append_to_apply_log(&batch, self.cx)?;
+        change.transition(kind, self.transition_cause(Reason::User));
         self.modified.push(StoredChange { change, batch: Bytes::copy_from_slice(encoded), undo });
         Ok(())
     }
 
     fn apply_action(&mut self, target: ChangeRef, action: ChangeAction, stage: u32) -> CheckResult {
         let ChangeRequest { actor, at_ms, namespace, comment, .. } = self.request;
-        let mut stored = self.find_version(target)?;
+        let mut stored = self.find_by_digest(target)?;
         let change = &mut stored.change;
         let checked = self.configs.changes.table.review(change).check_action(action, actor);
-        checked.map_err(|error| rejection(action.name(), target.id, &error))?;
+        checked.map_err(|error| action_rejection(action.name(), target.id, &error))?;
         let kind = match action {
             ChangeAction::Approve => {
-                self.check_bases(change)?;
+                self.check_bases_unchanged(change)?;
                 change.approvals.push(Approval { approver: actor.clone(), at_ms: *at_ms });
                 check_limit(change.approvals.len(), PARTICIPANTS_MAX, "approvals per change")?;
                 EventKind::Approved
@@ -225,7 +229,7 @@ impl<'a> Transaction<'a> {
             ChangeAction::Bypass if comment.trim().is_empty() => {
                 return invalid("a bypass needs a comment with its reason");
             }
-            ChangeAction::Bypass => return self.complete(stored, Reason::Bypass),
+            ChangeAction::Bypass => return self.complete_change(stored, Reason::Bypass),
             ChangeAction::Withdraw => EventKind::Withdrawn,
             ChangeAction::Pause => EventKind::Paused,
             ChangeAction::Resume => EventKind::Resumed,
@@ -247,7 +251,7 @@ impl<'a> Transaction<'a> {
 
     /// Records a change's state transition, and adds or removes its rollout's gray releases.
     fn record_transition(&mut self, mut stored: StoredChange, kind: EventKind, reason: Reason) {
-        stored.change.transition(kind, self.cause(reason));
+        stored.change.transition(kind, self.transition_cause(reason));
         match kind {
             EventKind::Started | EventKind::StageStarted => {
                 self.configs.put_rollout_variants(&stored, self.request.at_ms, self.cx);
@@ -261,12 +265,12 @@ impl<'a> Transaction<'a> {
     }
 
     fn publish_change(&mut self, stored: StoredChange) -> CheckResult {
-        let rollouts: Vec<_> = self.changes().filter(|it| it.state.has_rollout()).collect();
+        let rollouts: Vec<_> = self.changes().filter(|it| it.state.in_rollout()).collect();
         if let Some(other) = rollouts.iter().find(|other| other.overlaps(&stored.change)) {
             return conflict(format!("change {} is rolling out one of these configs", other.id));
         }
         if stored.change.plan.is_none() {
-            return self.complete(stored, Reason::User);
+            return self.complete_change(stored, Reason::User);
         }
         check_limit(rollouts.len() + 1, ROLLOUTS_MAX, "rollouts per namespace")?;
         self.configs.check_batch(&decode(&stored.batch)?)?;
@@ -274,20 +278,21 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    fn complete(&mut self, mut stored: StoredChange, reason: Reason) -> CheckResult {
+    fn complete_change(&mut self, mut stored: StoredChange, reason: Reason) -> CheckResult {
         let ChangeRequest { at_ms, namespace, .. } = self.request;
-        self.check_bases(&stored.change)?;
+        self.check_bases_unchanged(&stored.change)?;
         let bases: Vec<_> =
-            stored.change.names().map(|name| self.configs.formal_variant(name)).collect();
+            stored.change.configs().map(|name| self.configs.formal_variant(name)).collect();
         contents::merge_attributes(&mut stored, &bases);
-        let batch = contents::completion_batch(&stored, *at_ms);
+        let batch = contents::batch_to_publish(&stored, *at_ms);
         let reply = self.configs.apply_batch(&decode(&batch)?, self.cx);
         if matches!(reply, CommandReply::Rejected(_)) {
             return Err(reply);
         }
-        let (names, writer) = (stored.change.names().collect(), Some(stored.change.id));
-        self.modified
-            .extend(self.configs.invalidate_changes(namespace, &names, writer, *at_ms, self.cx));
+        let (names, writer) = (stored.change.configs().collect(), Some(stored.change.id));
+        self.modified.extend(
+            self.configs.invalidate_pending_changes(namespace, &names, writer, *at_ms, self.cx),
+        );
         self.record_transition(stored, EventKind::Completed, reason);
         Ok(())
     }
@@ -297,19 +302,19 @@ impl<'a> Transaction<'a> {
     fn revert(&mut self, original: StoredChange) -> CheckResult {
         let StoredChange { change: original, batch, undo } = original;
 
-        if let Some(revert) = self.configs.changes.table.revert_id(&original) {
+        if let Some(revert) = self.configs.changes.table.reverted_by(&original) {
             return conflict(format!("change {revert} already reverts change {}", original.id));
         }
         let mut change = Change {
             digest: contents::revert_digest(&original.digest),
-            items: contents::items(&undo).map(contents::summarize).collect(),
+            items: contents::items(&undo).map(contents::summarize_item).collect(),
             reverts: Some(original.id),
             ..self.new_change()
         };
         if change.comment.is_empty() {
             change.comment = format!("Revert change {}", original.id);
         }
-        change.transition(EventKind::Created, self.cause(Reason::User));
+        change.transition(EventKind::Created, self.transition_cause(Reason::User));
         let later = || self.changes().filter(|it| it.revision() > original.revision());
         let is_latest = self.configs.stale_item(&change).is_none()
             && !later().any(|it| it.state == ChangeState::Completed && it.overlaps(&original));
@@ -319,14 +324,14 @@ impl<'a> Transaction<'a> {
             && self.configs.changes.table.review(&change).approvals_missing() > 0;
         let stored = StoredChange { change, batch: undo, undo: batch };
         if is_latest && !needs_review {
-            return self.complete(stored, Reason::User);
+            return self.complete_change(stored, Reason::User);
         }
-        self.check_open_limit().map(|()| self.modified.push(stored))
+        self.check_open_change_limit().map(|()| self.modified.push(stored))
     }
 
     fn apply_rollout_step(&mut self, id: u64, revision: u64, step: &Step) -> CheckResult {
-        let mut stored = self.find(id)?;
-        if stored.change.revision() != revision || !stored.change.state.has_rollout() {
+        let mut stored = self.find_change(id)?;
+        if stored.change.revision() != revision || !stored.change.state.in_rollout() {
             return conflict(format!("change {id} is no longer at revision {revision}"));
         }
         let progress = &mut stored.change.progress;
@@ -338,7 +343,7 @@ impl<'a> Transaction<'a> {
                 progress.baseline = baseline.clone();
                 (EventKind::StageStarted, passed)
             }
-            Step::Complete => return self.complete(stored, passed),
+            Step::Complete => return self.complete_change(stored, passed),
             Step::Pause { reason } => (EventKind::Paused, *reason),
             Step::Resume => (EventKind::Resumed, Reason::GatesPassed),
             Step::RollBack => (EventKind::RolledBack, Reason::InstancesLost),

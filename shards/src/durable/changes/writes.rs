@@ -57,7 +57,7 @@ impl Change {
 
 impl<'a> Command<'a> {
     /// The config name, time and authenticated user, if this is a single publish or deletion.
-    pub fn config_write(&self) -> Option<(ConfigName<'a>, u64, &'a str)> {
+    pub fn single_write_details(&self) -> Option<(ConfigName<'a>, u64, &'a str)> {
         match self {
             Self::Publish(it) if it.is_author_verified => {
                 Some((it.name, it.at_ms, it.details.source_user))
@@ -72,7 +72,7 @@ impl<'a> Command<'a> {
 impl ChangeTable {
     /// Rejects a direct write of a config that requires approval.
     pub(in crate::durable) fn check_write(&self, write: &Command<'_>) -> Result<(), CommandReply> {
-        let Some((name, _, user)) = write.config_write() else { return Ok(()) };
+        let Some((name, _, user)) = write.single_write_details() else { return Ok(()) };
         let Some(policy) = self.policies_covering(name).find(|it| !it.exempts(user)) else {
             return Ok(());
         };
@@ -99,8 +99,8 @@ impl Configs {
             return write(self, cx);
         }
         let (mut names, mut at_ms) = (BTreeSet::new(), 0);
-        for single in command.flatten() {
-            let Some((name, time, _)) = single.config_write() else { continue };
+        for single in command.unbatch() {
+            let Some((name, time, _)) = single.single_write_details() else { continue };
             // Only the AI registry writes without history; approval policies skip its configs.
             let is_user_config = self.entries.get(name).is_some_and(|it| it.class().is_user());
             if (single.keeps_history() || is_user_config)
@@ -118,14 +118,14 @@ impl Configs {
         if let rejection @ CommandReply::Rejected(_) = write(self, cx) {
             return rejection;
         }
-        let stale = self.invalidate_changes(namespace, &names, None, at_ms, cx);
+        let stale = self.invalidate_pending_changes(namespace, &names, None, at_ms, cx);
         self.changes.commit(stale, cx);
         cx.done_reply()
     }
 
     /// After a write of the configs `names`, ends their rollouts and revokes the approvals of
     /// drafts based on the old content. `writer` is the ID of the change that made the write.
-    pub(super) fn invalidate_changes(
+    pub(super) fn invalidate_pending_changes(
         &mut self,
         namespace: &str,
         names: &BTreeSet<ConfigName<'_>>,
@@ -135,9 +135,9 @@ impl Configs {
     ) -> Vec<StoredChange> {
         let is_affected = |change: &Change| {
             let has_approvals = change.state == ChangeState::Draft && !change.approvals.is_empty();
-            (has_approvals || change.state.has_rollout())
+            (has_approvals || change.state.in_rollout())
                 && Some(change.id) != writer
-                && change.names().any(|name| names.contains(&name))
+                && change.configs().any(|name| names.contains(&name))
         };
         let all = self.changes.table.in_namespace(namespace);
         let affected: Vec<_> = all.filter(|it| is_affected(&it.change)).cloned().collect();
@@ -147,7 +147,7 @@ impl Configs {
             let change = &stored.change;
             let written =
                 change.items.iter().find(|item| names.contains(&change.config_name(item)));
-            let item = if change.state.has_rollout() { written } else { self.stale_item(change) };
+            let item = if change.state.in_rollout() { written } else { self.stale_item(change) };
             let Some(item) = item else { continue };
             let text = &format!("another writer has published or deleted {}", item.label());
             let mut stored = StoredChange::clone(&stored);
@@ -212,7 +212,7 @@ impl Configs {
         let expression = &plan::rule_expression(change.id, change.progress.threshold);
         let rule = Rule { kind: RuleKind::Rollout, expression, priority: i32::MIN };
         let name = variant_name(change);
-        for publish in contents::publishes(&stored.batch) {
+        for publish in contents::publish_commands(&stored.batch) {
             let Some(old) = self.entries.get(publish.name).cloned() else { continue };
             let Some(formal) = old.formal.as_ref().filter(|it| it.md5 != publish.md5) else {
                 continue;
@@ -227,25 +227,25 @@ impl Configs {
                 details: publish.details,
             };
             cx.records.push(record::gray(publish.name, &name, rule, &draft));
-            self.replace_variant(&old, Some(Gray::new(&name, rule, &draft)), cx);
+            self.set_rollout_gray(&old, Some(Gray::new(&name, rule, &draft)), cx);
         }
     }
 
     pub(super) fn remove_rollout_variants(&mut self, change: &Change, cx: &mut ApplyContext) {
         let variant = variant_name(change);
-        for name in change.names() {
+        for name in change.configs() {
             let entry = self.entries.get(name).filter(|entry| entry.gray(&variant).is_some());
             let Some(old) = entry.cloned() else { continue };
-            cx.records.push(record::delete(Table::Gray, record::gray_key(name, &variant)));
-            self.replace_variant(&old, None, cx);
+            cx.records.push(record::delete_record(Table::Gray, record::gray_key(name, &variant)));
+            self.set_rollout_gray(&old, None, cx);
         }
     }
 
-    fn replace_variant(&mut self, old: &Entry, rollout: Option<Gray>, cx: &mut ApplyContext) {
+    fn set_rollout_gray(&mut self, old: &Entry, rollout: Option<Gray>, cx: &mut ApplyContext) {
         let mut grays: Vec<_> = old.gray_releases().iter().cloned().chain(rollout).collect();
         entry::sort_grays(&mut grays);
         let entry = Entry { key: old.key.clone(), formal: old.formal.clone(), grays: grays.into() };
-        self.put(entry, old.formal.is_some(), true, cx);
+        self.upsert(entry, old.formal.is_some(), true, cx);
     }
 }
 

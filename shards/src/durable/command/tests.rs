@@ -4,7 +4,7 @@ use crate::config::gray::RuleKind;
 use crate::config::rules::DefaultQuotas;
 use crate::durable::naming::{
     ClusterDraft, EditMode, EncodedInstance, HealthChanges, InstanceRefs, OverrideEdit, ServiceRef,
-    SettingsDraft,
+    ServiceSettingsDraft,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -20,8 +20,8 @@ const NAME: ConfigName<'static> = ConfigName { data_id: "a.yaml", group: "G", na
 
 const SERVICE: ServiceRef<'static> = ServiceRef { namespace: "public", group: "G", service: "s" };
 
-const SETTINGS: SettingsDraft<'static> =
-    SettingsDraft { protect_threshold_bits: 0x3f00_0000, metadata: "{}", selector: "{}" };
+const SETTINGS: ServiceSettingsDraft<'static> =
+    ServiceSettingsDraft { protect_threshold_bits: 0x3f00_0000, metadata: "{}", selector: "{}" };
 
 const CLUSTER: ClusterDraft<'static> = ClusterDraft {
     name: "c",
@@ -48,7 +48,7 @@ const HEALTH_CHANGES: &[u8] = b"\x01\x06public\x01G\x01s\x0810.0.0.1\x50\x00\xac
 /// An encoded list of one instance, at revision 7.
 const INSTANCES: &[u8] = b"\x01\x0810.0.0.1\x50\x07DEFAULT\x07";
 
-fn examples() -> Vec<Command<'static>> {
+fn example_commands() -> Vec<Command<'static>> {
     let mut all = config_examples();
     all.extend(naming_examples());
     all
@@ -149,14 +149,14 @@ fn naming_examples() -> Vec<Command<'static>> {
 
 #[test]
 fn commands_round_trip() {
-    for command in examples() {
+    for command in example_commands() {
         assert_eq!(Command::decode(&command.encode()), Ok(command));
     }
 }
 
 #[test]
 fn truncated_padded_or_unknown_commands_are_rejected() {
-    for command in examples() {
+    for command in example_commands() {
         let bytes = command.encode();
         for end in 0..bytes.len() {
             assert!(Command::decode(&bytes[..end]).is_err(), "{command:?} cut at {end}");
@@ -176,7 +176,7 @@ fn truncated_padded_or_unknown_commands_are_rejected() {
 /// Invariant: the log of a released version stays readable, so these bytes must never change.
 #[test]
 fn config_encoding_matches_released_format() {
-    let remove = examples().remove(2).encode();
+    let remove = example_commands().remove(2).encode();
     assert_eq!(
         &remove[..],
         b"\x01\x02\x02\x0a\xe8\x07\x80\x80\x80\x80\x04\x01\xa0\x8d\x06\xc8\x01\x80\xa0\x06\
@@ -186,8 +186,8 @@ fn config_encoding_matches_released_format() {
 
 /// A publish without a comment must stay readable for members of cluster version 1.
 #[test]
-fn publish_uses_the_comment_opcode_only_with_a_comment() {
-    let Command::Publish(publish) = examples()[0] else { panic!("not a publish") };
+fn publish_uses_the_with_comment_opcode_only_if_it_has_a_comment() {
+    let Command::Publish(publish) = example_commands()[0] else { panic!("not a publish") };
     let plain = Command::Publish(publish);
     let commented = Command::Publish(Publish { comment: "why", ..publish });
     let (plain_bytes, bytes) = (plain.encode(), commented.encode());
@@ -200,7 +200,7 @@ fn publish_uses_the_comment_opcode_only_with_a_comment() {
 
 /// The released encodings of services and persistent instances must never change.
 #[test]
-fn naming_encodings_match_released_format() {
+fn naming_command_encodings_match_released_format() {
     const SERVICE_KEY: &[u8] = b"\x06public\x01G\x01s";
     let mut register = b"\x01\x11\x01".to_vec();
     register.extend_from_slice(SERVICE_KEY);
@@ -243,7 +243,7 @@ proptest! {
     fn decoding_corrupted_command_never_panics(
         which in 0usize..26, at in any::<usize>(), byte: u8
     ) {
-        let mut bytes = examples()[which].encode().to_vec();
+        let mut bytes = example_commands()[which].encode().to_vec();
         let at = at % bytes.len();
         bytes[at] = byte;
         let _ = Command::decode(&bytes);

@@ -18,7 +18,7 @@ use crate::key::{ConfigKey, ConfigName};
 use nacre_proto::code::Code;
 
 #[derive(Clone, Copy)]
-struct WriteInfo<'a> {
+struct HistoryWriteInfo<'a> {
     at_ms: u64,
     user: &'a str,
     ip: &'a str,
@@ -43,7 +43,7 @@ impl Configs {
         }
         cx.revision += 1;
         let Details { source_user: user, source_ip: ip, .. } = publish.details;
-        let info = WriteInfo {
+        let info = HistoryWriteInfo {
             at_ms: publish.at_ms,
             user,
             ip,
@@ -63,11 +63,11 @@ impl Configs {
             total: self.counts.total,
             in_namespace: self.counts.get(batch.namespace),
         };
-        batch.check_capacity(&self.capacities, counts, batch.net_creations())
+        batch.check_capacity(&self.capacities, counts, batch.net_config_count_change())
     }
 
     /// Logs the batch in the apply log of its source (e.g. Git). Fails if a newer apply is logged.
-    pub fn record_apply(
+    pub fn append_to_apply_log(
         &mut self,
         batch: &Batch<'_>,
         cx: &mut ApplyContext,
@@ -80,19 +80,20 @@ impl Configs {
 
     /// Applies a batch atomically: all checks run first, so that no write can fail.
     pub fn apply_batch(&mut self, batch: &Batch<'_>, cx: &mut ApplyContext) -> CommandReply {
-        if let Err(rejection) = self.check_batch(batch).and_then(|()| self.record_apply(batch, cx))
+        if let Err(rejection) =
+            self.check_batch(batch).and_then(|()| self.append_to_apply_log(batch, cx))
         {
             return rejection;
         }
         for item in batch.items() {
             let (reply, md5, claims) = match item.operation {
-                batch::Operation::Publish(mut publish) => {
+                batch::ItemOperation::Publish(mut publish) => {
                     // Skip the quotas here: a later item of the batch may free up the excess.
                     publish.limits.quotas = None;
                     (self.publish_config(&publish, cx), Some(publish.md5), true)
                 }
-                batch::Operation::Remove(remove) => (self.remove(&remove, cx), None, true),
-                batch::Operation::Keep { claims, .. } => (cx.done_reply(), item.base, claims),
+                batch::ItemOperation::Remove(remove) => (self.remove(&remove, cx), None, true),
+                batch::ItemOperation::Keep { claims, .. } => (cx.done_reply(), item.base, claims),
             };
             debug_assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
             if !batch.source.is_empty() {
@@ -142,12 +143,12 @@ impl Configs {
         &mut self,
         publish: &Publish<'_>,
         current: Option<&Entry>,
-        info: WriteInfo<'_>,
+        info: HistoryWriteInfo<'_>,
         cx: &mut ApplyContext,
     ) {
         let old = current.and_then(|current| current.formal.as_ref());
-        let key = entry_key(current, publish.name);
-        let draft = variant_draft(publish, old, cx.revision);
+        let key = reuse_or_create_key(current, publish.name);
+        let draft = new_variant_params(publish, old, cx.revision);
         let notifies = old.is_none_or(|old| old.md5 != publish.md5);
         match old {
             Some(old) => self.write_history(Operation::Update, &key, None, old, info, cx),
@@ -169,7 +170,7 @@ impl Configs {
         cx.records.push(record::config_record(publish.name, &draft));
         let formal = Some(Variant::new(&draft, None));
         let grays = current.map_or_else(Default::default, |current| current.grays.clone());
-        self.put(Entry { key, formal, grays }, old.is_some(), notifies, cx);
+        self.upsert(Entry { key, formal, grays }, old.is_some(), notifies, cx);
     }
 
     fn publish_gray(
@@ -177,14 +178,14 @@ impl Configs {
         publish: &Publish<'_>,
         gray: &GrayDraft<'_>,
         current: Option<&Entry>,
-        info: WriteInfo<'_>,
+        info: HistoryWriteInfo<'_>,
         cx: &mut ApplyContext,
     ) {
-        let key = entry_key(current, publish.name);
+        let key = reuse_or_create_key(current, publish.name);
         let mut grays = current.map_or_else(Vec::new, |current| current.grays.to_vec());
         let at = grays.iter().position(|other| *other.name == *gray.name);
         let old = at.map(|at| grays.swap_remove(at));
-        let draft = variant_draft(publish, old.as_ref().map(|old| &old.variant), cx.revision);
+        let draft = new_variant_params(publish, old.as_ref().map(|old| &old.variant), cx.revision);
         let same = |old: &Gray| old.variant.md5 == publish.md5 && old.rule() == gray.rule;
         let notifies = !old.as_ref().is_some_and(same);
         match &old {
@@ -210,7 +211,7 @@ impl Configs {
         entry::sort_grays(&mut grays);
         let formal = current.and_then(|current| current.formal.clone());
         let existed = formal.is_some();
-        self.put(Entry { key, formal, grays: grays.into() }, existed, notifies, cx);
+        self.upsert(Entry { key, formal, grays: grays.into() }, existed, notifies, cx);
     }
 
     /// Removes a config or one of its gray (canary) releases. Succeeds if it does not exist.
@@ -218,7 +219,7 @@ impl Configs {
         let Some(current) = self.entries.get(remove.name).cloned() else { return cx.done_reply() };
         let key = &current.key;
         let (mut formal, mut grays) = (current.formal.clone(), current.grays.to_vec());
-        let info = WriteInfo {
+        let info = HistoryWriteInfo {
             at_ms: remove.at_ms,
             user: remove.source_user,
             ip: remove.source_ip,
@@ -230,7 +231,7 @@ impl Configs {
             let Some(old) = formal.take() else { return cx.done_reply() };
             cx.revision += 1;
             self.write_history(Operation::Delete, key, None, &old, info, cx);
-            cx.records.push(record::delete(Table::Config, record::config_key(remove.name)));
+            cx.records.push(record::delete_record(Table::Config, record::config_key(remove.name)));
             self.counts.decrement(remove.name.namespace);
         } else {
             // Nacos names a gray release by its tag, so accept name or tag (`config.md` 18).
@@ -243,7 +244,7 @@ impl Configs {
             cx.revision += 1;
             self.write_history(Operation::Delete, key, Some(&old), &old.variant, info, cx);
             let key = record::gray_key(remove.name, &old.name);
-            cx.records.push(record::delete(Table::Gray, key));
+            cx.records.push(record::delete_record(Table::Gray, key));
         }
         self.removals.extend((!is_internal_group(remove.name.group)).then(|| Removal {
             key: key.clone(),
@@ -252,7 +253,7 @@ impl Configs {
             author: Author { user: info.user.into(), ip: info.ip.into() },
         }));
         let entry = Entry { key: key.clone(), formal, grays: grays.into() };
-        self.put(entry, current.formal.is_some(), true, cx);
+        self.upsert(entry, current.formal.is_some(), true, cx);
         cx.done_reply()
     }
 
@@ -263,7 +264,7 @@ impl Configs {
         key: &ConfigKey,
         gray: Option<&Gray>,
         old: &Variant,
-        info: WriteInfo<'_>,
+        info: HistoryWriteInfo<'_>,
         cx: &mut ApplyContext,
     ) {
         let content = if omits_history(info.limits, cx) { "".into() } else { old.content() };
@@ -297,14 +298,14 @@ impl Configs {
         if omits_history(limits, cx) {
             // Drop the config's whole history instead of leaving a gap: an insert's history row
             // stores no content and reads it from the next row.
-            return self.history.remove_all(key, &mut cx.records);
+            return self.history.remove_rows_of_config(key, &mut cx.records);
         }
         let number = cx.revision;
         let (record, content_record, weight) = record::history_records(number, row);
         cx.records.push(record);
         cx.records.extend(content_record);
         self.history.set_usage_accounting(cx.tables.budget().usage());
-        let config = self.history.add(number, row.at_ms, weight, key);
+        let config = self.history.add_row(number, row.at_ms, weight, key);
         let Limits { history_entries_max, history_bytes_max, .. } = *limits;
         self.history.enforce_limits(
             config,
@@ -315,14 +316,14 @@ impl Configs {
     }
 
     /// Stores a config entry. `existed` is whether its formal (non-gray) config existed before.
-    pub fn put(&mut self, entry: Entry, existed: bool, notifies: bool, cx: &mut ApplyContext) {
+    pub fn upsert(&mut self, entry: Entry, existed: bool, notifies: bool, cx: &mut ApplyContext) {
         self.dirty.push(DirtyConfig { key: entry.key.clone(), existed, notifies });
         self.store_entry(entry, cx);
     }
 }
 
 /// Builds a config's new version. Its modification time never decreases, despite clock skew.
-fn variant_draft<'a>(
+fn new_variant_params<'a>(
     publish: &Publish<'a>,
     old: Option<&Variant>,
     revision: u64,
@@ -337,6 +338,6 @@ fn variant_draft<'a>(
     }
 }
 
-fn entry_key(current: Option<&Entry>, name: ConfigName<'_>) -> ConfigKey {
+fn reuse_or_create_key(current: Option<&Entry>, name: ConfigName<'_>) -> ConfigKey {
     current.map_or_else(|| ConfigKey::from_valid(name), |current| current.key.clone())
 }

@@ -66,6 +66,6 @@ pub fn commands() -> Vec<Bytes> {
         .iter()
         .map(Command::encode)
         .chain([batch.finish(NAME.namespace, "source", None)])
-        .chain(changes::examples::commands(NAME.namespace, &items))
+        .chain(changes::examples::example_commands(NAME.namespace, &items))
         .collect()
 }

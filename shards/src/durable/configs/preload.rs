@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
-pub(super) struct Preload {
-    pass: Option<Pass>,
+pub(super) struct PreloadState {
+    pass: Option<PreloadPass>,
     /// The served config versions that the snapshot also has, by gray name (`None`: the base one).
     present: BTreeSet<(ConfigKey, Option<Box<str>>)>,
     /// Configs that grow. Their deleted gray releases stay until the second pass; otherwise clients
@@ -27,25 +27,25 @@ pub(super) struct Preload {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Pass {
+enum PreloadPass {
     Shrink,
     Grow,
 }
 
 impl Configs {
-    pub fn next_preload_pass(&mut self, tables: &Tables) -> bool {
+    pub fn advance_preload_pass(&mut self, tables: &Tables) -> bool {
         self.preload.pass = match self.preload.pass {
             None => {
                 let budget = tables.budget();
                 // Preload only above half of the state limit; below it, the old state and the
                 // largest possible new one fit in memory together.
-                (budget.used() > budget.state_limit() / 2).then_some(Pass::Shrink)
+                (budget.used() > budget.state_limit() / 2).then_some(PreloadPass::Shrink)
             }
-            Some(Pass::Shrink) => {
+            Some(PreloadPass::Shrink) => {
                 self.remove_absent_variants(tables);
-                (!self.preload.deferred.is_empty()).then_some(Pass::Grow)
+                (!self.preload.deferred.is_empty()).then_some(PreloadPass::Grow)
             }
-            Some(Pass::Grow) => {
+            Some(PreloadPass::Grow) => {
                 self.preload.deferred.clear();
                 self.remove_absent_variants(tables);
                 None
@@ -80,11 +80,12 @@ impl Configs {
             new.formal = Some(record::read_config(value)?);
         }
         self.preload.present.insert((old.key.clone(), gray.map(Into::into)));
-        let grows = footprint::config(&new).bytes() > footprint::config(&old).bytes();
-        if grows && self.preload.pass == Some(Pass::Shrink) {
+        let grows = footprint::estimate_config(&new).total_bytes()
+            > footprint::estimate_config(&old).total_bytes();
+        if grows && self.preload.pass == Some(PreloadPass::Shrink) {
             self.preload.deferred.insert(new.key);
         } else if new != *old {
-            self.replace_preloaded(&old, new);
+            self.replace_with_preloaded(&old, new);
             self.entries.flush_to(tables);
         }
         Ok(())
@@ -104,13 +105,13 @@ impl Configs {
                 grays: grays.cloned().collect(),
             };
             if new.formal.is_some() != old.formal.is_some() || new.grays.len() != old.grays.len() {
-                self.replace_preloaded(&old, new);
+                self.replace_with_preloaded(&old, new);
             }
         }
         self.entries.flush_to(tables);
     }
 
-    fn replace_preloaded(&mut self, old: &Entry, new: Entry) {
+    fn replace_with_preloaded(&mut self, old: &Entry, new: Entry) {
         let existed = old.formal.is_some();
         self.preload.dirty.push(DirtyConfig { key: old.key.clone(), existed, notifies: true });
         if new.formal.is_none() && new.grays.is_empty() {

@@ -38,7 +38,7 @@ impl Model {
     }
 }
 
-fn has_own_record(number: u64) -> bool {
+fn has_separate_content_record(number: u64) -> bool {
     number % 3 == 1
 }
 
@@ -53,7 +53,7 @@ fn deleted_row_numbers(records: &[Record]) -> Vec<u64> {
     let content_rows = dropped.iter().filter(|(table, _)| *table == Table::HistoryRow);
     let content_rows: Vec<u64> = content_rows.map(|(_, number)| *number).collect();
     let separate: Vec<u64> =
-        rows.iter().copied().filter(|number| has_own_record(*number)).collect();
+        rows.iter().copied().filter(|number| has_separate_content_record(*number)).collect();
     assert_eq!(content_rows, separate, "contents are deleted with their rows");
     rows
 }
@@ -85,8 +85,8 @@ proptest! {
             let mut records = Vec::new();
             match act {
                 Action::Add { config, bytes } => {
-                    let weight = RowSize::new(bytes as usize, has_own_record(now));
-                    history.add(now, now, weight, &key(config));
+                    let weight = RowSize::new(bytes as usize, has_separate_content_record(now));
+                    history.add_row(now, now, weight, &key(config));
                     model.0.push((now, now, bytes, config));
                 }
                 Action::EnforceLimits { config, entries_max, bytes_max } => {
@@ -119,12 +119,12 @@ proptest! {
 
 /// One config is rewritten repeatedly while another keeps its old row, which forces compaction.
 #[test]
-fn repeated_writes_keep_index_bounded() {
+fn history_index_stays_bounded_under_repeated_writes() {
     let mut history = History::default();
     let weight = RowSize::new(10, true);
-    history.add(0, 0, weight, &key(0));
+    history.add_row(0, 0, weight, &key(0));
     for number in 1..200_000 {
-        let config = history.add(number, number, weight, &key(1));
+        let config = history.add_row(number, number, weight, &key(1));
         history.enforce_limits(config, 5, u64::MAX, &mut Vec::new());
     }
     assert_eq!((history.len(), history.row_count(&key(1))), (6, 5));

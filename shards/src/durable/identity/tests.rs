@@ -84,7 +84,7 @@ fn existing_user_becomes_administrator_and_keeps_its_roles() {
 }
 
 #[test]
-fn valid_changes_apply_and_invalid_ones_are_rejected() {
+fn valid_identity_changes_apply_and_invalid_ones_are_rejected() {
     let mut fixture = Fixture::new();
     fixture.apply_ok(CREATE_BOB);
     assert_eq!(fixture.apply_err(CREATE_BOB), (400, "user 'bob' already exist!".to_owned()));
@@ -123,7 +123,7 @@ fn valid_changes_apply_and_invalid_ones_are_rejected() {
 }
 
 #[test]
-fn roles_are_removed_per_user_globally_and_with_their_user() {
+fn role_is_removed_from_one_user_from_all_users_or_with_its_user() {
     let mut fixture = Fixture::new();
     fixture.apply_ok(CREATE_BOB);
     fixture.apply_ok(IdentityChange::CreateUser { name: "eve", hash: HASH });

@@ -58,7 +58,7 @@ fn examples_cover_every_declared_opcode_and_table() {
 
 /// A node that supports only cluster version 1 would halt on any opcode not listed here.
 #[test]
-fn only_the_released_opcodes_are_proposed_at_the_initial_version() {
+fn only_released_opcodes_are_allowed_at_the_initial_cluster_version() {
     let examples = ALL.iter().flat_map(|kind| (kind.examples)());
     let initial = examples.filter_map(|bytes| {
         let command = Command::decode(&bytes).unwrap();
@@ -68,7 +68,7 @@ fn only_the_released_opcodes_are_proposed_at_the_initial_version() {
 }
 
 #[test]
-fn every_kind_is_cleared_and_loads_its_records_in_any_order() {
+fn every_resource_kind_can_be_cleared_and_reloaded_in_any_record_order() {
     for kind in ALL {
         let mut state = ReplicatedState::new(Arc::default());
         let empty = dump(&state, kind);
@@ -89,7 +89,7 @@ fn every_kind_is_cleared_and_loads_its_records_in_any_order() {
 }
 
 #[test]
-fn each_kind_is_published_from_either_the_log_or_the_database() {
+fn each_kind_publishes_tables_only_from_its_own_store() {
     for kind in ALL {
         let mut state = ReplicatedState::with_scope(
             Arc::default(),

@@ -1,6 +1,6 @@
 //! Lock commands, their encoding and their outcomes.
 
-use super::claim::{LockApi, LockKey, LockType, Session};
+use super::claim::{LockApi, LockKey, LockSession, LockType};
 use crate::codec::{DecodeError, Reader, Writer};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,7 +19,7 @@ pub enum LockOperation<'a> {
         target: LockTarget<'a>,
         token: u64,
         lease_ms: u32,
-        session: Session,
+        session: LockSession,
     },
     /// Releases the lock. `token` must be the grant's fencing token, or 0 to skip that check.
     Release {
@@ -31,7 +31,7 @@ pub enum LockOperation<'a> {
         target: LockTarget<'a>,
     },
     EndSession {
-        session: Session,
+        session: LockSession,
     },
     /// Removes a holder or waiter, unless it has been renewed since the proposer saw this version.
     Expire {
@@ -52,7 +52,7 @@ pub struct Acquire<'a> {
     /// The IP address of a Nacos client that named no lock owner; otherwise empty.
     pub address: &'a str,
     pub api: LockApi,
-    pub session: Session,
+    pub session: LockSession,
     pub lease_ms: u32,
     /// How long the lock's would-be owner stays queued without another command; 0 means no queuing.
     pub queue_ms: u32,
@@ -134,7 +134,7 @@ impl<'a> LockChange<'a> {
                 target: LockTarget::read(reader)?,
                 token: reader.u64()?,
                 lease_ms: reader.u32()?,
-                session: Session::read(reader)?,
+                session: LockSession::read(reader)?,
             },
             3 => LockOperation::Release {
                 target: LockTarget::read(reader)?,
@@ -142,7 +142,7 @@ impl<'a> LockChange<'a> {
                 api: LockApi::read(reader)?,
             },
             4 => LockOperation::CancelWait { target: LockTarget::read(reader)? },
-            5 => LockOperation::EndSession { session: Session::read(reader)? },
+            5 => LockOperation::EndSession { session: LockSession::read(reader)? },
             6 => LockOperation::Expire { version: reader.u64()? },
             _ => return Err("unknown lock operation"),
         };
@@ -174,12 +174,12 @@ impl<'a> Acquire<'a> {
     /// Builds a no-op command that records that `cluster` has taken over restored locks. It
     /// refreshes a claim that cannot exist (empty lock name), so that older server versions can
     /// apply it too.
-    pub const fn adopt_restored(cluster: u64) -> Self {
+    pub const fn for_restored_cluster(cluster: u64) -> Self {
         Self {
             target: LockTarget { lock_type: LockType::Mutex, name: "", owner: "" },
             address: "",
             api: LockApi::Typed,
-            session: Session::NONE,
+            session: LockSession::NONE,
             lease_ms: 0,
             queue_ms: 0,
             is_retry: true,
@@ -212,7 +212,7 @@ impl<'a> Acquire<'a> {
             target: LockTarget::read(reader)?,
             address: reader.text()?,
             api: LockApi::read(reader)?,
-            session: Session::read(reader)?,
+            session: LockSession::read(reader)?,
             lease_ms: reader.u32()?,
             queue_ms: reader.u32()?,
             is_retry: reader.u8()? != 0,

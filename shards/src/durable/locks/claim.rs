@@ -61,14 +61,14 @@ impl LockApi {
 
 /// What a lock claim is tied to: a Nacos connection, or a waiting call of the typed API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Session {
+pub struct LockSession {
     /// Random id of the server process.
     pub process: u64,
     /// Session id, unique within that process.
     pub id: u64,
 }
 
-impl Session {
+impl LockSession {
     /// Marks a claim that belongs to no session, so that no disconnect or cancellation removes it.
     pub const NONE: Self = Self { process: 0, id: 0 };
 
@@ -89,7 +89,7 @@ pub struct Claim {
     /// The IP address of a Nacos client that named no lock owner; otherwise empty.
     pub address: Box<str>,
     pub api: LockApi,
-    pub session: Session,
+    pub session: LockSession,
     /// The fencing token of a holder, or the queue order of a waiter.
     pub number: u64,
     /// Acquisitions that were not released yet; 0 for a waiter.

@@ -1,7 +1,7 @@
 //! Example lock commands, for the tests that cover all replicated resource kinds.
 
 use super::change::{Acquire, LockChange, LockOperation, LockTarget};
-use super::claim::{LockApi, LockType, Session};
+use super::claim::{LockApi, LockSession, LockType};
 use crate::durable::command::Command;
 use bytes::Bytes;
 
@@ -9,8 +9,8 @@ pub const fn target(owner: &str) -> LockTarget<'_> {
     LockTarget { lock_type: LockType::Reentrant, name: "k", owner }
 }
 
-pub const fn session(id: u64) -> Session {
-    Session { process: 7, id }
+pub const fn session(id: u64) -> LockSession {
+    LockSession { process: 7, id }
 }
 
 /// Builds an acquire operation that waits in the queue of the lock named by [`target`].
@@ -29,12 +29,12 @@ pub const fn acquire(owner: &str, api: LockApi, id: u64) -> Acquire<'_> {
     }
 }
 
-pub fn encode(operation: LockOperation<'_>) -> Bytes {
+pub fn encode_command(operation: LockOperation<'_>) -> Bytes {
     Command::Lock(LockChange { at_ms: 0, operation }).encode()
 }
 
 /// Returns commands that use every lock operation, and leave one holder and one waiter.
-pub fn commands() -> Vec<Bytes> {
+pub fn example_commands() -> Vec<Bytes> {
     let operations = [
         LockOperation::Acquire(acquire("a", LockApi::Nacos, 1)),
         LockOperation::Acquire(acquire("b", LockApi::Typed, 2)),
@@ -45,5 +45,5 @@ pub fn commands() -> Vec<Bytes> {
         LockOperation::EndSession { session: session(4) },
         LockOperation::Expire { version: 3 },
     ];
-    operations.map(encode).into()
+    operations.map(encode_command).into()
 }

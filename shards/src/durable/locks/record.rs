@@ -1,8 +1,8 @@
 //! The storage records of lock holders and waiters.
 
-use super::claim::{Claim, LockApi, LockKey, LockType, Session};
+use super::claim::{Claim, LockApi, LockKey, LockSession, LockType};
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::durable::record::{read_value, value};
+use crate::durable::record::{open_value, value_writer};
 use bytes::Bytes;
 
 impl Claim {
@@ -15,7 +15,7 @@ impl Claim {
     }
 
     pub(super) fn record_value(&self) -> Writer {
-        let mut writer = value(self.owner.len() + self.address.len() + 72);
+        let mut writer = value_writer(self.owner.len() + self.address.len() + 72);
         writer.text(&self.owner);
         writer.text(&self.address);
         writer.u8(self.api as u8);
@@ -35,12 +35,12 @@ impl Claim {
         let mut reader = Reader::new(key);
         let lock_type = LockType::read(&mut reader)?;
         let lock = LockKey { name: reader.text()?.into(), lock_type };
-        let mut reader = read_value(value)?;
+        let mut reader = open_value(value)?;
         let claim = Self {
             owner: reader.text()?.into(),
             address: reader.text()?.into(),
             api: LockApi::read(&mut reader)?,
-            session: Session::read(&mut reader)?,
+            session: LockSession::read(&mut reader)?,
             number: reader.u64()?,
             hold_count: reader.u32()?,
             lease_ms: reader.u32()?,

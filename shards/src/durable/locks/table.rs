@@ -1,7 +1,7 @@
 //! The lock table. All changes go through `take` and `put`, which keep indexes and records in sync.
 
-use super::claim::{Claim, Lock, LockKey, Session};
-use crate::durable::record::{delete, put};
+use super::claim::{Claim, Lock, LockKey, LockSession};
+use crate::durable::record::{delete_record, put};
 use crate::durable::{Record, Table};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ pub struct LockTable {
     /// Maps the version of each claim (holder or waiter) to its lock key and its timeout.
     by_version: BTreeMap<u64, (LockKey, u32)>,
     /// Index of claims (lock holders and waiters) by session; the `u64` is the claim's version.
-    by_session: BTreeSet<(Session, u64)>,
+    by_session: BTreeSet<(LockSession, u64)>,
     holders: usize,
 }
 
@@ -50,11 +50,11 @@ impl LockTable {
     }
 
     /// Iterates over (version, timeout) of all holders and waiters from `version` on, ascending.
-    pub fn timeouts_from(&self, version: u64) -> impl Iterator<Item = (u64, u32)> {
+    pub fn claim_timeouts_from(&self, version: u64) -> impl Iterator<Item = (u64, u32)> {
         self.by_version.range(version..).map(|(version, (_, timeout_ms))| (*version, *timeout_ms))
     }
 
-    pub(super) fn session_versions(&self, session: Session) -> Vec<u64> {
+    pub(super) fn claim_versions_of_session(&self, session: LockSession) -> Vec<u64> {
         let claims = self.by_session.range((session, 0)..=(session, u64::MAX));
         claims.map(|(_, version)| *version).collect()
     }
@@ -86,7 +86,7 @@ impl LockTable {
         self.by_version.remove(&claim.version);
         self.by_session.remove(&(claim.session, claim.version));
         self.holders -= usize::from(claim.is_holder());
-        records.push(delete(Table::Lock, claim.record_key(key)));
+        records.push(delete_record(Table::Lock, claim.record_key(key)));
         Some(claim)
     }
 
@@ -99,7 +99,7 @@ impl LockTable {
     /// Adds a claim on a lock, but writes no record. Returns the number of waiters ahead of it.
     pub(super) fn insert(&mut self, key: &LockKey, claim: Claim) -> usize {
         self.by_version.insert(claim.version, (key.clone(), claim.timeout_ms));
-        if claim.session != Session::NONE {
+        if claim.session != LockSession::NONE {
             self.by_session.insert((claim.session, claim.version));
         }
         let lock = self.locks.entry(key.clone()).or_default();

@@ -1,5 +1,5 @@
 use super::change::LockChange;
-use super::examples::{acquire, commands, encode, session, target};
+use super::examples::{acquire, encode_command, example_commands, session, target};
 use super::*;
 use crate::durable::state::ReplicatedState;
 use proptest::prelude::*;
@@ -30,7 +30,7 @@ impl Fixture {
     }
 
     fn apply(&mut self, operation: LockOperation<'_>) -> LockOutcome {
-        self.apply_encoded(&encode(operation))
+        self.apply_encoded(&encode_command(operation))
     }
 
     fn acquire(&mut self, acquire: Acquire<'_>) -> LockOutcome {
@@ -45,7 +45,7 @@ impl Fixture {
         self.state.locks().table().holder(&target("").key())
     }
 
-    fn reload(&self) -> Self {
+    fn reloaded_from_disk(&self) -> Self {
         let mut state = ReplicatedState::new(Arc::default());
         for (key, value) in self.disk.clone().into_iter().rev() {
             state.load(Record { table: Table::Lock, key, value: Some(value) }).unwrap();
@@ -87,7 +87,7 @@ fn free_lock_is_reserved_for_the_first_waiter_until_timeout() {
     locks.release("a");
     let [LockEvent::Offered { version, .. }] = locks.state.take_lock_events()[..] else { panic!() };
     assert_eq!(
-        locks.state.locks().table().timeouts_from(version).next(),
+        locks.state.locks().table().claim_timeouts_from(version).next(),
         Some((version, WAITER_RESERVATION_MS))
     );
     assert_eq!(locks.acquire(acquire("c", LockApi::Nacos, 3)), LockOutcome::Queued { position: 1 });
@@ -150,14 +150,14 @@ fn adopting_restored_locks_changes_only_the_cluster_id() {
     let mut locks = Fixture::new();
     locks.acquire(acquire("a", LockApi::Typed, 1));
     let (header, holder) = (locks.state.locks().header(), locks.holder().cloned());
-    assert_eq!(locks.acquire(Acquire::adopt_restored(11)), LockOutcome::NotFound);
-    let locks = locks.reload();
+    assert_eq!(locks.acquire(Acquire::for_restored_cluster(11)), LockOutcome::NotFound);
+    let locks = locks.reloaded_from_disk();
     assert_eq!(locks.state.locks().header(), LockHeader { cluster: 11, ..header });
     assert_eq!((locks.holder().cloned(), locks.state.locks().table().claim_count()), (holder, 1));
 }
 
 #[test]
-fn lock_limits_reject_only_new_claims() {
+fn lock_limits_reject_new_claims_but_not_retries_of_queued_ones() {
     let mut locks = Fixture::new();
     let limited =
         |owner| Acquire { claims_max: 3, waiters_max: 1, ..acquire(owner, LockApi::Typed, 1) };
@@ -184,7 +184,7 @@ fn fencing_tokens_increase_even_if_the_clock_goes_back() {
 }
 
 #[test]
-fn encodings_match_released_format() {
+fn lock_encodings_match_the_released_format() {
     let expected: [&[u8]; 8] = [
         b"\x01\x30\x00\x01\x02\x01k\x01a\x00\x01\x07\x01\x64\x32\x00\x09\x0a\x08",
         b"\x01\x30\x00\x01\x02\x01k\x01b\x00\x02\x07\x02\x64\x32\x00\x09\x0a\x08",
@@ -195,7 +195,7 @@ fn encodings_match_released_format() {
         b"\x01\x30\x00\x05\x07\x04",
         b"\x01\x30\x00\x06\x03",
     ];
-    assert_eq!(commands(), expected);
+    assert_eq!(example_commands(), expected);
     let mut locks = Fixture::new();
     for command in expected {
         assert_eq!(Command::decode(command).unwrap().encode(), command);
@@ -227,7 +227,7 @@ proptest! {
             let before = locks.state.locks().table().get(&target("").key()).cloned();
             let before = before.unwrap_or_default();
             let api = if is_typed { LockApi::Typed } else { LockApi::Nacos };
-            let version = locks.state.locks().table().timeouts_from(0).nth(index);
+            let version = locks.state.locks().table().claim_timeouts_from(0).nth(index);
             let is_acquire = step <= 2;
             locks.apply(match step {
                 0..=2 => LockOperation::Acquire(acquire(owner, api, id)),
@@ -251,7 +251,7 @@ proptest! {
                 (None, Some(first)) => prop_assert!(first.is_offered),
                 _ => {}
             }
-            let restarted = locks.reload();
+            let restarted = locks.reloaded_from_disk();
             prop_assert_eq!(restarted.state.dump(), locks.state.dump());
             locks = restarted;
         }

@@ -98,11 +98,11 @@ fn internal_config_is_hidden_from_lookups_and_listeners() {
     let (tables, key) = (store.state.tables(), key(RECORD));
     assert!(tables.get(key.name()).is_none() && tables.get_any(key.name()).is_some());
     assert!(tables.slot(key.name().slot()).get(key.name()).is_none());
-    assert_eq!((tables.names().len(), tables.internal_names().get(0)), (1, Some(key)));
+    assert_eq!((tables.config_names().len(), tables.internal_names().get(0)), (1, Some(key)));
 }
 
 #[test]
-fn history_is_omitted_only_from_the_required_cluster_version() {
+fn history_is_disabled_only_once_the_cluster_version_supports_it() {
     let mut store = Store::new();
     let mut rows_after = |version, content, entries_max| {
         store.apply(&Command::RaiseVersion { version }.encode());
@@ -142,7 +142,7 @@ fn only_the_owner_reads_the_configs_of_a_private_resource() {
 }
 
 #[test]
-fn clearing_the_owner_keeps_the_record_size() {
+fn clearing_the_owner_of_an_ai_resource_keeps_its_record_size() {
     let (mut store, content) = (Store::new(), resource_record("PRIVATE").to_string());
     store.put(RECORD, &content, 9);
     let tables = store.state.tables().clone();

@@ -4,7 +4,7 @@ use crate::codec::Writer;
 use crate::durable::command::Command;
 use crate::durable::naming::{
     ClusterDraft, EditMode, EncodedInstance, InstanceRef, InstanceRefs, NamingChange, OverrideEdit,
-    ServiceRef, SettingsDraft,
+    ServiceRef, ServiceSettingsDraft,
 };
 use crate::key::Core;
 use crate::naming::host::{Host, IdGenerator};
@@ -16,7 +16,7 @@ use nacre_proto::naming::Instance;
 pub const SERVICE: ServiceRef<'static> =
     ServiceRef { namespace: "public", group: "g", service: "s" };
 
-pub fn commands() -> Vec<Bytes> {
+pub fn example_commands() -> Vec<Bytes> {
     let (service, ip, port) = (SERVICE, "127.0.0.1", 1);
     let instance = Instance { ip: Some(ip.into()), port: port.into(), ..Instance::default() };
     let now = Now { tick_ms: 0, unix_ms: 0 };
@@ -24,7 +24,7 @@ pub fn commands() -> Vec<Bytes> {
     Host::new(&instance, &service.key(), &mut IdGenerator::new(Core(0)), now).encode(&mut encoded);
     let encoded = encoded.finish();
     let settings =
-        SettingsDraft { protect_threshold_bits: 0, metadata: "{}", selector: NO_SELECTOR };
+        ServiceSettingsDraft { protect_threshold_bits: 0, metadata: "{}", selector: NO_SELECTOR };
     let cluster = ClusterDraft {
         name: "DEFAULT",
         check_port: 2,

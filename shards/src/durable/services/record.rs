@@ -1,8 +1,8 @@
 //! Encodes services, persistent instances and overrides as checkpoint records.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::durable::naming::{ClusterDraft, ServiceRef, SettingsDraft, read_bool};
-use crate::durable::record::{delete, put, read_value, value};
+use crate::durable::naming::{ClusterDraft, ServiceRef, ServiceSettingsDraft, read_bool};
+use crate::durable::record::{delete_record, open_value, put, value_writer};
 use crate::durable::{Record, Table, naming};
 use crate::key::ServiceKey;
 use crate::naming::host::Host;
@@ -26,14 +26,14 @@ fn instance_key(service: &ServiceKey, ip: &str, port: i32) -> Bytes {
 }
 
 pub fn instance_record(service: &ServiceKey, stored: &PersistentInstance) -> Record {
-    let mut writer = value(128);
+    let mut writer = value_writer(128);
     writer.u64(stored.revision);
     stored.host.encode(&mut writer);
     put(Table::Instance, instance_key(service, stored.host.ip(), stored.host.port()), writer)
 }
 
-pub fn delete_instance(service: &ServiceKey, ip: &str, port: i32) -> Record {
-    delete(Table::Instance, instance_key(service, ip, port))
+pub fn instance_deletion_record(service: &ServiceKey, ip: &str, port: i32) -> Record {
+    delete_record(Table::Instance, instance_key(service, ip, port))
 }
 
 pub fn read_instance(
@@ -44,10 +44,10 @@ pub fn read_instance(
     let service = ServiceRef::read(&mut key)?.key();
     let (ip, port) = (key.text()?, key.u32()? as i32);
     key.finish()?;
-    let mut value = read_value(value)?;
+    let mut value = open_value(value)?;
     let stored = PersistentInstance::new(value.u64()?, Host::decode(&mut value)?);
     value.finish()?;
-    if !stored.host.is_at(ip, port) {
+    if !stored.host.has_addr(ip, port) {
         return Err("an instance whose address differs from its key");
     }
     Ok((service, stored))
@@ -60,12 +60,12 @@ fn service_key(service: &ServiceKey) -> Bytes {
     key.finish().into()
 }
 
-pub fn service(service: &ServiceKey, explicit: &ExplicitSettings) -> Record {
+pub fn service_record(service_record: &ServiceKey, explicit: &ExplicitSettings) -> Record {
     let ExplicitSettings { revision, ephemeral, settings, clusters } = explicit;
-    let mut writer = value(settings.metadata.len() + settings.selector.len() + 64);
+    let mut writer = value_writer(settings.metadata.len() + settings.selector.len() + 64);
     writer.u64(*revision);
     writer.u8(u8::from(*ephemeral));
-    let fields = SettingsDraft {
+    let fields = ServiceSettingsDraft {
         protect_threshold_bits: settings.protect_threshold.to_bits(),
         metadata: &settings.metadata,
         selector: &settings.selector,
@@ -82,11 +82,11 @@ pub fn service(service: &ServiceKey, explicit: &ExplicitSettings) -> Record {
         };
         draft.write(&mut writer);
     }
-    put(Table::Metadata, service_key(service), writer)
+    put(Table::Metadata, service_key(service_record), writer)
 }
 
-pub fn delete_service(service: &ServiceKey) -> Record {
-    delete(Table::Metadata, service_key(service))
+pub fn service_deletion_record(service: &ServiceKey) -> Record {
+    delete_record(Table::Metadata, service_key(service))
 }
 
 fn override_key(service: &ServiceKey, value: &Override) -> Bytes {
@@ -100,7 +100,7 @@ fn override_key(service: &ServiceKey, value: &Override) -> Bytes {
 }
 
 pub fn override_record(service: &ServiceKey, over: &Override) -> Record {
-    let mut writer = value(128);
+    let mut writer = value_writer(128);
     writer.u64(over.revision);
     let metadata = pairs_to_json(&over.metadata);
     let weight = over.weight.map(f64::to_bits);
@@ -108,8 +108,8 @@ pub fn override_record(service: &ServiceKey, over: &Override) -> Record {
     put(Table::Metadata, override_key(service, over), writer)
 }
 
-pub fn delete_override(service: &ServiceKey, value: &Override) -> Record {
-    delete(Table::Metadata, override_key(service, value))
+pub fn override_deletion_record(service: &ServiceKey, value: &Override) -> Record {
+    delete_record(Table::Metadata, override_key(service, value))
 }
 
 #[derive(Debug)]
@@ -122,7 +122,7 @@ pub fn read_metadata(key: &[u8], value: &[u8]) -> Result<MetadataRecord, DecodeE
     let mut key = Reader::new(key);
     let kind = key.u8()?;
     let service = ServiceRef::read(&mut key)?.key();
-    let mut value = read_value(value)?;
+    let mut value = open_value(value)?;
     let revision = value.u64()?;
     let read = match kind {
         SERVICE_TAG => {
@@ -161,7 +161,7 @@ fn read_explicit_settings(
     value: &mut Reader<'_>,
 ) -> Result<ExplicitSettings, DecodeError> {
     let ephemeral = read_bool(value)?;
-    let settings = super::to_settings(&SettingsDraft::read(value)?);
+    let settings = super::to_settings(&ServiceSettingsDraft::read(value)?);
     let mut clusters: Vec<std::sync::Arc<Cluster>> = Vec::new();
     for _ in 0..value.u32()? {
         let cluster = to_cluster(&ClusterDraft::read(value)?);

@@ -19,7 +19,7 @@ struct Fixture {
 
 const SERVICE: ServiceRef<'static> = ServiceRef { namespace: "public", group: "G", service: "s" };
 
-const SETTINGS: SettingsDraft<'static> = SettingsDraft {
+const SETTINGS: ServiceSettingsDraft<'static> = ServiceSettingsDraft {
     protect_threshold_bits: 0x3f00_0000,
     metadata: "{\"a\":\"b\"}",
     selector: "{}",
@@ -114,7 +114,7 @@ fn patch(weight: Option<f64>, metadata: Option<&str>) -> OverrideEdit<'_> {
 }
 
 #[test]
-fn batch_is_published_atomically_and_marks_its_slot() {
+fn command_batch_becomes_visible_atomically_and_marks_its_slot_changed() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.register("10.0.0.2", true), CommandReply::Done { revision: 1 });
     assert_eq!(fixture.register("10.0.0.1", false), CommandReply::Done { revision: 2 });
@@ -141,7 +141,7 @@ fn batch_is_published_atomically_and_marks_its_slot() {
 }
 
 #[test]
-fn health_change_applies_only_to_checked_registration() {
+fn health_result_applies_only_to_the_registration_that_was_probed() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1", true);
     let healthy = |fixture: &mut Fixture| fixture.entry().unwrap().instances[0].host.healthy();
@@ -217,7 +217,7 @@ fn service_create_and_remove_check_the_revision() {
 }
 
 #[test]
-fn edit_modes_combine_with_existing_override() {
+fn override_edits_replace_merge_or_remove_metadata_keys() {
     let mut fixture = Fixture::new();
     let ip = "10.0.0.1";
     fixture.edit(ip, patch(Some(2.0), Some("{\"a\":\"1\"}")));

@@ -11,7 +11,7 @@ pub fn header(kind: Kind, texts: [&str; 4]) -> Header {
     Header { namespace, name, kind, group, pattern, comment, user, modified_ms: 7, revision: 0 }
 }
 
-pub fn export(header: Header, consumers: &[&str]) -> Edit {
+pub fn put_export_edit(header: Header, consumers: &[&str]) -> Edit {
     let consumers = consumers.iter().map(|it| (*it).to_owned()).collect();
     Edit::PutExport { export: Export { header, consumers } }
 }
@@ -35,9 +35,9 @@ pub fn link(header: Header, sources: &[[&str; 2]]) -> Link {
 pub fn edits() -> Vec<Edit> {
     let header = |name, group| header(Kind::Service, [PUBLIC, name, group, "s*"]);
     vec![
-        export(header("e", "A"), &[PUBLIC]),
+        put_export_edit(header("e", "A"), &[PUBLIC]),
         Edit::PutLink { link: link(header("l", "B"), &[[PUBLIC, "A"]]) },
-        export(header("old", "C"), &[PUBLIC]),
+        put_export_edit(header("old", "C"), &[PUBLIC]),
         Edit::Delete { side: Side::Export, namespace: PUBLIC.into(), name: "old".into() },
     ]
 }

@@ -3,16 +3,16 @@
 
 use crate::config::change::policy::Policy;
 use crate::config::change::table::ChangeTable;
-use crate::config::sharing::pattern::overlap;
+use crate::config::sharing::pattern::intersects;
 use crate::config::sharing::record::{
     ALL_CONSUMERS_MAX, CONSUMERS_MAX, Edit, EditRequest, Export, Header, Kind, Link,
     PER_NAMESPACE_MAX, RECORDS_MAX, Side, decode,
 };
-use crate::config::sharing::rules::{Rules, is_ai_registry_name};
+use crate::config::sharing::rules::{RuleSet, is_ai_registry_name};
 use crate::durable::answer::CommandReply;
 use crate::durable::changes::request::ChangeOperation;
 use crate::durable::command::Command;
-use crate::durable::configs::NamespaceCounts;
+use crate::durable::configs::ConfigsPerNamespace;
 use crate::durable::kind;
 use crate::durable::namespace::Namespaces;
 use crate::key::PUBLIC;
@@ -34,9 +34,9 @@ fn check_limit(count: usize, max: usize, what: &str) -> CheckResult {
 
 /// Rejects a link whose config names overlap an approval policy, unless it explicitly bypasses
 /// approval. Changes in the link's source namespace would otherwise take effect without approval.
-fn check_overlap(link: &Link, policy: &Policy) -> CheckResult {
+fn check_no_overlap(link: &Link, policy: &Policy) -> CheckResult {
     let Header { name, kind, group, pattern, .. } = &link.header;
-    let overlaps = overlap(group, &policy.group) && overlap(pattern, &policy.data_id);
+    let overlaps = intersects(group, &policy.group) && intersects(pattern, &policy.data_id);
     if *kind != Kind::Config || link.bypasses_approval || !overlaps {
         return Ok(());
     }
@@ -49,10 +49,10 @@ fn check_overlap(link: &Link, policy: &Policy) -> CheckResult {
 }
 
 pub struct SharingValidator<'a> {
-    pub rules: &'a Rules,
+    pub rules: &'a RuleSet,
     pub namespaces: &'a Namespaces,
     pub changes: &'a ChangeTable,
-    pub(in crate::durable) config_counts: &'a NamespaceCounts,
+    pub(in crate::durable) config_counts: &'a ConfigsPerNamespace,
 }
 
 impl SharingValidator<'_> {
@@ -62,7 +62,7 @@ impl SharingValidator<'_> {
                 self.check_edit(&decode(request).map_err(|_| kind::unhandled_reply())?)
             }
             Command::DeleteNamespace { id } => self.check_namespace_deletion(id),
-            Command::Change(change) => match change.request().operation {
+            Command::Change(change) => match change.decode_request().operation {
                 ChangeOperation::SetPolicy { policy } => {
                     // Reject a mistyped namespace ID, whose policy would protect nothing. A
                     // namespace that has configs but no namespace record counts as existing.
@@ -70,7 +70,7 @@ impl SharingValidator<'_> {
                         self.check_namespace_exists(change.namespace())?;
                     }
                     let links = self.rules.links_of(change.namespace());
-                    links.iter().try_for_each(|link| check_overlap(link, &policy))
+                    links.iter().try_for_each(|link| check_no_overlap(link, &policy))
                 }
                 _ => Ok(()),
             },
@@ -91,7 +91,7 @@ impl SharingValidator<'_> {
 
     fn check_edit(&self, EditRequest { if_revision, edit }: &EditRequest) -> CheckResult {
         edit.validate().or_else(|text| reject(Code::ParameterValidateError, text))?;
-        let (rules, (side, namespace, name)) = (self.rules, edit.target());
+        let (rules, (side, namespace, name)) = (self.rules, edit.target_record());
         let (headers, total): (Vec<&Header>, usize) = match side {
             Side::Export => (
                 rules.exports_of(namespace).iter().map(|it| &it.header).collect(),
@@ -168,7 +168,10 @@ impl SharingValidator<'_> {
             );
             reject(Code::ParameterValidateError, text)?;
         }
-        self.changes.policies(namespace).iter().try_for_each(|policy| check_overlap(link, policy))
+        self.changes
+            .policies(namespace)
+            .iter()
+            .try_for_each(|policy| check_no_overlap(link, policy))
     }
 }
 

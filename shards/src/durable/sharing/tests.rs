@@ -1,4 +1,4 @@
-use super::examples::{edits, export, header, link};
+use super::examples::{edits, header, link, put_export_edit};
 use super::*;
 use crate::config::change::Actor;
 use crate::config::change::policy::Policy;
@@ -8,15 +8,20 @@ use crate::durable::command::NamespaceDraft;
 use crate::durable::state::ReplicatedState;
 use nacre_proto::code::Code;
 
-struct Store(ReplicatedState);
+struct SharingStore(ReplicatedState);
 
-impl Store {
+impl SharingStore {
     /// Namespace `base` exports everything to `dev`.
     fn new() -> Self {
         let mut store = Self(ReplicatedState::new(Arc::default()));
         ["base", "dev", "other"].into_iter().for_each(|id| store.create_namespace(id));
         for kind in Kind::ALL {
-            store.edit(export(header(*kind, ["base", kind.name(), "*", "*"]), &["dev"])).unwrap();
+            store
+                .apply_edit(put_export_edit(
+                    header(*kind, ["base", kind.name(), "*", "*"]),
+                    &["dev"],
+                ))
+                .unwrap();
         }
         store
     }
@@ -34,15 +39,15 @@ impl Store {
         }
     }
 
-    fn edit(&mut self, edit: Edit) -> Result<u64, Code> {
-        self.apply(&command(None, edit))
+    fn apply_edit(&mut self, apply_edit: Edit) -> Result<u64, Code> {
+        self.apply(&edit_command(None, apply_edit))
     }
 
     fn link(&mut self, link: Link) -> Result<u64, Code> {
-        self.edit(Edit::PutLink { link })
+        self.apply_edit(Edit::PutLink { link })
     }
 
-    fn set_policy(&mut self, data_id: &str) -> Result<u64, Code> {
+    fn set_approval_policy(&mut self, data_id: &str) -> Result<u64, Code> {
         let (approver_roles, bypass_roles, exempt_users) = Default::default();
         let [name, group, data_id] = ["p", "*", data_id].map(str::to_owned);
         let policy = Policy {
@@ -71,7 +76,7 @@ fn config_link(name: &str, pattern: &str) -> Link {
 }
 
 #[test]
-fn encodings_match_the_fixture() {
+fn sharing_commands_and_records_match_their_golden_bytes() {
     let export: &[u8] = b"\x01\x06public\x01e\x01\x01A\x02s*\x03why\x03ann\x07";
     let link: &[u8] = b"\x02\x06public\x01l\x01\x01B\x02s*\x03why\x03ann\x07";
     let fixtures: [(_, &[u8], &[u8]); 2] = [
@@ -81,19 +86,19 @@ fn encodings_match_the_fixture() {
     let mut state = ReplicatedState::new(Arc::default());
     for (revision, ((head, tail, key), edit)) in (1..).zip(fixtures.into_iter().zip(edits())) {
         let request = [&[0], head, &[0], tail].concat();
-        let (encoded, mut records) = (command(None, edit), Vec::new());
+        let (encoded, mut records) = (edit_command(None, edit), Vec::new());
         assert_eq!(encoded, [&[1, 80, request.len() as u8], &request[..]].concat());
         state.apply(1, &encoded, &mut records);
         let value = [&[1], head, &[revision], tail].concat();
         assert_eq!((&records[0].key[..], records[0].value.as_deref()), (key, Some(&value[..])));
     }
     let deletion = b"\x01\x50\x0f\x01\x09\x03\x01\x06public\x03old";
-    assert_eq!(command(Some(9), edits().remove(3)), deletion[..]);
+    assert_eq!(edit_command(Some(9), edits().remove(3)), deletion[..]);
 }
 
 #[test]
 fn invalid_links_are_rejected() {
-    let mut store = Store::new();
+    let mut store = SharingStore::new();
     store.link(config_link("first", "a*")).unwrap();
     let from = |sources: &[[&str; 2]]| link(config_link("l", "*").header, sources);
     for (link, code) in [
@@ -114,9 +119,10 @@ fn invalid_links_are_rejected() {
 }
 
 #[test]
-fn a_conditional_edit_requires_the_current_revision() {
-    let mut store = Store::new();
-    let put = |revision| command(Some(revision), Edit::PutLink { link: config_link("l", "*") });
+fn conditional_sharing_edit_requires_the_current_revision() {
+    let mut store = SharingStore::new();
+    let put =
+        |revision| edit_command(Some(revision), Edit::PutLink { link: config_link("l", "*") });
     let first = store.apply(&put(0)).unwrap();
     assert_eq!(store.apply(&put(0)), Err(Code::ResourceConflict));
     store.apply(&put(first)).unwrap();
@@ -124,22 +130,22 @@ fn a_conditional_edit_requires_the_current_revision() {
 }
 
 #[test]
-fn link_may_overlap_a_policy_only_if_it_bypasses_approval() {
-    let mut store = Store::new();
-    store.set_policy("db*").unwrap();
+fn link_may_overlap_an_approval_policy_only_if_it_bypasses_approval() {
+    let mut store = SharingStore::new();
+    store.set_approval_policy("db*").unwrap();
     assert_eq!(store.link(config_link("l", "*.yaml")), Err(Code::ApprovalRequired));
     store.link(config_link("l", "log*")).unwrap();
-    assert_eq!(store.set_policy("*"), Err(Code::ApprovalRequired));
+    assert_eq!(store.set_approval_policy("*"), Err(Code::ApprovalRequired));
     let mut bypass = Link { bypasses_approval: true, ..config_link("l", "*") };
     store.link(bypass.clone()).unwrap();
-    store.set_policy("*").unwrap();
+    store.set_approval_policy("*").unwrap();
     bypass.header.comment.clear();
     assert_eq!(store.link(bypass), Err(Code::ParameterValidateError));
 }
 
 #[test]
 fn ai_registry_names_are_never_shared() {
-    let mut store = Store::new();
+    let mut store = SharingStore::new();
     for kind in Kind::ALL {
         store.link(link(header(*kind, ["dev", kind.name(), "*", "*"]), &[["base", ""]])).unwrap();
     }
@@ -166,11 +172,11 @@ fn export_and_consumer_counts_are_limited() {
     let ids: Vec<_> = (0..=CONSUMERS_MAX).map(|at| format!("n{at:04}")).collect();
     let ids: Vec<_> = ids.iter().map(String::as_str).collect();
     let accepted = |per_namespace: usize, consumers: &[&str]| {
-        let mut store = Store(ReplicatedState::new(Arc::default()));
+        let mut store = SharingStore(ReplicatedState::new(Arc::default()));
         ids.iter().for_each(|id| store.create_namespace(id));
         (0..=RECORDS_MAX).position(|at| {
             let header = header(Kind::Config, [ids[at / per_namespace], &at.to_string(), "*", "*"]);
-            store.edit(export(header, consumers)) == Err(Code::OverThreshold)
+            store.apply_edit(put_export_edit(header, consumers)) == Err(Code::OverThreshold)
         })
     };
     assert_eq!(accepted(usize::MAX, &ids[..1]), Some(PER_NAMESPACE_MAX));

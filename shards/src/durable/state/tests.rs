@@ -96,7 +96,7 @@ impl Fixture {
 
     fn content_for_tag(&self, data_id: &str, tag: &str) -> Option<String> {
         let entry = self.state.tables().get(name(data_id))?;
-        let gray = entry.gray_for(Labels::new("", Some(tag)))?;
+        let gray = entry.match_gray(Labels::new("", Some(tag)))?;
         Some(gray.variant.content().into_owned())
     }
 
@@ -171,7 +171,7 @@ fn expect_rejection(reply: CommandReply) -> (Code, String) {
 }
 
 #[test]
-fn batch_is_published_atomically_with_one_change_per_config() {
+fn applied_batch_becomes_visible_atomically_with_one_change_per_config() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.publish_config("a", "1"), CommandReply::Done { revision: 1 });
     fixture.publish_config("a", "2");
@@ -255,7 +255,7 @@ fn cas_publish_with_stale_md5_is_rejected() {
 }
 
 #[test]
-fn gray_variants_are_counted_and_outlive_the_formal_config() {
+fn gray_releases_count_toward_usage_and_survive_removal_of_the_main_config() {
     let mut fixture = Fixture::new();
     fixture.publish_config("a", "formal");
     fixture.publish_tag("a", "x", "gx");
@@ -435,7 +435,7 @@ fn invalid_record_errors_name_table_and_reason() {
 }
 
 #[test]
-fn reload_is_atomic_for_readers() {
+fn readers_see_the_old_state_until_a_snapshot_load_or_reopen_completes() {
     let mut fixture = Fixture::new();
     fixture.publish_config("a", "1");
     fixture.publish_config("b", "1");
@@ -464,7 +464,7 @@ fn reload_is_atomic_for_readers() {
 }
 
 #[test]
-fn low_memory_preload_frees_before_allocating() {
+fn snapshot_load_under_a_memory_limit_frees_before_it_allocates() {
     let budget = Budget::new(1_000, || 0, Default::default());
     let mut fixture = Fixture::new();
     assert!(!fixture.state.next_preload_pass(), "an unlimited node loads in one step");

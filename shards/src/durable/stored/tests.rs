@@ -45,14 +45,13 @@ fn existing_row(content: &str) -> StoredRow {
     config_row(Some(variant(content, 5)))
 }
 
-fn evaluate(command: &Command<'_>, rows: Vec<StoredRow>) -> Evaluation {
+fn evaluate(command: &Command<'_>, rows: Vec<StoredRow>) -> DryRun {
     ScratchState::default().evaluate(command, rows, QuotaUsage::default()).unwrap()
 }
 
 #[test]
 fn first_publish_adds_config_and_history_row() {
-    let Evaluation { reply, rows, history } =
-        evaluate(&Command::Publish(build_publish("one")), vec![]);
+    let DryRun { reply, rows, history } = evaluate(&Command::Publish(build_publish("one")), vec![]);
     assert!(matches!(reply, CommandReply::Done { .. }));
     let [StoredRow::Config { key, formal: Some(formal), .. }] = &rows[..] else {
         panic!("{rows:?}")
@@ -78,7 +77,7 @@ fn update_records_replaced_content_in_history() {
 }
 
 #[test]
-fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
+fn scratch_state_rejects_cas_and_quota_violations_and_stores_nothing() {
     let mut scratch = ScratchState::default();
     let old = Md5::digest("zero").hex_bytes();
     let cas = std::str::from_utf8(&old).unwrap();
@@ -107,7 +106,7 @@ fn scratch_state_rejects_like_the_raft_log_and_keeps_no_state() {
 }
 
 #[test]
-fn gray_variant_is_added_and_removed_without_changing_formal_config() {
+fn gray_release_is_added_and_removed_without_changing_the_regular_config() {
     let rule = Rule { kind: RuleKind::Beta, expression: "10.0.0.1", priority: 9 };
     let gray = Some(GrayDraft { name: "beta", rule });
     let command = Command::Publish(Publish { gray, ..build_publish("new") });
@@ -132,7 +131,7 @@ fn gray_variant_is_added_and_removed_without_changing_formal_config() {
 }
 
 #[test]
-fn namespace_and_user_commands_need_only_their_own_rows() {
+fn namespace_and_user_commands_read_only_their_own_database_rows() {
     let draft = NamespaceDraft { at_ms: 7, id: "dev", name: "n", description: "" };
     let created = evaluate(&Command::CreateNamespace(draft), vec![]);
     assert!(matches!(&created.rows[..], [StoredRow::Namespace { namespace: Some(_), .. }]));
@@ -147,14 +146,14 @@ fn namespace_and_user_commands_need_only_their_own_rows() {
 }
 
 #[test]
-fn loaded_rows_are_visible_and_only_new_content_notifies() {
+fn loaded_rows_are_visible_and_only_changed_content_notifies_listeners() {
     let tables = Arc::<Tables>::default();
     let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
     stored.load_row(existing_row("one"));
     let changes = stored.publish_tables();
     assert!(changes[0].notifies && changes[0].presence == Some(NameChange::Added), "{changes:?}");
-    assert_eq!((tables.config_count(), tables.names().len()), (1, 1));
+    assert_eq!((tables.config_count(), tables.config_names().len()), (1, 1));
     stored.load_row(existing_row("one"));
     assert!(stored.publish_tables().is_empty());
     stored.load_row(config_row(Some(variant("one", 6))));
@@ -164,7 +163,7 @@ fn loaded_rows_are_visible_and_only_new_content_notifies() {
     let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..build_publish("old") };
     log.apply(1, &Command::Publish(old).encode(), &mut Vec::new());
     assert!(log.publish_tables().is_empty());
-    assert_eq!((tables.config_count(), tables.names().len()), (1, 1));
+    assert_eq!((tables.config_count(), tables.config_names().len()), (1, 1));
     stored.load_row(config_row(None));
     assert_eq!(stored.publish_tables()[0].presence, Some(NameChange::Deleted));
     assert_eq!((tables.config_count(), tables.get(NAME)), (0, None));

@@ -1,4 +1,6 @@
-use crate::home::fixture::{Fixture, conn_key, only_reply, register, requests, service, subscribe};
+use crate::home::fixture::{
+    Fixture, conn_key, register, requests, service, single_reply, subscribe,
+};
 use crate::limits::QueueLimits;
 use crate::message::effect::Effect;
 use crate::message::waiter::{QueryPurpose, Waiter};
@@ -9,8 +11,8 @@ use nacre_proto::naming::ServiceQueryRequest;
 use nacre_proto::request::Request;
 
 #[test]
-fn call_checks_startup_then_registration_then_body() {
-    let mut core = Fixture::starting(Settings::default());
+fn call_is_checked_for_startup_then_connection_registration_then_body() {
+    let mut core = Fixture::new_unstarted(Settings::default());
     let conn = core.connect(1);
     let malformed = || Message::Call {
         conn,
@@ -23,23 +25,23 @@ fn call_checks_startup_then_registration_then_body() {
     let null =
         || Message::Call { conn, stream: 3, app: None, author: None, tag: None, request: Ok(None) };
     let starting = "\"errorCode\":300,\"message\":\"Server is starting,please try later.\"";
-    let (kind, text, _) = only_reply(&core.handle(malformed()));
+    let (kind, text, _) = single_reply(&core.handle(malformed()));
     assert!(kind == "ErrorResponse" && text.contains(starting), "{text}");
-    let (kind, text, _) = only_reply(&core.handle(Message::ServerCheck { conn, stream: 1 }));
+    let (kind, text, _) = single_reply(&core.handle(Message::ServerCheck { conn, stream: 1 }));
     assert!(kind == "ErrorResponse" && text.contains(starting), "{text}");
 
     core.handle(Message::Started);
-    let (kind, text, _) = only_reply(&core.handle(Message::ServerCheck { conn, stream: 1 }));
+    let (kind, text, _) = single_reply(&core.handle(Message::ServerCheck { conn, stream: 1 }));
     assert!(kind == "ServerCheckResponse" && text.contains("42_10.0.0.7_5000"), "{text}");
-    let (_, text, _) = only_reply(&core.handle(malformed()));
+    let (_, text, _) = single_reply(&core.handle(malformed()));
     assert!(text.contains("\"errorCode\":301,\"message\":\"Connection is unregistered.\""));
 
     core.set_up(conn, "naming", false);
-    let (_, text, _) = only_reply(&core.handle(malformed()));
+    let (_, text, _) = single_reply(&core.handle(malformed()));
     assert!(text.contains("\"errorCode\":502,\"message\":\"bad\""), "{text}");
-    let (_, text, _) = only_reply(&core.handle(null()));
+    let (_, text, _) = single_reply(&core.handle(null()));
     assert!(text.contains("\"errorCode\":502,\"message\":\"Invalid request\""), "{text}");
-    let (kind, text, delay) = only_reply(&core.call(conn, 3, Request::HealthCheck));
+    let (kind, text, delay) = single_reply(&core.call(conn, 3, Request::HealthCheck));
     assert_eq!((kind, delay), ("HealthCheckResponse", 0));
     assert!(text.contains("\"resultCode\":200"));
     let rejections = core.home.cx.env.counters.rejections;
@@ -68,7 +70,7 @@ fn only_naming_clients_may_register_and_subscribe() {
                 assert_eq!(requests(&effects).len(), 1, "{module}");
                 continue;
             }
-            let (kind, text, _) = only_reply(&effects);
+            let (kind, text, _) = single_reply(&effects);
             assert_eq!(kind, "ErrorResponse");
             let expected = "errCode: -401, errMsg: Client [42_10.0.0.7_5000] connection already \
                             disconnect, can't register ephemeral instance. ";
@@ -78,7 +80,7 @@ fn only_naming_clients_may_register_and_subscribe() {
 }
 
 #[test]
-fn requests_are_routed_to_owner_and_responses_return() {
+fn requests_are_routed_to_the_owner_core_and_responses_to_the_caller() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     let waiter = Waiter { conn, stream: 7 };
@@ -90,7 +92,7 @@ fn requests_are_routed_to_owner_and_responses_return() {
     assert_eq!((sent_waiter, key), (&waiter, &service(0)));
     let effects = core
         .deliver_reply(CoreReply::Response { waiter, body: response::naming::register_response() });
-    assert_eq!(only_reply(&effects).0, "InstanceResponse");
+    assert_eq!(single_reply(&effects).0, "InstanceResponse");
 
     let effects = core.register(conn, &service(0), "deregisterInstance");
     let [CoreRequest::Withdraw { waiter: sent_waiter, .. }] = requests(&effects)[..] else {
@@ -110,18 +112,18 @@ fn requests_are_routed_to_owner_and_responses_return() {
 }
 
 #[test]
-fn validation_errors_are_typed_responses() {
+fn validation_errors_are_returned_in_the_response_type_of_the_request() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     let service = crate::key::ServiceKey::from_valid("public", "bad group!", "s");
-    let (kind, text, delay) = only_reply(&core.register(conn, &service, "registerInstance"));
+    let (kind, text, delay) = single_reply(&core.register(conn, &service, "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 0));
     assert!(text.contains("Param check invalid"), "{text}");
     assert_eq!(core.home.cx.env.counters.rejections.invalid, 1);
 }
 
 #[test]
-fn full_queue_rejects_with_delay_until_a_reply_arrives() {
+fn full_request_queue_gives_a_delayed_503_until_the_owner_core_replies() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     let limits = QueueLimits::for_cores(2);
@@ -130,10 +132,10 @@ fn full_queue_rejects_with_delay_until_a_reply_arrives() {
         let effects = core.register(conn, &service(0), "registerInstance");
         assert_eq!(requests(&effects).len(), usize::from(n < share), "the second half is queued");
     }
-    let (kind, text, delay) = only_reply(&core.register(conn, &service(1), "registerInstance"));
+    let (kind, text, delay) = single_reply(&core.register(conn, &service(1), "registerInstance"));
     assert_eq!((kind, delay), ("InstanceResponse", 1_000));
     assert!(text.contains("\"errorCode\":503"), "{text}");
-    let (kind, _, _) = only_reply(&core.subscribe(conn, &service(1), true));
+    let (kind, _, _) = single_reply(&core.subscribe(conn, &service(1), true));
     assert_eq!(kind, "SubscribeServiceResponse");
     assert_eq!(core.home.subscriptions.records().len(), 0, "refused before anything was recorded");
     assert_eq!(core.home.cx.env.counters.rejections.queue_full, 2);

@@ -12,7 +12,7 @@ use crate::home::turn::Turn;
 use crate::key::{Core, Owner};
 use crate::limits::INSPECTION_VISITS_MAX;
 use crate::message::CoreRequest;
-use crate::message::config::{BatchAction, BatchRequest, Call, ListenerFilter, WriteSource};
+use crate::message::config::{BatchAction, Call, ConfigBatchRequest, ListenerFilter, WriteSource};
 use crate::message::result::{CallError, CallResult};
 use crate::message::waiter::{Purpose, Waiter};
 use crate::response::config::group_key;
@@ -21,7 +21,7 @@ use crate::validate::config::Caller;
 use bytes::Bytes;
 use nacre_proto::config::ConfigPublishRequest;
 
-fn caller<'a>(source: &'a WriteSource, turn: &Turn<'_>) -> Caller<'a> {
+fn to_caller<'a>(source: &'a WriteSource, turn: &Turn<'_>) -> Caller<'a> {
     Caller { client_ip: &source.client_ip, user: &source.user, now: turn.now }
 }
 
@@ -44,26 +44,26 @@ impl HomeState {
                 self.propose_publish(ticket, &request, Some(gray), &source, turn)
             }
             Call::RemoveGray { request, source } => {
-                let caller = caller(&source, turn);
+                let caller = to_caller(&source, turn);
                 let command = validate::config::gray_removal_command(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::Remove { request, source } => {
                 let command =
-                    validate::config::removal_command(&request, rules, caller(&source, turn))?;
+                    validate::config::removal_command(&request, rules, to_caller(&source, turn))?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, source } => {
-                let caller = caller(&source, turn);
+                let caller = to_caller(&source, turn);
                 let command =
                     validate::config::ai_publish_command(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::RegistryRemove { request, source } => {
-                let caller = caller(&source, turn);
+                let caller = to_caller(&source, turn);
                 let command = validate::config::ai_removal_command(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
@@ -89,12 +89,12 @@ impl HomeState {
             Call::Listeners { core, filter, from } => {
                 let waiter = Waiter::for_ticket(env.home, ticket);
                 let request = CoreRequest::Listeners { waiter, filter: Box::new(filter), from };
-                self.send_to_core(core, request, turn)
+                self.send_request_to_core(core, request, turn)
             }
             Call::QueryClients { core, query } => {
                 let waiter = Waiter::for_ticket(env.home, ticket);
                 let request = CoreRequest::QueryClients { waiter, query: Box::new(query) };
-                self.send_to_core(core, request, turn)
+                self.send_request_to_core(core, request, turn)
             }
         }
     }
@@ -107,7 +107,7 @@ impl HomeState {
         source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = caller(source, turn);
+        let caller = to_caller(source, turn);
         let (tables, rules) = (&self.cx.env.tables, &self.cx.env.settings.config);
         let command = validate::config::publish(request, gray, tables, rules, caller)?;
         self.cx.env.counters.configs.publishes += 1;
@@ -117,11 +117,11 @@ impl HomeState {
     fn propose_batch(
         &mut self,
         ticket: u32,
-        batch: &BatchRequest,
+        batch: &ConfigBatchRequest,
         source: &WriteSource,
         turn: &mut Turn<'_>,
     ) -> Result<(), CallError> {
-        let caller = caller(source, turn);
+        let caller = to_caller(source, turn);
         let (tables, rules) = (&self.cx.env.tables, &self.cx.env.settings.config);
         validate::read::check_ready(tables)?;
         let command = validate::batch::build_command(batch, tables, rules, caller)?;
@@ -140,7 +140,7 @@ impl HomeState {
         self.propose_with_purpose(source.purpose, ticket, command, turn)
     }
 
-    fn send_to_core(
+    fn send_request_to_core(
         &mut self,
         core: Core,
         core_request: CoreRequest,

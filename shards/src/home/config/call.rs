@@ -41,14 +41,14 @@ impl HomeState {
         command: Bytes,
         turn: &mut Turn<'_>,
     ) -> Outcome {
-        let raft_core = self.check_capacity(self.cx.env.map.raft_core(), turn)?;
+        let raft_core = self.check_queue_capacity(self.cx.env.map.raft_core(), turn)?;
         self.cx.env.queues.send(raft_core, CoreRequest::Propose { waiter, purpose, command }, turn);
         Ok(None)
     }
 }
 
 impl Connections {
-    pub(crate) fn on_proposed(
+    pub(crate) fn on_outcome(
         &mut self,
         env: &mut Env,
         waiter: Waiter,

@@ -9,7 +9,7 @@ use crate::message::waiter::Waiter;
 use bytes::Bytes;
 
 #[derive(Debug, Default)]
-pub(crate) struct ClientQueries(Vec<PendingQuery>);
+pub(crate) struct PendingMetricsQueries(Vec<PendingQuery>);
 
 #[derive(Debug)]
 struct PendingQuery {

@@ -22,12 +22,12 @@ pub struct ConfigFixture {
 
 impl ConfigFixture {
     pub fn new(settings: Settings) -> Self {
-        let mut node = Self::starting(settings);
+        let mut node = Self::before_replay(settings);
         node.finish_replay();
         node
     }
 
-    pub fn starting(settings: Settings) -> Self {
+    pub fn before_replay(settings: Settings) -> Self {
         let tables = Arc::new(Tables::default());
         let mut core = Fixture::new(settings);
         core.home.cx.env.tables = tables.clone();

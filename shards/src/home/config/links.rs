@@ -5,7 +5,7 @@
 //! harmless, because the client compares MD5s.
 
 use crate::config::sharing::record::Kind;
-use crate::config::sharing::rules::Rules;
+use crate::config::sharing::rules::RuleSet;
 use crate::config::table::Tables;
 use crate::durable::state::ConfigChange;
 use crate::home::HomeState;
@@ -35,7 +35,7 @@ enum NotifyJob {
 #[derive(Debug, Default)]
 pub(crate) struct LinkNotifier {
     /// The sharing rules that the last [`NotifyJob::Rules`] job applied.
-    rules: Arc<Rules>,
+    rules: Arc<RuleSet>,
     has_queued_rules: bool,
     jobs: VecDeque<NotifyJob>,
     /// The source configs that have a queued job, each with whether it was created or deleted.
@@ -74,7 +74,7 @@ impl LinkNotifier {
         }
         for at in 0..changes.len() {
             let ConfigChange { key, presence, .. } = &changes[at];
-            let served = || home.cx.env.tables.for_default_client(key.name());
+            let served = || home.cx.env.tables.config_for_default_client(key.name());
             if *presence == Some(NameChange::Deleted) && served().is_some_and(|it| it.key != *key) {
                 Arc::make_mut(&mut changes)[at].presence = Some(NameChange::Added);
                 record_watched_names(home, &changes[at..=at]);
@@ -92,7 +92,7 @@ impl LinkNotifier {
             let mut changes = match job {
                 NotifyJob::Source(key) => self.changes_from_source(&tables, &key),
                 NotifyJob::Rules => {
-                    self.adopt_rules(home);
+                    self.switch_to_current_rules(home);
                     continue;
                 }
                 NotifyJob::Listeners { previous_epoch, next } => {
@@ -109,7 +109,7 @@ impl LinkNotifier {
     }
 
     fn changes_from_source(&mut self, tables: &Tables, source: &ConfigKey) -> Vec<ConfigChange> {
-        let exists = tables.has_formal(source.name());
+        let exists = tables.has_formal_content(source.name());
         let presence = if exists { NameChange::Added } else { NameChange::Deleted };
         let presence = (self.sources.remove(source) == Some(true)).then_some(presence);
         let change = |key| {
@@ -134,7 +134,7 @@ impl LinkNotifier {
         current.chain(known.map(|key| (key.clone(), NameChange::Deleted))).map(change).collect()
     }
 
-    fn adopt_rules(&mut self, home: &HomeState) {
+    fn switch_to_current_rules(&mut self, home: &HomeState) {
         let current = home.cx.env.tables.sharing().rules();
         let previous = std::mem::replace(&mut self.rules, current);
         self.has_queued_rules = false;
@@ -165,7 +165,7 @@ impl LinkNotifier {
             .filter(|key| {
                 self.rules.config_sources_changed_since(key.name().namespace, previous_epoch)
             })
-            .filter(|key| !home.cx.env.tables.has_formal(key.name()))
+            .filter(|key| !home.cx.env.tables.has_formal_content(key.name()))
             .map(|key| ConfigChange { key: key.clone(), notifies: true, presence: None })
             .collect()
     }
@@ -187,6 +187,6 @@ fn record_watched_names(home: &mut HomeState, changes: &[ConfigChange]) {
 
 /// Returns `change`, or `None` if a later creation or deletion of the config has undone it.
 fn change_if_current(tables: &Tables, key: &ConfigKey, change: NameChange) -> Option<NameChange> {
-    let exists = tables.for_default_client(key.name()).is_some();
+    let exists = tables.config_for_default_client(key.name()).is_some();
     (exists == (change == NameChange::Added)).then_some(change)
 }

@@ -77,7 +77,7 @@ struct PolledConfig {
 }
 
 #[derive(Debug)]
-pub struct Polls {
+pub struct PollTable {
     held: Slab<HeldPoll>,
     entries: Slab<PollEntry>,
     configs: Slab<PolledConfig>,
@@ -89,7 +89,7 @@ pub struct Polls {
     pub(crate) ledger: Ledger,
 }
 
-impl Polls {
+impl PollTable {
     pub fn new(hasher: RandomState) -> Self {
         Self {
             held: Slab::default(),
@@ -111,7 +111,7 @@ impl Polls {
         self.held.is_empty()
     }
 
-    pub fn has_work(&self) -> bool {
+    pub fn has_pending_checks(&self) -> bool {
         !self.check_queue.is_empty()
     }
 
@@ -133,8 +133,8 @@ impl Polls {
         let poll = self.held.insert(held);
         self.by_ticket.insert(&ticket, poll);
         for PollItem { key, md5, with_tenant } in items {
-            self.ledger.add(key.name().namespace, Amount::watches(1));
-            let config = self.config_or_insert(key);
+            self.ledger.add(key.name().namespace, Amount::from_watches(1));
+            let config = self.find_or_insert_config(key);
             let links = &mut self.configs[config].entries;
             let position = links.len() as u32;
             let next = self.held[poll].first_entry;
@@ -161,7 +161,7 @@ impl Polls {
         self.by_key.find(key, |at| self.configs[at].key == *key)
     }
 
-    fn config_or_insert(&mut self, key: ConfigKey) -> u32 {
+    fn find_or_insert_config(&mut self, key: ConfigKey) -> u32 {
         if let Some(config) = self.find_config(&key) {
             return config;
         }
@@ -189,8 +189,8 @@ impl Polls {
                 true => PollEvent::Completed { was_current: link.was_current },
                 false => PollEvent::Disconnected,
             };
-            self.receipts.record(tables, (&polled.key, link.md5), held.labels(), event);
-            self.ledger.add(polled.key.name().namespace, Amount::watches(-1));
+            self.receipts.record_poll_event(tables, (&polled.key, link.md5), held.labels(), event);
+            self.ledger.add(polled.key.name().namespace, Amount::from_watches(-1));
             polled.entries.swap_remove(link.position as usize);
             if let Some(moved) = polled.entries.get(link.position as usize) {
                 self.entries[*moved].position = link.position;
@@ -238,7 +238,7 @@ impl Polls {
     }
 
     /// For each recent change of a config, counts the notified clients that have polled again.
-    pub(crate) fn read_receipts(
+    pub(crate) fn count_receipts(
         &self,
         key: &ConfigKey,
         tables: &Tables,
@@ -248,7 +248,7 @@ impl Polls {
             self.find_config(key).into_iter().flat_map(|config| &self.configs[config].entries);
         let links = indexes.map(|index| &self.entries[*index]);
         let held = links.map(|link| (self.held[link.poll].labels(), link.md5));
-        self.receipts.read(tables, key, run_time_ms, held)
+        self.receipts.delivery_counts(tables, key, run_time_ms, held)
     }
 
     /// Calls `visit` with the client address and MD5 of each poll that waits for the config.

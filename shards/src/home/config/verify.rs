@@ -19,7 +19,7 @@ use std::collections::{BTreeSet, VecDeque};
 /// The index of a listener, poll or watch whose client may have newer configs than this node. A
 /// stale index is harmless: each record tracks its unverified configs, and is requeued on reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum UnverifiedRecord {
+pub(crate) enum UnverifiedWatcher {
     Listener(u32),
     Poll(u32),
     /// The fuzzy watches of the connection that occupies this slot.
@@ -38,13 +38,13 @@ struct DeferredResponse {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Verifier {
+pub(crate) struct FreshnessVerifier {
     /// The listeners, polls and watches queued after the latest verification round began.
-    next_round: BTreeSet<UnverifiedRecord>,
+    next_round: BTreeSet<UnverifiedWatcher>,
     /// The listeners, polls and watches that the latest verification round covers.
-    in_round: BTreeSet<UnverifiedRecord>,
+    in_round: BTreeSet<UnverifiedWatcher>,
     /// Verified listeners, polls and watches whose clients have not been notified yet.
-    verified: BTreeSet<UnverifiedRecord>,
+    verified: BTreeSet<UnverifiedWatcher>,
     /// The keys of the configs that the next and the latest verification round cover. A set that
     /// exceeds [`crate::limits::CONFIGS_PER_ROUND_MAX`] stops growing and means "all configs".
     next_keys: BTreeSet<ConfigKey>,
@@ -61,7 +61,7 @@ pub(crate) struct Verifier {
     is_stalled: bool,
 }
 
-impl Verifier {
+impl FreshnessVerifier {
     pub(crate) fn is_stalled(&self) -> bool {
         self.is_stalled
     }

@@ -53,7 +53,7 @@ pub struct WatchScan {
 }
 
 impl WatchScan {
-    fn step(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
+    fn advance(&mut self, tables: &Tables, max: usize, is_visible: impl Fn(&ConfigKey) -> bool) {
         let (rules, namespace) = (tables.sharing().rules(), self.pattern.namespace());
         if rules.config_sources_changed_since(
             namespace,
@@ -87,7 +87,7 @@ impl WatchScan {
 }
 
 fn config_exists(tables: &Tables, key: &ConfigKey) -> bool {
-    tables.for_default_client(key.name()).is_some()
+    tables.config_for_default_client(key.name()).is_some()
 }
 
 /// Parses `dataId+group+tenant`, the format in which clients report the configs they know.

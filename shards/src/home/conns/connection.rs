@@ -96,7 +96,7 @@ pub struct ConnectionResources {
 }
 
 impl Connection {
-    pub fn is_redirected(&self) -> bool {
+    pub fn is_being_redirected(&self) -> bool {
         matches!(self.expected, ExpectedResponse::Reset | ExpectedResponse::OptionalReset)
     }
 

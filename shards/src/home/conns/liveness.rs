@@ -5,7 +5,7 @@
 
 use crate::home::conns::connection::{Connection, ExpectedResponse, Stage};
 use crate::home::conns::table::ConnectionTable;
-use crate::home::conns::{Close, Connections};
+use crate::home::conns::{Connections, MustClose};
 use crate::home::env::Env;
 use crate::home::push::id;
 use crate::home::turn::{Phase, Turn};
@@ -61,7 +61,7 @@ impl Phase {
 
 impl ConnectionTable {
     /// Returns up to `count` eligible registered connections, starting at and advancing `cursor`.
-    fn next_clients(
+    fn next_eligible_clients(
         &self,
         cursor: &mut u32,
         count: usize,
@@ -74,7 +74,7 @@ impl ConnectionTable {
             }
             let slot = *cursor % self.slot_count();
             *cursor = slot + 1;
-            let conn = self.key_at(slot);
+            let conn = self.key_at_slot(slot);
             let is_client = |it: &Connection| it.stage == Stage::Registered && is_eligible(it);
             found.extend(conn.filter(|conn| self.get(*conn).is_some_and(is_client)));
         }
@@ -84,12 +84,12 @@ impl ConnectionTable {
 
 impl Connections {
     pub(crate) fn arm_connection_timer(&mut self, env: &mut Env, slot: u32, now_ms: u64) {
-        let Some(connection) = self.table.at(slot) else { return };
+        let Some(connection) = self.table.at_slot(slot) else { return };
         let Some(deadline) = connection.next_deadline(&env.settings, now_ms) else { return };
         let deadline = deadline.next_multiple_of(DEADLINE_STEP_MS);
-        if !env.wheel.expires_by(connection.timer, deadline) {
+        if !env.wheel.entry_fires_by(connection.timer, deadline) {
             let tick = env.wheel.insert(deadline, Timer::Connection(slot));
-            self.table.at_mut(slot).expect("looked at above").timer = tick;
+            self.table.at_slot_mut(slot).expect("looked at above").timer = tick;
         }
     }
 
@@ -100,14 +100,14 @@ impl Connections {
         slot: u32,
         tick: Tick,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let now_ms = turn.run_time_ms;
-        let Some(connection) = self.table.at_mut(slot) else { return Ok(()) };
+        let Some(connection) = self.table.at_slot_mut(slot) else { return Ok(()) };
         if connection.timer != tick {
             return Ok(());
         }
         connection.timer = NO_TICK;
-        let connection = self.table.at(slot).expect("looked at above");
+        let connection = self.table.at_slot(slot).expect("looked at above");
         let conn = self.table.key_of(slot, connection);
         match connection.next_deadline(&env.settings, now_ms) {
             None => {}
@@ -122,7 +122,7 @@ impl Connections {
         env: &mut Env,
         conn: ConnKey,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let now_ms = turn.run_time_ms;
         let Some(connection) = self.table.get_mut(conn) else { return Ok(()) };
         let congested_ms = u64::from(env.settings.congested_ms);
@@ -149,7 +149,7 @@ impl Connections {
                 return Ok(());
             }
         };
-        Err(Close(conn, reason))
+        Err(MustClose(conn, reason))
     }
 
     /// Sends a liveness probe to an idle client. A client with a congested connection is sent
@@ -163,7 +163,7 @@ impl Connections {
         connection.expected_by = (now_ms as u32).wrapping_add(env.settings.detection_ms);
         env.counters.detections += 1;
         if !connection.congested {
-            let body = response::naming::client_detection_push(id::for_connection(number));
+            let body = response::naming::client_detection_push(id::for_connection_push(number));
             turn.effects.push(Effect::Push { conn, body });
         }
         self.arm_connection_timer(env, conn.slot, now_ms);
@@ -177,7 +177,7 @@ impl Connections {
         number: u64,
         accepted: bool,
         turn: &mut Turn<'_>,
-    ) -> Result<bool, Close> {
+    ) -> Result<bool, MustClose> {
         let Some(connection) = self.table.get_mut(conn) else { return Ok(false) };
         if connection.expected_number != number as u32 {
             return Ok(false);
@@ -196,9 +196,9 @@ impl Connections {
                 connection.expected_by =
                     (turn.run_time_ms as u32).wrapping_add(REDIRECT_TIMEOUT_MS);
             }
-            ExpectedResponse::Reset => return Err(Close(conn, env.phase.reset_reason())),
+            ExpectedResponse::Reset => return Err(MustClose(conn, env.phase.reset_reason())),
             ExpectedResponse::Detection if accepted => connection.record_activity(turn.run_time_ms),
-            ExpectedResponse::Detection => return Err(Close(conn, CloseReason::Ejected)),
+            ExpectedResponse::Detection => return Err(MustClose(conn, CloseReason::Ejected)),
         }
         Ok(true)
     }
@@ -223,16 +223,16 @@ impl Connections {
         !congested && env.phase != Phase::Stopping
     }
 
-    pub(crate) fn send_next_resets(
+    pub(crate) fn send_reset_requests(
         &mut self,
         env: &mut Env,
         left: &mut usize,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         while *left > 0 && self.reset_cursor < self.table.slot_count() {
             let slot = self.reset_cursor;
             self.reset_cursor += 1;
-            if let Some(conn) = self.table.key_at(slot) {
+            if let Some(conn) = self.table.key_at_slot(slot) {
                 *left -= 1;
                 self.reset_or_close(env, conn, turn)?;
             }
@@ -252,7 +252,8 @@ impl Connections {
             (reset.to.is_none() || self.profiles.get(it.profile).module != Module::Lock)
                 && (reset.clients != RedirectScope::Subscribers || is_subscriber(it))
         };
-        let mut next = |count| self.table.next_clients(&mut self.reset_cursor, count, is_eligible);
+        let mut next =
+            |count| self.table.next_eligible_clients(&mut self.reset_cursor, count, is_eligible);
         let conns = match &reset.clients {
             RedirectScope::Listed(conns) => conns.clone(),
             RedirectScope::Any(count) => next(*count),
@@ -262,7 +263,7 @@ impl Connections {
             match reset.clients {
                 _ if !self.table.get(*conn).is_some_and(registered) => {}
                 RedirectScope::Optional => {
-                    self.send_optional_reset(env, *conn, reset.to.as_ref(), turn)
+                    self.send_ignorable_redirect(env, *conn, reset.to.as_ref(), turn)
                 }
                 _ => self.send_reset_to(env, *conn, reset.to.as_ref(), turn),
             }
@@ -271,7 +272,7 @@ impl Connections {
 
     /// Sends a redirect that the client may ignore, because it may have no other server address.
     /// The client's instances are retained only if it disconnects.
-    fn send_optional_reset(
+    fn send_ignorable_redirect(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -295,10 +296,10 @@ impl Connections {
         env: &mut Env,
         conn: ConnKey,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let stage = self.table.get(conn).map(|connection| connection.stage);
         if matches!(stage, Some(Stage::Accepted | Stage::WithoutSetup)) {
-            return Err(Close(conn, CloseReason::Stopping));
+            return Err(MustClose(conn, CloseReason::Stopping));
         }
         self.send_reset_to(env, conn, None, turn);
         Ok(())
@@ -338,7 +339,7 @@ impl Connections {
 
 fn push_reset(conn: ConnKey, number: u64, to: Option<&ServerAddr>, turn: &mut Turn<'_>) {
     let to = to.map(|to| response::naming::Redirect { ip: &to.ip, port: &to.port });
-    let body = response::naming::connect_reset_push(id::for_connection(number), to, None);
+    let body = response::naming::connect_reset_push(id::for_connection_push(number), to, None);
     turn.effects.push(Effect::Push { conn, body });
 }
 

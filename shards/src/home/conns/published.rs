@@ -15,19 +15,19 @@ const LINEAR_SEARCH_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub struct PublishedServices {
     list: Vec<ServiceKey>,
-    index: Option<HashMap<ServiceKey, IndexEntry, RandomState>>,
+    index: Option<HashMap<ServiceKey, ServiceIndexEntry, RandomState>>,
 }
 
 #[derive(Debug)]
-struct IndexEntry {
+struct ServiceIndexEntry {
     position: u32,
-    /// The [`request_id`] of the latest request. Storing the request's key instead would cost each
+    /// The [`request_id_from_key`] of the latest request. Storing the request's key instead would cost each
     /// registration a cache miss to free the previous key.
     latest_request: usize,
 }
 
 /// Identifies an in-flight request by the address of its service key, which each request allocates.
-fn request_id(service: &ServiceKey) -> usize {
+fn request_id_from_key(service: &ServiceKey) -> usize {
     service.text().as_ptr().addr()
 }
 
@@ -49,12 +49,15 @@ impl PublishedServices {
         let entry = |position: usize, service: &ServiceKey| {
             (
                 service.clone(),
-                IndexEntry { position: position as u32, latest_request: request_id(service) },
+                ServiceIndexEntry {
+                    position: position as u32,
+                    latest_request: request_id_from_key(service),
+                },
             )
         };
         if let Some(index) = &mut self.index {
             if let Some(indexed) = index.get_mut(service) {
-                indexed.latest_request = request_id(service);
+                indexed.latest_request = request_id_from_key(service);
             } else {
                 index.extend([entry(self.list.len(), service)]);
                 self.list.push(service.clone());
@@ -86,9 +89,9 @@ impl PublishedServices {
     pub fn undo_insert(&mut self, service: &ServiceKey) {
         let latest = match &self.index {
             Some(index) => index.get(service).map(|indexed| indexed.latest_request),
-            None => self.position(service).map(|at| request_id(&self.list[at])),
+            None => self.position(service).map(|at| request_id_from_key(&self.list[at])),
         };
-        if latest == Some(request_id(service)) {
+        if latest == Some(request_id_from_key(service)) {
             self.remove(service);
         }
     }

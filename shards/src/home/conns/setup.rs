@@ -4,7 +4,7 @@ use crate::containers::slab::END;
 use crate::home::conns::ability::server_abilities;
 use crate::home::conns::connection::{Connection, ConnectionResources, ExpectedResponse, Stage};
 use crate::home::conns::published::PublishedServices;
-use crate::home::conns::{Close, Connections};
+use crate::home::conns::{Connections, MustClose};
 use crate::home::env::Env;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, ServiceKey};
@@ -66,7 +66,7 @@ impl Connections {
         client_ip: &str,
         setup: &ConnectionSetupRequest<'_>,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let Some(connection) = self.table.get_mut(conn) else { return Ok(()) };
         match connection.stage {
             Stage::Closing => return Ok(()),
@@ -74,7 +74,7 @@ impl Connections {
             Stage::Accepted | Stage::WithoutSetup => {
                 let profile = ClientProfile::from_setup(setup);
                 if profile.source == ClientSource::Sdk && env.phase == Phase::Starting {
-                    return Err(Close(conn, CloseReason::Starting));
+                    return Err(MustClose(conn, CloseReason::Starting));
                 }
                 connection.stage = Stage::Registered;
                 connection.last_active_ms = turn.run_time_ms;
@@ -105,7 +105,7 @@ impl Connections {
         Ok(())
     }
 
-    pub(crate) fn withdraw_all(
+    pub(crate) fn withdraw_instances(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -162,7 +162,7 @@ impl Connections {
             env.phase == Phase::Serving && turn.run_time_ms >= self.stall_window_until_ms;
         let release_locks = self.table.get(conn).is_some_and(|connection| {
             connection.stage == Stage::Registered
-                && !connection.is_redirected()
+                && !connection.is_being_redirected()
                 && self.profiles.get(connection.profile).module == Module::Lock
         });
         self.end_lock_session(env, conn, is_undisturbed && release_locks, turn);
@@ -194,7 +194,7 @@ impl Connections {
     }
 
     /// Marks a connection as `Closing`. Returns its resources, and whether it counts as redirected.
-    pub(crate) fn detach(
+    pub(crate) fn detach_resources(
         &mut self,
         env: &mut Env,
         conn: ConnKey,
@@ -207,11 +207,11 @@ impl Connections {
         let resources = connection.resources.take();
         let is_caused_by_stall =
             env.settings.has_peers && turn.run_time_ms < self.stall_window_until_ms;
-        let is_redirected = (connection.is_redirected() || is_caused_by_stall)
+        let is_redirected = (connection.is_being_redirected() || is_caused_by_stall)
             && !env.settings.has_bug(PlantedBug::RedirectWithdraws);
         if profile != END {
             env.counters.modules[module_index(self.profiles.get(profile).module)] -= 1;
-            self.profiles.release(profile);
+            self.profiles.release_reference(profile);
         }
         self.connection_users.release_user(user);
         Some((resources, is_redirected))

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn storm_detection_ends_long_after_startup() {
+    fn storm_is_not_detected_once_the_startup_period_is_over() {
         let mut storm = started_detector();
         let late_ms = START_MS + STORM_AFTER_START_MS - 50 * STORM_WINDOW_MS;
         assert_eq!(run_windows(&mut storm, late_ms, 100, THRESHOLD), 50 - STORM_WINDOWS);

@@ -69,19 +69,19 @@ impl ConnectionTable {
 
     /// The connection, unless its slot has been reused.
     pub fn get(&self, key: ConnKey) -> Option<&Connection> {
-        self.at(key.slot).filter(|connection| connection.generation == key.generation)
+        self.at_slot(key.slot).filter(|connection| connection.generation == key.generation)
     }
 
     pub fn get_mut(&mut self, key: ConnKey) -> Option<&mut Connection> {
-        self.at_mut(key.slot).filter(|connection| connection.generation == key.generation)
+        self.at_slot_mut(key.slot).filter(|connection| connection.generation == key.generation)
     }
 
-    pub fn at(&self, slot: u32) -> Option<&Connection> {
+    pub fn at_slot(&self, slot: u32) -> Option<&Connection> {
         let (page, offset) = page_and_offset(slot);
         self.pages.get(page)?.as_ref()?.0[offset].as_ref()
     }
 
-    pub fn at_mut(&mut self, slot: u32) -> Option<&mut Connection> {
+    pub fn at_slot_mut(&mut self, slot: u32) -> Option<&mut Connection> {
         let (page, offset) = page_and_offset(slot);
         self.pages.get_mut(page)?.as_mut()?.0[offset].as_mut()
     }
@@ -90,8 +90,8 @@ impl ConnectionTable {
         ConnKey { home: self.home, slot, generation: connection.generation }
     }
 
-    pub fn key_at(&self, slot: u32) -> Option<ConnKey> {
-        self.at(slot).map(|connection| self.key_of(slot, connection))
+    pub fn key_at_slot(&self, slot: u32) -> Option<ConnKey> {
+        self.at_slot(slot).map(|connection| self.key_of(slot, connection))
     }
 }
 
@@ -108,21 +108,21 @@ mod tests {
         ConnKey { home: Home(Core(0)), slot, generation }
     }
 
-    fn connection(key: ConnKey) -> Connection {
+    fn test_connection(key: ConnKey) -> Connection {
         Connection::new(key, "127.0.0.1:1".parse().unwrap(), 1, 0)
     }
 
     #[test]
     fn key_matches_only_its_generation() {
         let mut table = ConnectionTable::new(Home(Core(0)));
-        table.insert(key(700, 1), connection(key(700, 1)));
+        table.insert(key(700, 1), test_connection(key(700, 1)));
         assert!(table.get(key(700, 1)).is_some());
         assert!(table.get(key(700, 2)).is_none());
         assert!(table.get(key(701, 1)).is_none());
         assert!(table.get(key(70_000, 1)).is_none());
         assert!(table.remove(key(700, 2)).is_none());
         assert!(table.remove(key(700, 1)).is_some());
-        table.insert(key(700, 2), connection(key(700, 2)));
+        table.insert(key(700, 2), test_connection(key(700, 2)));
         assert!(table.get(key(700, 1)).is_none());
         assert_eq!(table.len(), 1);
     }
@@ -131,7 +131,7 @@ mod tests {
     fn empty_pages_are_freed() {
         let mut table = ConnectionTable::new(Home(Core(0)));
         for slot in 0..200 {
-            table.insert(key(slot, 1), connection(key(slot, 1)));
+            table.insert(key(slot, 1), test_connection(key(slot, 1)));
         }
         for slot in 0..200 {
             table.remove(key(slot, 1));

@@ -43,7 +43,7 @@ impl ConnectionUsers {
 
     pub fn release_user(&mut self, user: u32) {
         if user != END {
-            self.users.release(user);
+            self.users.release_reference(user);
         }
     }
 }

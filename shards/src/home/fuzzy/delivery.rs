@@ -168,7 +168,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
             );
         }
         if total == 0 && watch.initializing {
-            self.queue_finish(&watch.pattern, timing, now + timing.first_delay_ms);
+            self.queue_sync_finish(&watch.pattern, timing, now + timing.first_delay_ms);
         }
     }
 
@@ -184,7 +184,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         self.deliveries.push(PendingMessage::new(Payload::Sync(Box::new(sync)), due_ms));
     }
 
-    fn queue_finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
+    fn queue_sync_finish(&mut self, pattern: &str, timing: &FuzzyTiming, due_ms: u64) {
         let batches = (timing.finish_batches, timing.finish_batches);
         self.queue_batch(SyncKind::Finish, pattern, Vec::new(), batches, due_ms);
     }
@@ -264,7 +264,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
         if sync.kind == SyncKind::Init
             && !self.deliveries.iter().any(|other| other.is_batch(SyncKind::Init, &sync.pattern))
         {
-            self.queue_finish(&sync.pattern, timing, now + timing.finish_delay_ms);
+            self.queue_sync_finish(&sync.pattern, timing, now + timing.finish_delay_ms);
         }
     }
 
@@ -274,7 +274,7 @@ impl<N: MatchableName + Ord> ConnWatches<N> {
 }
 
 impl<N> SyncBatch<N> {
-    pub fn message(&self) -> FuzzySync<'_, N> {
+    pub fn to_message(&self) -> FuzzySync<'_, N> {
         FuzzySync {
             kind: self.kind,
             pattern: &self.pattern,

@@ -50,7 +50,7 @@ impl<N: MatchableName> WatchedPatterns<N> {
         !self.ready.is_empty() || !self.fan_out_queue.is_empty()
     }
 
-    pub fn stop(&mut self) {
+    pub fn cancel_notifications(&mut self) {
         self.ready = VecDeque::new();
         self.fan_out_queue = VecDeque::new();
         self.fan_outs.clear();
@@ -158,11 +158,11 @@ impl<N: MatchableName> WatchedPatterns<N> {
         None
     }
 
-    pub fn push_ready(&mut self, slot: u32) {
+    pub fn push_ready_slot(&mut self, slot: u32) {
         self.ready.push_back(slot);
     }
 
-    pub fn pop_ready(&mut self) -> Option<u32> {
+    pub fn pop_ready_slot(&mut self) -> Option<u32> {
         self.ready.pop_front()
     }
 }

@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, only_reply, pushes, requests, text};
+use crate::home::fixture::{Fixture, body_text, pushes, requests, single_reply};
 use crate::key::{ConnKey, Owner, ServiceKey};
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::waiter::Waiter;
@@ -12,18 +12,18 @@ use nacre_proto::request::Request;
 const PATTERN: &str = "ns-0>>DEFAULT_GROUP>>order*";
 
 fn service_key(n: usize) -> ServiceKey {
-    ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", &format!("order-{n}"))
+    ServiceKey::from_valid(remote_namespace(), "DEFAULT_GROUP", &format!("order-{n}"))
 }
 
-fn pattern() -> String {
-    PATTERN.replace("ns-0", namespace())
+fn watch_pattern() -> String {
+    PATTERN.replace("ns-0", remote_namespace())
 }
 
 /// A namespace whose directory core is core 1.
-fn namespace() -> &'static str {
+fn remote_namespace() -> &'static str {
     let map = crate::key::CoreMap { cores: 2 };
     let other = Owner(crate::home::fixture::OWNER);
-    ["a", "b", "c", "d", "e"].into_iter().find(|name| map.directory(name) == other).unwrap()
+    ["a", "b", "c", "d", "e"].into_iter().find(|name| map.dir_owner(name) == other).unwrap()
 }
 
 fn send_watch_request(
@@ -33,7 +33,7 @@ fn send_watch_request(
     initializing: bool,
 ) -> Vec<Effect> {
     let request = FuzzyWatchRequest {
-        group_key_pattern: Some(pattern().into()),
+        group_key_pattern: Some(watch_pattern().into()),
         watch_type: Some(kind.to_owned().into()),
         initializing,
         ..Default::default()
@@ -47,12 +47,12 @@ fn send_directory_reply(
     initializing: bool,
     differences: Vec<(ServiceKey, NameChange)>,
 ) -> Vec<Effect> {
-    let watch = Watch { pattern: pattern().into(), known: Vec::new(), initializing };
+    let watch = Watch { pattern: watch_pattern().into(), known: Vec::new(), initializing };
     let (waiter, watch) = (Waiter { conn, stream: 5 }, Box::new(watch));
     core.deliver_reply(CoreReply::FuzzyWatched {
         waiter,
         watch,
-        body: response::naming::fuzzy_watch_ok(),
+        body: response::naming::fuzzy_watch_ok_response(),
         differences,
     })
 }
@@ -72,7 +72,7 @@ fn connect_watcher(core: &mut Fixture, slot: u32) -> ConnKey {
 
 fn push_bodies(effects: &[Effect]) -> Vec<String> {
     let body = |effect: &Effect| match effect {
-        Effect::Push { body, .. } => text(body),
+        Effect::Push { body, .. } => body_text(body),
         other => panic!("{other:?}"),
     };
     effects.iter().map(body).collect()
@@ -84,7 +84,7 @@ fn initial_sync_sends_batches_and_a_finish_message() {
     let conn = core.connect_client(1);
     send_watch_request(&mut core, conn, "WATCH", true);
     let all = (0..23).map(|n| (service_key(n), NameChange::Added)).collect();
-    only_reply(&send_directory_reply(&mut core, conn, true, all));
+    single_reply(&send_directory_reply(&mut core, conn, true, all));
     assert_eq!(core.advance(980), []);
     let batches = core.advance(40);
     assert_eq!(batches.len(), 3);
@@ -108,7 +108,7 @@ fn initial_sync_sends_batches_and_a_finish_message() {
 }
 
 #[test]
-fn empty_sync_is_sent_only_for_initial_watch() {
+fn empty_name_sync_is_sent_only_for_the_initial_watch_request() {
     for (initializing, expected) in [(true, 1), (false, 0)] {
         let mut core = Fixture::new(Settings::default());
         let conn = core.connect_client(1);
@@ -143,7 +143,7 @@ fn added_and_deleted_names_are_pushed_once() {
     let conn = connect_watcher(&mut core, 1);
     let change = NameChange::Added;
     core.deliver_reply(CoreReply::NameChanged { service: service_key(3), change });
-    let other = ServiceKey::from_valid(namespace(), "DEFAULT_GROUP", "billing");
+    let other = ServiceKey::from_valid(remote_namespace(), "DEFAULT_GROUP", "billing");
     core.deliver_reply(CoreReply::NameChanged { service: other, change });
     let pushed = core.drain();
     let [text] = &push_bodies(&pushed)[..] else { panic!("{pushed:?}") };
@@ -160,7 +160,7 @@ fn added_and_deleted_names_are_pushed_once() {
 }
 
 #[test]
-fn pending_batch_reflects_later_changes() {
+fn unsent_name_batch_reflects_later_changes() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     send_watch_request(&mut core, conn, "WATCH", true);
@@ -176,7 +176,7 @@ fn pending_batch_reflects_later_changes() {
 }
 
 #[test]
-fn cancel_and_disconnect_end_the_watch() {
+fn cancellation_and_disconnect_end_a_fuzzy_watch() {
     let mut core = Fixture::new(Settings::default());
     let first = connect_watcher(&mut core, 1);
     let second = connect_watcher(&mut core, 2);
@@ -199,12 +199,12 @@ fn cancel_and_disconnect_end_the_watch() {
 }
 
 #[test]
-fn watch_cancelled_before_its_reply_sends_no_sync() {
+fn watch_cancelled_before_the_directory_replies_sends_no_names() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     send_watch_request(&mut core, conn, "WATCH", true);
     send_watch_request(&mut core, conn, "CANCEL_WATCH", true);
-    only_reply(&send_directory_reply(
+    single_reply(&send_directory_reply(
         &mut core,
         conn,
         true,
@@ -237,7 +237,7 @@ fn congested_watcher_is_closed_at_the_backlog_limit() {
 }
 
 #[test]
-fn pending_messages_are_sent_after_congestion() {
+fn pending_fuzzy_watch_messages_are_sent_after_congestion_ends() {
     let mut core = Fixture::new(Settings::default());
     let conn = connect_watcher(&mut core, 1);
     core.handle(Message::Congested { conn, congested: true });

@@ -4,7 +4,7 @@
 //! resource that becomes private or public then reaches the client as a deletion or an addition.
 
 use crate::auth::private::may_be_private;
-use crate::home::conns::Close;
+use crate::home::conns::MustClose;
 use crate::home::context::Context;
 use crate::home::fuzzy::{FuzzyModule, FuzzyWatches, Services, watches_mut};
 use crate::key::{ConnKey, ServiceKey};
@@ -78,7 +78,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
                 && !fuzzy.disclosed_by_name.is_empty()
             {
                 fuzzy.needs_recheck = true;
-                self.mark_ready(cx, slot);
+                self.queue_for_sending(cx, slot);
             }
         }
     }
@@ -90,7 +90,7 @@ impl<M: FuzzyModule> FuzzyWatches<M> {
         slot: u32,
         left: &mut usize,
         now_ms: u64,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let fuzzy = watches_mut::<M>(&mut cx.conns, slot).filter(|it| it.needs_recheck);
         let Some(mut disclosed_by_name) = fuzzy.map(|it| std::mem::take(&mut it.disclosed_by_name))
         else {

@@ -1,7 +1,7 @@
 //! The outcomes of a push: acknowledged, rejected, or timed out. Only the id of an ack and
 //! `resultCode == 200` matter (`grpc-protocol.md` 15).
 
-use crate::home::conns::Close;
+use crate::home::conns::MustClose;
 use crate::home::context::Context;
 use crate::home::push::Subscriptions;
 use crate::home::push::module::PushModule;
@@ -23,7 +23,7 @@ impl<M: PushModule> Subscriptions<M> {
         number: u64,
         accepted: bool,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let Some(subscription) = self.records.get(index) else { return Ok(()) };
         if subscription.conn != conn.slot
             || subscription.stage != Stage::InFlight
@@ -33,7 +33,7 @@ impl<M: PushModule> Subscriptions<M> {
             return Ok(());
         }
         if M::PAYLOAD_IN_PUSH {
-            self.confirm(cx, index, u64::MAX, turn.run_time_ms);
+            self.on_ack(cx, index, u64::MAX, turn.run_time_ms);
         }
         if !accepted {
             return self.on_push_failed(cx, index, TraceEvent::Rejected, turn);
@@ -52,8 +52,8 @@ impl<M: PushModule> Subscriptions<M> {
             return Ok(());
         }
         if self.is_paced(index) {
-            if self.is_behind(index) {
-                self.schedule(index);
+            if self.needs_push(index) {
+                self.queue_push_check(index);
             }
         } else if M::waits_for_acks(&cx.env.settings) {
             self.try_push(cx, index, turn);
@@ -78,10 +78,10 @@ impl<M: PushModule> Subscriptions<M> {
     /// is probably still in a socket buffer, and a retry would add to the overload.
     fn ack_grace_ms(&self, index: u32, now_ms: u64) -> u64 {
         let is_large = M::PAYLOAD_IN_PUSH && self.is_paced(index);
-        if is_large { 4 * self.window.latency_ms(now_ms) } else { 0 }
+        if is_large { 4 * self.window.ack_latency_ms(now_ms) } else { 0 }
     }
 
-    fn is_unwritten(&self, cx: &Context, index: u32) -> bool {
+    fn is_push_still_buffered(&self, cx: &Context, index: u32) -> bool {
         let subscription = &self.records[index];
         subscription.flags & WRITTEN == 0
             && cx.conns.at(subscription.conn).is_some_and(|connection| connection.congested)
@@ -94,7 +94,7 @@ impl<M: PushModule> Subscriptions<M> {
         index: u32,
         event: TraceEvent,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         M::delivery_counters(&mut cx.env.counters).failed += 1;
         self.trace_event(cx, index, event, turn.now.unix_ms);
         self.records[index].must_push = true;
@@ -103,8 +103,8 @@ impl<M: PushModule> Subscriptions<M> {
             return Ok(());
         }
         let slot = self.records[index].conn;
-        if let Some(conn) = cx.conns.table().key_at(slot) {
-            return Err(Close(conn, CloseReason::TooSlow));
+        if let Some(conn) = cx.conns.table().key_at_slot(slot) {
+            return Err(MustClose(conn, CloseReason::TooSlow));
         }
         Ok(())
     }
@@ -120,7 +120,7 @@ impl<M: PushModule> Subscriptions<M> {
         let subscription = &mut self.records[index];
         subscription.deadline = deadline as u32;
         let timer = subscription.timer;
-        if !cx.env.wheel.expires_by(timer, deadline) {
+        if !cx.env.wheel.entry_fires_by(timer, deadline) {
             let tick = cx.env.wheel.insert(deadline, M::subscription_timer(index));
             self.records[index].timer = tick;
         }
@@ -133,7 +133,7 @@ impl<M: PushModule> Subscriptions<M> {
         index: u32,
         tick: Tick,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let (now_ms, phase) = (turn.run_time_ms, cx.env.phase);
         self.expire_charges(cx, now_ms);
         let Some(subscription) = self.records.get_mut(index) else { return Ok(()) };
@@ -154,7 +154,7 @@ impl<M: PushModule> Subscriptions<M> {
         let overdue_ms = deadline + self.ack_grace_ms(index, now_ms);
         match stage {
             // The push may still be buffered; `on_output_written` will restart the timeout.
-            Stage::InFlight if self.is_unwritten(cx, index) => {}
+            Stage::InFlight if self.is_push_still_buffered(cx, index) => {}
             Stage::InFlight if was_held_back => self.on_coalescing_timeout(cx, index, now_ms),
             Stage::InFlight if overdue_ms > now_ms => {
                 let tick = cx.env.wheel.insert(overdue_ms, M::subscription_timer(index));
@@ -163,7 +163,7 @@ impl<M: PushModule> Subscriptions<M> {
             Stage::InFlight => self.on_push_failed(cx, index, TraceEvent::TimedOut, turn)?,
             _ => {
                 self.records[index].stage = Stage::Idle;
-                self.schedule(index);
+                self.queue_push_check(index);
             }
         }
         Ok(())
@@ -171,12 +171,12 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// Stops waiting for the previous push's ack, and sends the newer state that was held back.
     fn on_coalescing_timeout(&mut self, cx: &mut Context, index: u32, now_ms: u64) {
-        let behind = self.is_behind(index);
+        let behind = self.needs_push(index);
         let subscription = &mut self.records[index];
         subscription.held_back = false;
         if behind {
             subscription.stage = Stage::Idle;
-            self.schedule(index);
+            self.queue_push_check(index);
         } else {
             let timeout_ms = u64::from(M::ack_timeout_ms(&cx.env.settings));
             self.arm_timer(cx, index, now_ms + timeout_ms);

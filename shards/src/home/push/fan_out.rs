@@ -33,7 +33,7 @@ impl<M: PushModule> Subscriptions<M> {
             }
             _ => cx.conns.authorize_push(&cx.env, slot, &resource),
         };
-        if is_allowed || M::is_withdrawn(cx, slot, key) {
+        if is_allowed || M::is_access_revoked(cx, slot, key) {
             return true;
         }
         let subscription = &mut self.records[index];
@@ -47,13 +47,13 @@ impl<M: PushModule> Subscriptions<M> {
         false
     }
 
-    pub(crate) fn recheck_withheld(&mut self) {
+    pub(crate) fn reschedule_withheld(&mut self) {
         for index in std::mem::take(&mut self.withheld) {
             if let Some(subscription) = self.records.get_mut(index)
                 && subscription.stage == Stage::Withheld
             {
                 subscription.stage = Stage::Idle;
-                self.schedule(index);
+                self.queue_push_check(index);
             }
         }
     }
@@ -80,16 +80,16 @@ impl<M: PushModule> Subscriptions<M> {
 
     fn push_paced(&mut self, cx: &mut Context, budget: usize, turn: &mut Turn<'_>) -> usize {
         let (mut left, mut visits) = (budget, VISITS_PER_TURN_MAX);
-        self.window.begin_drain();
+        self.window.reset_iteration_budget();
         while left > 0
             && visits > 0
-            && self.window.is_open(&cx.env.settings.push_window)
+            && self.window.can_send_push(&cx.env.settings.push_window)
             && let Some(paced) = self.window.dequeue()
         {
             visits -= 1;
             match paced {
                 PacedPush::Topic(topic) => {
-                    if self.fan_out_slice(cx, topic, &mut left, &mut visits, turn) {
+                    if self.push_to_next_subscribers(cx, topic, &mut left, &mut visits, turn) {
                         self.queue_topic(topic);
                     }
                 }
@@ -123,7 +123,7 @@ impl<M: PushModule> Subscriptions<M> {
             } else if self.push_queued_if_due(cx, index, turn) {
                 ready_budget -= 1;
                 left -= 1;
-                self.end_drain_if_over_copy_limit(&mut visits);
+                self.stop_pushing_if_over_copy_limit(&mut visits);
             }
         }
         PushBudget { left, visits }
@@ -139,7 +139,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     pub(crate) fn count_pending_pushes(&self, limit: usize) -> usize {
         let mut waiting = self.ready.len() + self.window.queue_len();
-        for topic in self.fan_out_queue.iter().chain(self.window.topics()) {
+        for topic in self.fan_out_queue.iter().chain(self.window.queued_topics()) {
             if waiting > limit {
                 break;
             }
@@ -157,7 +157,7 @@ impl<M: PushModule> Subscriptions<M> {
     /// The cursor counts down. A removed subscriber is replaced by the last one in the list, so
     /// none is missed, though some are visited twice. New subscribers are appended and need no
     /// visit: their response carried the latest state.
-    fn fan_out_slice(
+    fn push_to_next_subscribers(
         &mut self,
         cx: &mut Context,
         index: u32,
@@ -182,7 +182,7 @@ impl<M: PushModule> Subscriptions<M> {
                 topic.fan = FanOutState::Running;
                 topic.cursor = topic.subscribers.len() as u32;
             }
-            let is_stalled = topic.paced_bytes > 0 && !self.window.is_open(&limits);
+            let is_stalled = topic.paced_bytes > 0 && !self.window.can_send_push(&limits);
             if is_stalled || slice == 0 || *left == 0 || *visits == 0 {
                 return true;
             }
@@ -192,13 +192,13 @@ impl<M: PushModule> Subscriptions<M> {
             *visits = visits.saturating_sub(1);
             if self.try_push(cx, subscriber, turn) {
                 *left -= 1;
-                self.end_drain_if_over_copy_limit(visits);
+                self.stop_pushing_if_over_copy_limit(visits);
             }
         }
     }
 
     /// Ends this round of pushes if the bodies built for single subscribers use too much memory.
-    fn end_drain_if_over_copy_limit(&self, visits: &mut usize) {
+    fn stop_pushing_if_over_copy_limit(&self, visits: &mut usize) {
         if self.copied_bytes > crate::limits::FILTERED_BYTES_MAX {
             *visits = 0;
         }
@@ -206,7 +206,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// Pushes the latest state if the subscriber needs it and is ready. Returns true if sent.
     pub(crate) fn try_push(&mut self, cx: &mut Context, index: u32, turn: &mut Turn<'_>) -> bool {
-        if !self.is_behind(index) {
+        if !self.needs_push(index) {
             return false;
         }
         if self.records[index].stage == Stage::InFlight {
@@ -237,7 +237,7 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Returns true if the client lacks the latest state, or a mandatory push is due.
-    pub(crate) fn is_behind(&self, index: u32) -> bool {
+    pub(crate) fn needs_push(&self, index: u32) -> bool {
         let subscription = &self.records[index];
         let is_owed = subscription.must_push && subscription.stage != Stage::Delayed;
         !matches!(subscription.stage, Stage::Requested | Stage::Withheld)
@@ -260,7 +260,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
         let conn = ConnKey { home, slot, generation: connection.generation };
         let (number, quirks) = (connection.next_request_number(), connection.quirks);
-        let is_charged = M::counts_against_window(&self.records[index].client);
+        let is_charged = M::counts_against_push_window(&self.records[index].client);
         let must_repeat = M::prepare_push(self, cx, index, quirks);
         let subscription = &mut self.records[index];
         subscription.number = number as u32;
@@ -285,7 +285,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     fn charge_window(&mut self, cx: &mut Context, index: u32, bytes: usize, now_ms: u64) {
         let limits = cx.env.settings.push_window;
-        let is_full = self.window.charge(index, bytes, now_ms, &limits);
+        let is_full = self.window.charge_push(index, bytes, now_ms, &limits);
         M::delivery_counters(&mut cx.env.counters).window_stalls += u64::from(is_full);
         self.expire_charges(cx, now_ms);
     }
@@ -293,30 +293,30 @@ impl<M: PushModule> Subscriptions<M> {
     /// Frees the push window capacity of overdue pushes. Called on every subscription timer.
     pub(crate) fn expire_charges(&mut self, cx: &mut Context, now_ms: u64) {
         let limits = cx.env.settings.push_window;
-        if let Some((due_ms, index)) = self.window.expire(now_ms, &limits) {
+        if let Some((due_ms, index)) = self.window.expire_charges(now_ms, &limits) {
             cx.env.wheel.insert(due_ms, M::subscription_timer(index));
         }
     }
 
     /// Frees a delivered push's window capacity. `late_ms` is its latency, used if it was overdue.
-    pub(crate) fn confirm(&mut self, cx: &mut Context, index: u32, late_ms: u64, now_ms: u64) {
+    pub(crate) fn on_ack(&mut self, cx: &mut Context, index: u32, late_ms: u64, now_ms: u64) {
         if self.is_paced(index) {
             let limits = cx.env.settings.push_window;
-            self.window.confirm(index, late_ms, now_ms, &limits);
+            self.window.confirm_push(index, late_ms, now_ms, &limits);
         }
     }
 
-    pub(crate) fn resume_subscriptions(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
+    pub(crate) fn resume_after_congestion(&mut self, cx: &mut Context, slot: u32, now_ms: u64) {
         let Some(connection) = cx.conns.at(slot) else { return };
         let mut index = M::subscription_list(connection).first;
         let congested_ms = (now_ms as u32).wrapping_sub(connection.congested_since);
         while index != END {
             self.on_output_written(cx, index, now_ms);
             if !M::PAYLOAD_IN_PUSH {
-                self.confirm(cx, index, congested_ms.into(), now_ms);
+                self.on_ack(cx, index, congested_ms.into(), now_ms);
             }
-            if self.is_behind(index) {
-                self.schedule(index);
+            if self.needs_push(index) {
+                self.queue_push_check(index);
             }
             index = self.records[index].next;
         }
@@ -324,7 +324,7 @@ impl<M: PushModule> Subscriptions<M> {
 
     /// First phase of a push round: large topics, then individually queued subscriptions.
     /// `others_wait` is true if fuzzy watches need a share of the budget.
-    pub(crate) fn push_paced_and_ready(
+    pub(crate) fn push_paced_and_queued(
         &mut self,
         cx: &mut Context,
         budget: usize,
@@ -332,13 +332,13 @@ impl<M: PushModule> Subscriptions<M> {
         turn: &mut Turn<'_>,
     ) -> PushBudget {
         self.copied_bytes = 0;
-        let has_paced = self.window.has_work();
+        let has_paced = self.window.has_sendable_push();
         let paced = if has_paced { self.push_paced(cx, budget.div_ceil(2), turn) } else { 0 };
         self.push_unpaced(cx, budget - paced, others_wait, turn)
     }
 
     /// Last phase of a push round: serves the small topics round-robin. Returns the unused budget.
-    pub(crate) fn push_topics(
+    pub(crate) fn push_small_topics(
         &mut self,
         cx: &mut Context,
         budget: PushBudget,
@@ -349,7 +349,7 @@ impl<M: PushModule> Subscriptions<M> {
             && visits > 0
             && let Some(topic) = self.fan_out_queue.pop_front()
         {
-            if self.fan_out_slice(cx, topic, &mut left, &mut visits, turn) {
+            if self.push_to_next_subscribers(cx, topic, &mut left, &mut visits, turn) {
                 self.queue_topic(topic);
             }
         }

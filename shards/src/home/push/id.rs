@@ -30,7 +30,7 @@ pub fn for_listener(number: u64, index: u32) -> u64 {
     number << PUSH_INDEX_BITS | LISTENER_BIT | u64::from(index)
 }
 
-pub fn for_connection(number: u64) -> u64 {
+pub fn for_connection_push(number: u64) -> u64 {
     number << PUSH_INDEX_BITS | INDEX_MASK
 }
 
@@ -49,14 +49,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn request_ids_increase_and_encode_their_target() {
-        let ids =
-            [for_subscription(1, 7), for_connection(2), for_subscription(3, 0), for_listener(4, 9)];
+    fn push_request_ids_increase_and_encode_their_subscription_or_listener() {
+        let ids = [
+            for_subscription(1, 7),
+            for_connection_push(2),
+            for_subscription(3, 0),
+            for_listener(4, 9),
+        ];
         assert!(ids.is_sorted());
         assert_eq!(parse(ids[0]), (1, AckTarget::Subscription(7)));
         assert_eq!(parse(ids[1]), (2, AckTarget::Connection));
         assert_eq!(parse(ids[2]), (3, AckTarget::Subscription(0)));
         assert_eq!(parse(ids[3]), (4, AckTarget::Listener(9)));
-        assert!(for_connection((1 << 37) - 1) <= i64::MAX as u64, "fits a Java long");
+        assert!(for_connection_push((1 << 37) - 1) <= i64::MAX as u64, "fits a Java long");
     }
 }

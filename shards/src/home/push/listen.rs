@@ -54,7 +54,7 @@ impl Subscriptions<Configs> {
             let listener = &mut self.records[index];
             listener.flags &= !UNVERIFIED;
             listener.revision = latest;
-            self.schedule(index);
+            self.queue_push_check(index);
         }
     }
 
@@ -80,7 +80,7 @@ impl Subscriptions<Configs> {
 
     /// Records the MD5 of the content that a connection queried, so that operators see it
     /// immediately. Some SDKs report their MD5 only when they listen again, minutes later.
-    pub(crate) fn record_read(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
+    pub(crate) fn record_queried_md5(&mut self, conn: ConnKey, key: &ConfigKey, md5: Option<Md5>) {
         // Keep an unverified listener's reported MD5: the client may not adopt the query result.
         if let Some(index) = self.find(conn.slot, key)
             && self.records[index].flags & UNVERIFIED == 0
@@ -91,12 +91,12 @@ impl Subscriptions<Configs> {
 
     /// Frees the push window capacity reserved for a listener that will not query the config
     /// because its content is current, for example after a gray release for other clients.
-    pub(crate) fn cancel_charge(&mut self, cx: &mut Context, conn: ConnKey, key: &ConfigKey) {
-        if self.window.has_charges()
+    pub(crate) fn release_window(&mut self, cx: &mut Context, conn: ConnKey, key: &ConfigKey) {
+        if self.window.has_unconfirmed()
             && let Some(index) = self.find(conn.slot, key)
             && self.is_paced(index)
         {
-            self.window.cancel(index, &cx.env.settings.push_window);
+            self.window.cancel_charge(index, &cx.env.settings.push_window);
         }
     }
 
@@ -116,7 +116,7 @@ impl Subscriptions<Configs> {
     }
 
     /// Adds or updates a listener. Returns its index, and whether its MD5 has been verified.
-    pub(crate) fn register(
+    pub(crate) fn register_listener(
         &mut self,
         conn: ConnKey,
         connection: &mut Connection,
@@ -133,7 +133,7 @@ impl Subscriptions<Configs> {
             if listener.stage == Stage::Withheld {
                 // This listen request was authorized, so the user's permission has been restored.
                 listener.stage = Stage::Idle;
-                self.schedule(index);
+                self.queue_push_check(index);
             }
             index
         } else {

@@ -63,12 +63,12 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
     /// Whether a newer state is held back until the client acknowledges the previous push.
     fn waits_for_acks(settings: &Settings) -> bool;
 
-    fn counts_against_window(_: &Self::Client) -> bool {
+    fn counts_against_push_window(_: &Self::Client) -> bool {
         true
     }
 
     /// Whether the subscriber lost access to the topic and must get a push that empties its cache.
-    fn is_withdrawn(_: &Context, _slot: u32, _: &Self::Name) -> bool {
+    fn is_access_revoked(_: &Context, _slot: u32, _: &Self::Name) -> bool {
         false
     }
 

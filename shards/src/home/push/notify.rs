@@ -102,7 +102,7 @@ impl PushModule for Configs {
 
     /// Only the first unconfirmed notification counts against the limit on in-flight pushes: one
     /// query confirms them all. Otherwise listeners that never query would exhaust the limit.
-    fn counts_against_window(listener: &Listener) -> bool {
+    fn counts_against_push_window(listener: &Listener) -> bool {
         listener.unconfirmed == 0
     }
 
@@ -140,7 +140,7 @@ impl PushModule for Configs {
         if let Some((topic, revision)) = all.take_acked_change(index) {
             cx.latency.record_ack(Module::Config, topic, revision);
         }
-        let is_behind = all.is_behind(index);
+        let is_behind = all.needs_push(index);
         let listener = &mut all.records[index];
         listener.client.tries = 0;
         match listener.client.unconfirmed.checked_sub(1) {

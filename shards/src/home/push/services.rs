@@ -78,7 +78,7 @@ impl PushModule for Services {
         settings.push_delay_ms.is_none()
     }
 
-    fn is_withdrawn(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
+    fn is_access_revoked(cx: &Context, slot: u32, service: &ServiceKey) -> bool {
         let hidden = cx.conns.hidden_items(&cx.env, slot, service.namespace());
         hidden.is_some_and(|it| it.has_service(service))
     }

@@ -96,7 +96,7 @@ impl Subscriptions<Services> {
         }
         let connection = cx.conns.at_mut(slot).expect("a subscriber is connected");
         let (filter, unused) = self.remove(index, &mut connection.subscriptions);
-        self.filters.release(filter);
+        self.filters.release_reference(filter);
         if let Some(service) = unused
             && !watchers.is_watched(&service)
             && cx.env.phase != Phase::Stopping
@@ -132,7 +132,7 @@ impl Subscriptions<Services> {
             return;
         }
         let filter = self.filters.intern(filter);
-        self.filters.release(std::mem::replace(&mut subscription.client, filter));
+        self.filters.release_reference(std::mem::replace(&mut subscription.client, filter));
         subscription.revision = subscription.revision.max(view.revision);
         self.trace_event(cx, index, TraceEvent::Responded, turn.now.unix_ms);
         let subscription = &mut self.records[index];
@@ -156,7 +156,7 @@ impl Subscriptions<Services> {
             Stage::Withheld => {
                 subscription.stage = Stage::Idle;
                 subscription.must_push = false;
-                self.schedule(index);
+                self.queue_push_check(index);
             }
             Stage::Requested | Stage::InFlight => {}
         }
@@ -191,7 +191,7 @@ impl Subscriptions<Services> {
     /// Records that a subscriber got `revision` of a service by a query, so older revisions are no
     /// longer pushed to it. `revision` itself is still pushed once the owner core announces it,
     /// because the query may have used a narrower filter than the subscription.
-    pub(crate) fn record_query(
+    pub(crate) fn record_revision(
         &mut self,
         cx: &mut Context,
         conn: ConnKey,

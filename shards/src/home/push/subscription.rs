@@ -137,7 +137,7 @@ impl<M: PushModule> Subscriptions<M> {
         &self.window
     }
 
-    pub fn ledger(&mut self) -> &mut Ledger {
+    pub fn ledger_mut(&mut self) -> &mut Ledger {
         &mut self.ledger
     }
 
@@ -152,10 +152,10 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     pub fn has_work(&self) -> bool {
-        !self.ready.is_empty() || !self.fan_out_queue.is_empty() || self.window.has_work()
+        !self.ready.is_empty() || !self.fan_out_queue.is_empty() || self.window.has_sendable_push()
     }
 
-    pub fn stop(&mut self) {
+    pub fn discard_queued_pushes(&mut self) {
         self.ready = VecDeque::new();
         self.fan_out_queue = VecDeque::new();
         self.window = PushWindow::default();
@@ -208,7 +208,7 @@ impl<M: PushModule> Subscriptions<M> {
         key: &M::Name,
         client: M::Client,
     ) -> u32 {
-        self.ledger.add(M::namespace(key), Amount::watches(1));
+        self.ledger.add(M::namespace(key), Amount::from_watches(1));
         let topic = self.topic_or_insert(key);
         let subscribers = &mut self.topics[topic].subscribers;
         let index = self.records.insert(Subscription {
@@ -256,7 +256,7 @@ impl<M: PushModule> Subscriptions<M> {
         }
         list.count -= 1;
         let topic = &mut self.topics[removed.topic];
-        self.ledger.add(M::namespace(&topic.key), Amount::watches(-1));
+        self.ledger.add(M::namespace(&topic.key), Amount::from_watches(-1));
         topic.subscribers.swap_remove(removed.position as usize);
         if let Some(moved) = topic.subscribers.get(removed.position as usize) {
             self.records[*moved].position = removed.position;
@@ -273,7 +273,7 @@ impl<M: PushModule> Subscriptions<M> {
         self.topic_of(index).paced_bytes > 0
     }
 
-    pub fn schedule(&mut self, index: u32) {
+    pub fn queue_push_check(&mut self, index: u32) {
         let subscription = &mut self.records[index];
         if subscription.flags & QUEUED == 0 {
             subscription.flags |= QUEUED;

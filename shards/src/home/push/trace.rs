@@ -20,7 +20,7 @@ pub enum TraceEvent {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Event {
+pub struct TraceEntry {
     /// The hash of the service's or config's name.
     pub topic: u64,
     /// Revision that was pushed; 0 for configs, whose notifications contain none.
@@ -33,18 +33,18 @@ pub struct Event {
     number: u32,
 }
 
-const _: () = assert!(size_of::<Event>() == 40, "rings are sized by it");
+const _: () = assert!(size_of::<TraceEntry>() == 40, "rings are sized by it");
 
 /// Total size of one core's trace ring buffers when they are full.
-pub const TRACE_BYTES_MAX: usize = TRACE_RINGS * TRACE_RING_EVENTS * size_of::<Event>();
+pub const TRACE_BYTES_MAX: usize = TRACE_RINGS * TRACE_RING_EVENTS * size_of::<TraceEntry>();
 
 const _: () = assert!(TRACE_BYTES_MAX <= 704 * 1_024, "the budget of a core");
 
 const KIND_BITS: u32 = 3;
 
-impl Event {
+impl TraceEntry {
     /// Low bits of the push's request number.
-    pub fn number(&self) -> u32 {
+    pub fn request_number(&self) -> u32 {
         self.number >> KIND_BITS
     }
 
@@ -71,7 +71,7 @@ pub struct EventData {
 
 #[derive(Debug, Default)]
 struct Ring {
-    events: Vec<Event>,
+    events: Vec<TraceEntry>,
     written: u64,
 }
 
@@ -95,7 +95,7 @@ impl Trace {
     pub fn record(&mut self, topic: u64, data: EventData) {
         let number = data.number << KIND_BITS | data.kind as u32;
         let EventData { revision, unix_ms, conn_id_ms, slot, .. } = data;
-        let event = Event { topic, revision, unix_ms, conn_id_ms, slot, number };
+        let event = TraceEntry { topic, revision, unix_ms, conn_id_ms, slot, number };
         let ring = &mut self.rings[ring_index(topic)];
         if ring.events.len() < TRACE_RING_EVENTS {
             ring.events.push(event);
@@ -106,7 +106,7 @@ impl Trace {
         ring.written += 1;
     }
 
-    pub fn events(&self, topic: u64) -> impl Iterator<Item = &Event> {
+    pub fn events(&self, topic: u64) -> impl Iterator<Item = &TraceEntry> {
         let ring = &self.rings[ring_index(topic)];
         let oldest = (ring.written % TRACE_RING_EVENTS as u64) as usize;
         let (new, old) = ring.events.split_at(oldest.min(ring.events.len()));
@@ -119,8 +119,8 @@ impl Trace {
     }
 
     /// Bytes allocated now: at most [`TRACE_BYTES_MAX`], plus a few words for each ring.
-    pub fn bytes(&self) -> usize {
-        self.rings.iter().map(|ring| ring.events.capacity() * size_of::<Event>()).sum()
+    pub fn allocated_bytes(&self) -> usize {
+        self.rings.iter().map(|ring| ring.events.capacity() * size_of::<TraceEntry>()).sum()
     }
 }
 
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn events_are_returned_in_order_with_all_fields() {
+    fn trace_events_are_returned_in_order_with_all_fields() {
         let mut trace = Trace::default();
         let all = [
             TraceEvent::Responded,
@@ -150,7 +150,7 @@ mod tests {
         for (number, kind) in (0..).zip(all) {
             trace.record(9, event_data(kind, number));
         }
-        let found: Vec<_> = trace.events(9).map(|e| (e.number(), e.kind())).collect();
+        let found: Vec<_> = trace.events(9).map(|e| (e.request_number(), e.kind())).collect();
         assert_eq!(found, (0..).zip(all).collect::<Vec<_>>());
         let event = trace.events(9).next().unwrap();
         assert_eq!((event.revision, event.conn_id_ms, event.slot), (7, 42, 3));
@@ -158,16 +158,16 @@ mod tests {
     }
 
     #[test]
-    fn busy_topic_overwrites_only_its_ring_and_memory_is_bounded() {
+    fn busy_topic_overwrites_only_its_own_trace_ring_and_memory_is_bounded() {
         let mut trace = Trace::default();
-        assert_eq!(trace.bytes(), 0, "an unused trace allocates nothing");
+        assert_eq!(trace.allocated_bytes(), 0, "an unused trace allocates nothing");
         trace.record(1, event_data(TraceEvent::Sent, 1));
         let count = TRACE_RING_EVENTS as u32 * 3 + 5;
         for number in 0..count {
             trace.record(2, event_data(TraceEvent::Sent, number));
         }
         assert_eq!(trace.events(1).count(), 1);
-        let left: Vec<u32> = trace.events(2).map(Event::number).collect();
+        let left: Vec<u32> = trace.events(2).map(TraceEntry::request_number).collect();
         assert_eq!(left, (count - TRACE_RING_EVENTS as u32..count).collect::<Vec<_>>());
         assert_eq!(trace.overwritten_count(2), u64::from(count) - TRACE_RING_EVENTS as u64);
         assert_eq!((trace.overwritten_count(1), trace.lost), (0, trace.overwritten_count(2)));
@@ -176,6 +176,6 @@ mod tests {
                 trace.record(topic, event_data(TraceEvent::Sent, number));
             }
         }
-        assert_eq!(trace.bytes(), TRACE_BYTES_MAX);
+        assert_eq!(trace.allocated_bytes(), TRACE_BYTES_MAX);
     }
 }

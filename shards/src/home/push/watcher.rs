@@ -55,7 +55,7 @@ impl Watchers {
     }
 
     /// Removes a waiting call. Returns the index of its service.
-    fn remove(&mut self, ticket: u32) -> Option<u32> {
+    fn remove_waiting_call(&mut self, ticket: u32) -> Option<u32> {
         let index = self.by_ticket.remove(&ticket)?;
         self.services[index].waiting.retain(|(waiting, _)| *waiting != ticket);
         Some(index)

@@ -26,7 +26,7 @@ pub enum PacedPush {
 }
 
 #[derive(Debug)]
-struct Charge {
+struct UnconfirmedPush {
     subscription: u32,
     bytes: usize,
     charged_ms: u64,
@@ -36,7 +36,7 @@ struct Charge {
 pub struct PushWindow {
     /// Unconfirmed pushes that count against the window, oldest first, which is roughly the order
     /// in which they are confirmed.
-    charges: VecDeque<Charge>,
+    charges: VecDeque<UnconfirmedPush>,
     in_flight_bytes: usize,
     /// Bytes counted against the window in the current event loop iteration.
     drain_bytes: usize,
@@ -68,7 +68,7 @@ impl PushWindow {
         self.subscriptions.pop_front().map(PacedPush::Subscription)
     }
 
-    pub fn topics(&self) -> impl Iterator<Item = &u32> {
+    pub fn queued_topics(&self) -> impl Iterator<Item = &u32> {
         self.topics.iter()
     }
 
@@ -76,28 +76,28 @@ impl PushWindow {
         self.topics.len() + self.subscriptions.len()
     }
 
-    pub fn has_work(&self) -> bool {
+    pub fn has_sendable_push(&self) -> bool {
         !self.is_full && self.queue_len() > 0
     }
 
-    pub fn begin_drain(&mut self) {
+    pub fn reset_iteration_budget(&mut self) {
         self.drain_bytes = 0;
     }
 
     /// Whether another push of any size may be sent in this event loop iteration.
-    pub fn is_open(&self, limits: &PushWindowLimits) -> bool {
+    pub fn can_send_push(&self, limits: &PushWindowLimits) -> bool {
         !self.is_full && self.drain_bytes < limits.drain_bytes
     }
 
     /// Counts a push against the window. Returns true if the window is now full.
-    pub fn charge(
+    pub fn charge_push(
         &mut self,
         subscription: u32,
         bytes: usize,
         now_ms: u64,
         limits: &PushWindowLimits,
     ) -> bool {
-        self.charges.push_back(Charge { subscription, bytes, charged_ms: now_ms });
+        self.charges.push_back(UnconfirmedPush { subscription, bytes, charged_ms: now_ms });
         self.in_flight_bytes += bytes;
         self.drain_bytes += bytes;
         self.is_full = self.in_flight_bytes >= limits.in_flight_bytes;
@@ -105,7 +105,7 @@ impl PushWindow {
     }
 
     /// Marks a push as acknowledged and samples its latency, or `late_ms` if it had expired.
-    pub fn confirm(
+    pub fn confirm_push(
         &mut self,
         subscription: u32,
         late_ms: u64,
@@ -118,32 +118,32 @@ impl PushWindow {
             self.release_charge(position, limits);
         }
         let sample_ms = sample_ms.min(LATENCY_FACTOR_MAX * u64::from(limits.expiry_ms));
-        self.latency_ms = (7 * self.latency_ms(now_ms) + sample_ms) / 8;
+        self.latency_ms = (7 * self.ack_latency_ms(now_ms) + sample_ms) / 8;
         self.sampled_ms = now_ms;
     }
 
     /// Releases the charge of a subscription whose client does not need the payload.
-    pub fn cancel(&mut self, subscription: u32, limits: &PushWindowLimits) {
+    pub fn cancel_charge(&mut self, subscription: u32, limits: &PushWindowLimits) {
         if let Some(position) = self.find_charge(subscription) {
             self.release_charge(position, limits);
         }
     }
 
-    pub fn has_charges(&self) -> bool {
+    pub fn has_unconfirmed(&self) -> bool {
         !self.charges.is_empty()
     }
 
     /// The current estimate of the time that clients take to confirm a large payload.
-    pub fn latency_ms(&self, now_ms: u64) -> u64 {
+    pub fn ack_latency_ms(&self, now_ms: u64) -> u64 {
         if now_ms < self.sampled_ms + LATENCY_TTL_MS { self.latency_ms } else { 0 }
     }
 
     /// Releases the charges that have expired. Returns the time and the subscription of the next
     /// expiry if it needs a new timer entry.
-    pub fn expire(&mut self, now_ms: u64, limits: &PushWindowLimits) -> Option<(u64, u32)> {
+    pub fn expire_charges(&mut self, now_ms: u64, limits: &PushWindowLimits) -> Option<(u64, u32)> {
         loop {
             let oldest = self.charges.front()?;
-            let expiry_ms = u64::from(limits.expiry_ms).max(2 * self.latency_ms(now_ms));
+            let expiry_ms = u64::from(limits.expiry_ms).max(2 * self.ack_latency_ms(now_ms));
             let expires_ms = oldest.charged_ms + expiry_ms;
             if expires_ms <= now_ms {
                 self.release_charge(0, limits);

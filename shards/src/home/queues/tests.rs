@@ -35,7 +35,7 @@ fn mandatory_requests_are_queued_in_order() {
     bench.deliver_reply(CoreReply::Confirmed);
     let effects = bench.turn(|home, turn| {
         assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn));
-        home.cx.env.queues.send(Owner(OWNER), names_request("late"), turn);
+        home.cx.env.queues.send(Owner(OWNER), service_names_request("late"), turn);
     });
     let [CoreRequest::NoSubscribers { service: next }] = requests(&effects)[..] else { panic!() };
     assert_eq!(
@@ -61,7 +61,7 @@ fn client_calls_queue_behind_the_cleanup_of_a_mass_disconnect() {
         }
         for _ in 0..share {
             assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn));
-            home.cx.env.queues.send(Owner(OWNER), names_request("patient"), turn);
+            home.cx.env.queues.send(Owner(OWNER), service_names_request("patient"), turn);
         }
         assert!(!home.cx.env.queues.has_capacity(Owner(OWNER), turn), "the queue is full");
     });
@@ -75,7 +75,7 @@ fn client_calls_queue_behind_the_cleanup_of_a_mass_disconnect() {
     bench.turn(|home, turn| assert!(home.cx.env.queues.has_capacity(Owner(OWNER), turn)));
 }
 
-fn names_request(group: &str) -> CoreRequest {
+fn service_names_request(group: &str) -> CoreRequest {
     let waiter = Waiter { conn: conn_key(1), stream: 1 };
     let (namespace, group) = ("n".into(), group.into());
     let call =

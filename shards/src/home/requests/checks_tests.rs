@@ -1,9 +1,9 @@
 //! Table-driven tests of the validation of naming requests.
 
-use super::instance::{InstanceOp, check_batch as batch, check_ephemeral as instance};
-use super::naming_fuzzy_watch::{FuzzyOp, check_request as fuzzy};
+use super::instance::{InstanceOp, check_batch_request as batch, check_ephemeral as instance};
+use super::naming_fuzzy_watch::{FuzzyOp, check_fuzzy_watch_request as fuzzy};
 use super::service_list::check_request as list;
-use super::service_query::validate as query;
+use super::service_query::validate_service_query as query;
 use super::subscribe_service::check_request as subscribe;
 use crate::key::Core;
 use crate::limits::{CLUSTERS_BYTES_MAX, FUZZY_PATTERN_BYTES_MAX};
@@ -25,7 +25,7 @@ use serde_json::Value;
 
 const NOW: Now = Now { tick_ms: 0, unix_ms: 1_795_264_929_711 };
 
-fn with_param_check() -> NamingSettings {
+fn strict_settings() -> NamingSettings {
     NamingSettings::default()
 }
 
@@ -33,7 +33,7 @@ fn without_param_check() -> NamingSettings {
     NamingSettings { param_check: false, ..NamingSettings::default() }
 }
 
-fn ids() -> IdGenerator {
+fn id_gen() -> IdGenerator {
     IdGenerator::new(Core(0))
 }
 
@@ -56,7 +56,7 @@ fn instance_with_metadata(pairs: &[(&'static str, &'static str)]) -> Instance<'s
 }
 
 fn expect_rejection(request: &InstanceRequest<'_>, rules: &NamingSettings) -> GrpcRejection {
-    instance(request, rules, NOW, &mut ids()).unwrap_err()
+    instance(request, rules, NOW, &mut id_gen()).unwrap_err()
 }
 
 fn body_json(body: &Body) -> Value {
@@ -64,9 +64,9 @@ fn body_json(body: &Body) -> Value {
 }
 
 #[test]
-fn a_registration_becomes_a_publication() {
-    let op =
-        instance(&register_request(base_instance()), &with_param_check(), NOW, &mut ids()).unwrap();
+fn register_request_is_converted_to_a_publication_of_its_instance() {
+    let op = instance(&register_request(base_instance()), &strict_settings(), NOW, &mut id_gen())
+        .unwrap();
     let InstanceOp::Register { service, publication } = op else { panic!("{op:?}") };
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     let [host] = publication.hosts() else { panic!("expected one") };
@@ -82,7 +82,7 @@ fn blank_namespace_and_group_get_defaults() {
             group_name: blank.map(Into::into),
             ..register_request(base_instance())
         };
-        let op = instance(&request, &with_param_check(), NOW, &mut ids()).unwrap();
+        let op = instance(&request, &strict_settings(), NOW, &mut id_gen()).unwrap();
         let InstanceOp::Register { service, .. } = op else { panic!("{op:?}") };
         assert_eq!(service.text(), "public@@DEFAULT_GROUP@@orders");
     }
@@ -90,19 +90,19 @@ fn blank_namespace_and_group_get_defaults() {
 
 /// The expected messages and response type were recorded in java-nacos-client-3.1.1.jsonl.
 #[test]
-fn parameter_errors_are_typed_and_match_nacos_exactly() {
+fn invalid_parameters_get_the_same_response_type_and_message_as_in_nacos() {
     let request = InstanceRequest {
         service_name: Some("bad name".into()),
         ..register_request(base_instance())
     };
-    let body = expect_rejection(&request, &with_param_check()).body(Kind::Instance);
+    let body = expect_rejection(&request, &strict_settings()).body(Kind::Instance);
     assert_eq!(body.kind, "InstanceResponse");
     let expected = concat!(
         r#"{"resultCode":500,"errorCode":400,"message":"Param check invalid:Param 'serviceName' "#,
         r#"is illegal, illegal characters should not appear in the param.","success":false}"#
     );
     assert_eq!(body_json(&body), serde_json::from_str::<Value>(expected).unwrap());
-    assert!(instance(&request, &without_param_check(), NOW, &mut ids()).is_ok());
+    assert!(instance(&request, &without_param_check(), NOW, &mut id_gen()).is_ok());
 
     let long: &'static str = "v".repeat(1_024).leak();
     let table: &[(Instance<'static>, &str)] = &[
@@ -124,7 +124,7 @@ fn parameter_errors_are_typed_and_match_nacos_exactly() {
         ),
     ];
     for (instance, reason) in table {
-        let rejection = expect_rejection(&register_request(instance.clone()), &with_param_check());
+        let rejection = expect_rejection(&register_request(instance.clone()), &strict_settings());
         assert_eq!(rejection.message, format!("Param check invalid:{reason}"));
         assert!(rejection.typed);
     }
@@ -148,10 +148,10 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
         (Instance { cluster_name: Some("a-b".into()), ..base_instance() }, None),
     ];
     for (instance, message) in table {
-        for rules in [with_param_check(), without_param_check()] {
+        for rules in [strict_settings(), without_param_check()] {
             let request = register_request(instance.clone());
             let rejection =
-                super::instance::check_ephemeral(&request, &rules, NOW, &mut ids()).err();
+                super::instance::check_ephemeral(&request, &rules, NOW, &mut id_gen()).err();
             assert_eq!(rejection.as_ref().map(|rejection| &*rejection.message), *message);
             assert!(
                 rejection.is_none_or(|rejection| rejection.typed && rejection.error_code == 400)
@@ -164,7 +164,7 @@ fn registration_checks_heartbeat_times_and_cluster_name() {
             ..BatchInstanceRequest::default()
         };
         assert!(
-            batch(&batched, &with_param_check(), NOW, &mut ids()).is_ok(),
+            batch(&batched, &strict_settings(), NOW, &mut id_gen()).is_ok(),
             "batches skip these checks"
         );
     }
@@ -181,7 +181,7 @@ fn unknown_operation_types_are_rejected() {
             operation: operation.map(Into::into),
             ..register_request(base_instance())
         };
-        let body = expect_rejection(&request, &with_param_check()).body(Kind::Instance);
+        let body = expect_rejection(&request, &strict_settings()).body(Kind::Instance);
         assert_eq!(body.kind, "ErrorResponse");
         let json = body_json(&body);
         assert_eq!(json["message"], format!("Unsupported request type {text}"));
@@ -192,7 +192,7 @@ fn unknown_operation_types_are_rejected() {
         operation: Some("registerInstance".into()),
         ..BatchInstanceRequest::default()
     };
-    let rejection = batch(&batched, &with_param_check(), NOW, &mut ids()).unwrap_err();
+    let rejection = batch(&batched, &strict_settings(), NOW, &mut id_gen()).unwrap_err();
     assert_eq!(rejection.message, "Unsupported request type registerInstance");
 }
 
@@ -201,31 +201,31 @@ fn missing_required_fields_are_rejected() {
     let blank = "Param 'serviceName' is illegal, serviceName is blank";
     let request =
         InstanceRequest { service_name: Some(" ".into()), ..register_request(base_instance()) };
-    assert_eq!(expect_rejection(&request, &with_param_check()).message, blank);
+    assert_eq!(expect_rejection(&request, &strict_settings()).message, blank);
     let request = InstanceRequest { instance: None, ..register_request(base_instance()) };
     assert_eq!(
-        expect_rejection(&request, &with_param_check()).message,
+        expect_rejection(&request, &strict_settings()).message,
         "Param 'instance' is illegal, instance is null"
     );
     // A deregistration needs no instance, and ignores one.
     let request =
         InstanceRequest { operation: Some("deregisterInstance".into()), ..request.clone() };
     assert!(matches!(
-        instance(&request, &with_param_check(), NOW, &mut ids()),
+        instance(&request, &strict_settings(), NOW, &mut id_gen()),
         Ok(InstanceOp::Deregister { service }) if service.service() == "orders"
     ));
     let bad = Instance { cluster_name: Some("a_b".into()), ..base_instance() };
     let request = InstanceRequest { instance: Some(bad), ..request };
-    assert!(instance(&request, &with_param_check(), NOW, &mut ids()).is_ok());
+    assert!(instance(&request, &strict_settings(), NOW, &mut id_gen()).is_ok());
 
     let subscription = SubscribeServiceRequest::default();
-    assert_eq!(subscribe(&subscription, &with_param_check()).unwrap_err().message, blank);
+    assert_eq!(subscribe(&subscription, &strict_settings()).unwrap_err().message, blank);
     let batched = BatchInstanceRequest {
         service_name: Some("s".into()),
         operation: Some("batchRegisterInstance".into()),
         ..BatchInstanceRequest::default()
     };
-    let rejection = batch(&batched, &with_param_check(), NOW, &mut ids()).unwrap_err();
+    let rejection = batch(&batched, &strict_settings(), NOW, &mut id_gen()).unwrap_err();
     assert_eq!(rejection.message, "Param 'instances' is illegal, instances is null");
 }
 
@@ -239,29 +239,29 @@ fn batch_validates_each_instance_and_may_be_empty() {
     };
     let (service, publication) = batch(
         &request(vec![base_instance(), base_instance()]),
-        &with_param_check(),
+        &strict_settings(),
         NOW,
-        &mut ids(),
+        &mut id_gen(),
     )
     .unwrap();
     assert_eq!((service.service(), publication.hosts().len()), ("orders", 2));
-    let (_, publication) = batch(&request(vec![]), &with_param_check(), NOW, &mut ids()).unwrap();
+    let (_, publication) = batch(&request(vec![]), &strict_settings(), NOW, &mut id_gen()).unwrap();
     assert!(publication.hosts().is_empty());
     let grouped = Instance { service_name: Some("g@@orders".into()), ..base_instance() };
     let rejection =
-        batch(&request(vec![base_instance(), grouped]), &with_param_check(), NOW, &mut ids())
+        batch(&request(vec![base_instance(), grouped]), &strict_settings(), NOW, &mut id_gen())
             .unwrap_err();
     assert!(rejection.message.contains("'serviceName'"));
 }
 
 #[test]
-fn queries_and_subscriptions_carry_their_filter() {
+fn queries_and_subscriptions_keep_their_cluster_and_health_filter() {
     let request = ServiceQueryRequest {
         service_name: Some("s".into()),
         healthy_only: true,
         ..ServiceQueryRequest::default()
     };
-    let (service, filter) = query(&request, &with_param_check()).unwrap();
+    let (service, filter) = query(&request, &strict_settings()).unwrap();
     assert_eq!(service.text(), "public@@DEFAULT_GROUP@@s");
     let expected = Filter { clusters: Some("".into()), healthy_only: true };
     assert_eq!(filter, expected, "null is answered as empty");
@@ -273,13 +273,13 @@ fn queries_and_subscriptions_carry_their_filter() {
             subscribe: true,
             ..SubscribeServiceRequest::default()
         };
-        let (_, filter, on_or_off) = subscribe(&request, &with_param_check()).unwrap();
+        let (_, filter, on_or_off) = subscribe(&request, &strict_settings()).unwrap();
         assert_eq!((filter.clusters.as_deref(), on_or_off), (clusters, true));
     }
     let request = ServiceQueryRequest { cluster: Some("a b".into()), ..request };
-    assert!(query(&request, &with_param_check()).unwrap_err().message.contains("'cluster'"));
+    assert!(query(&request, &strict_settings()).unwrap_err().message.contains("'cluster'"));
     let request = ServiceQueryRequest { cluster: None, udp_port: -1, ..request };
-    assert!(query(&request, &with_param_check()).unwrap_err().message.contains("'port'"));
+    assert!(query(&request, &strict_settings()).unwrap_err().message.contains("'port'"));
 }
 
 #[test]
@@ -297,11 +297,11 @@ fn list_request_defaults_namespace_and_group() {
         page_size: 10,
         hidden: None,
     };
-    assert_eq!(list(&request, &with_param_check(), None).unwrap(), expected);
+    assert_eq!(list(&request, &strict_settings(), None).unwrap(), expected);
 }
 
 #[test]
-fn fuzzy_watches_are_parsed_or_rejected() {
+fn valid_fuzzy_watch_requests_are_parsed_and_invalid_ones_rejected() {
     let request = |kind: Option<&'static str>, pattern: &'static str| FuzzyWatchRequest {
         watch_type: kind.map(Into::into),
         group_key_pattern: Some(pattern.into()),
@@ -310,22 +310,22 @@ fn fuzzy_watches_are_parsed_or_rejected() {
         ..FuzzyWatchRequest::default()
     };
     let FuzzyOp::Watch { namespace, watch } =
-        fuzzy(&request(Some("WATCH"), "n>>g>>s*"), &with_param_check()).unwrap()
+        fuzzy(&request(Some("WATCH"), "n>>g>>s*"), &strict_settings()).unwrap()
     else {
         panic!("expected a watch")
     };
     assert_eq!((&*namespace, &*watch.pattern, watch.initializing), ("n", "n>>g>>s*", true));
     assert_eq!(watch.known, ["n@@g@@s".into()]);
-    let cancel = fuzzy(&request(Some("CANCEL_WATCH"), "n>>g>>s*"), &with_param_check()).unwrap();
+    let cancel = fuzzy(&request(Some("CANCEL_WATCH"), "n>>g>>s*"), &strict_settings()).unwrap();
     let expected = FuzzyOp::Cancel { namespace: "n".into(), pattern: "n>>g>>s*".into() };
     assert_eq!(cancel, expected);
 
-    let rejection = fuzzy(&request(Some("LOOK"), "n>>g>>s"), &with_param_check()).unwrap_err();
+    let rejection = fuzzy(&request(Some("LOOK"), "n>>g>>s"), &strict_settings()).unwrap_err();
     assert_eq!(rejection.message, "Unsupported request type LOOK");
     assert_eq!(rejection.body(Kind::NamingFuzzyWatch).kind, "ErrorResponse");
-    let rejection = fuzzy(&request(Some("WATCH"), "n>>g"), &with_param_check()).unwrap_err();
+    let rejection = fuzzy(&request(Some("WATCH"), "n>>g"), &strict_settings()).unwrap_err();
     assert_eq!((rejection.typed, rejection.error_code), (true, 400));
-    let rejection = fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &with_param_check()).unwrap_err();
+    let rejection = fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &strict_settings()).unwrap_err();
     assert!(rejection.message.contains("'namespaceId/tenant'"));
     assert!(fuzzy(&request(Some("WATCH"), "n.n>>g>>s"), &without_param_check()).is_ok());
     let long: &'static str = format!("n>>g>>{}", "s".repeat(FUZZY_PATTERN_BYTES_MAX)).leak();
@@ -333,7 +333,7 @@ fn fuzzy_watches_are_parsed_or_rejected() {
 }
 
 #[test]
-fn lengths_are_bounded_without_param_check() {
+fn field_lengths_are_limited_even_if_the_param_check_is_off() {
     let long: &'static str = "é".repeat(FIELD_BYTES_MAX).leak();
     let fits: &'static str = "x".repeat(FIELD_BYTES_MAX).leak();
     for (text, legal) in [(fits, true), (long, false)] {
@@ -346,7 +346,7 @@ fn lengths_are_bounded_without_param_check() {
             register_request(Instance { cluster_name: part(), ..base_instance() }),
         ];
         for request in requests {
-            let done = instance(&request, &without_param_check(), NOW, &mut ids());
+            let done = instance(&request, &without_param_check(), NOW, &mut id_gen());
             // The characters of a cluster name are checked even with the parameter check off.
             assert_eq!(done.is_ok(), legal, "{:?}", done.err());
         }
@@ -357,9 +357,9 @@ fn lengths_are_bounded_without_param_check() {
         clusters: Some(huge.into()),
         ..SubscribeServiceRequest::default()
     };
-    assert!(subscribe(&request, &with_param_check()).is_err());
+    assert!(subscribe(&request, &strict_settings()).is_err());
     let request = register_request(Instance { port: i64::MAX, ..base_instance() });
-    assert!(instance(&request, &without_param_check(), NOW, &mut ids()).is_err());
+    assert!(instance(&request, &without_param_check(), NOW, &mut id_gen()).is_err());
 }
 
 mod properties {
@@ -405,7 +405,7 @@ mod properties {
     proptest! {
         /// No request panics. An accepted instance is listed as it was sent, in valid JSON.
         #[test]
-        fn instance_is_rejected_or_listed_unchanged(
+        fn arbitrary_instance_is_either_rejected_or_listed_exactly_as_sent(
             (instance, [id, ip, cluster, _]) in arb_instance(),
             names in (arb_text(), arb_text(), arb_text()),
             check in any::<bool>(),
@@ -418,7 +418,7 @@ mod properties {
                 instances: Some(vec![instance.clone()]),
             };
             let rules = NamingSettings { param_check: check, ..NamingSettings::default() };
-            let Ok((service, publication)) = batch(&request, &rules, NOW, &mut ids()) else {
+            let Ok((service, publication)) = batch(&request, &rules, NOW, &mut id_gen()) else {
                 return Ok(());
             };
             let hasher = RandomState::with_seeds(1, 2, 3, 4);

@@ -16,7 +16,7 @@ use nacre_proto::request::Request;
 impl UnaryRequest for ConfigBatchListenRequest<'_> {
     fn permission(&self) -> Option<(Action, Resource<'_>)> {
         let first = self.contexts.as_deref().unwrap_or_default().first();
-        Some((Action::Read, first.map_or(config_resource(&None, &None, &None), context_resource)))
+        Some((Action::Read, first.map_or(config_resource(&None, &None, &None), listened_resource)))
     }
 
     fn creates_subscription(&self) -> bool {
@@ -40,13 +40,13 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
                     &ConfigKey::from_valid(name),
                 );
             }
-            return Ok(Some(response::config::changed_configs([].iter())));
+            return Ok(Some(response::config::listen_response([].iter())));
         }
         home.listeners.subscriptions_mut().check_limits(&mut home.cx, waiter.conn, &names)?;
         let mut differences = Vec::new();
         for (context, name) in contexts.iter().zip(names) {
             let config = home.cx.env.tables.resolve(name, |entry| {
-                entry.gray_for(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
+                entry.match_gray(home.cx.conns.client_labels(waiter, tag).labels()).is_some()
             });
             let entry = config.as_ref().map(ServedConfig::entry);
             let served = entry.and_then(|entry| match entry.grays.is_empty() {
@@ -63,7 +63,7 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             let is_verified =
                 home.listeners.listen(&mut home.cx, waiter.conn, &key, listener, is_current);
             if is_current {
-                home.listeners.subscriptions_mut().cancel_charge(&mut home.cx, waiter.conn, &key);
+                home.listeners.subscriptions_mut().release_window(&mut home.cx, waiter.conn, &key);
             } else {
                 differences.push((context, (!is_verified).then_some(key)));
             }
@@ -72,12 +72,13 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
             links.listen_tag = tag.map(Into::into);
         }
         let has_unverified = differences.iter().any(|(_, unverified)| unverified.is_some());
-        if has_unverified && home.listeners.defer_response(&mut home.cx, waiter, tag, &differences)
+        if has_unverified
+            && home.listeners.defer_listen_response(&mut home.cx, waiter, tag, &differences)
         {
             return Ok(None);
         }
         let verified = differences.iter().filter(|(_, unverified)| unverified.is_none());
-        Ok(Some(response::config::changed_configs(verified.map(|(context, _)| *context))))
+        Ok(Some(response::config::listen_response(verified.map(|(context, _)| *context))))
     }
 }
 
@@ -89,12 +90,12 @@ pub fn required_permissions<'r>(
         _ => &[],
     };
     let only = if contexts.is_empty() { permission(request) } else { None };
-    contexts.iter().map(|context| (Action::Read, context_resource(context))).chain(only)
+    contexts.iter().map(|context| (Action::Read, listened_resource(context))).chain(only)
 }
 
 /// Removes the unauthorized configs from a batch listen request; ignores other request types.
 /// Returns false if the batch had configs and all were removed.
-pub fn retain_allowed(
+pub fn retain_authorized_configs(
     request: &mut Request<'_>,
     mut is_allowed: impl FnMut(&Resource<'_>) -> bool,
 ) -> bool {
@@ -102,10 +103,10 @@ pub fn retain_allowed(
     let Some(contexts) = request.contexts.as_mut().filter(|contexts| !contexts.is_empty()) else {
         return true;
     };
-    contexts.retain(|context| is_allowed(&context_resource(context)));
+    contexts.retain(|context| is_allowed(&listened_resource(context)));
     !contexts.is_empty()
 }
 
-fn context_resource<'r>(context: &'r ListenContext<'_>) -> Resource<'r> {
+fn listened_resource<'r>(context: &'r ListenContext<'_>) -> Resource<'r> {
     config_resource(&context.tenant, &context.group, &context.data_id)
 }

@@ -18,7 +18,7 @@ impl UnaryRequest for ConfigFuzzyWatchRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let op = validate::config::fuzzy_watch(self, &home.cx.env.settings.config)?;
+        let op = validate::config::validate_fuzzy_watch(self, &home.cx.env.settings.config)?;
         home.scans.handle_fuzzy_op(&mut home.cx, call.waiter, op, &mut home.config_watches, turn)
     }
 }

@@ -46,7 +46,7 @@ impl UnaryRequest for ConfigQueryRequest<'_> {
         };
         if listens {
             let key = ServedConfig::requested_key(config.as_ref(), op.name);
-            home.listeners.subscriptions_mut().record_read(waiter.conn, &key, md5);
+            home.listeners.subscriptions_mut().record_queried_md5(waiter.conn, &key, md5);
         }
         Ok(Some(body))
     }

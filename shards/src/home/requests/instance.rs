@@ -35,14 +35,14 @@ impl UnaryRequest for InstanceRequest<'_> {
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
         if call.kind == Kind::PersistentInstance {
-            return handle_persistent(self, home, waiter, turn);
+            return handle_persistent_request(self, home, waiter, turn);
         }
         match check_ephemeral(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)? {
             InstanceOp::Register { service, publication } => {
                 register_publication(home, waiter, service, publication, turn)
             }
             InstanceOp::Deregister { service } => {
-                let owner = home.checked_owner(&service, turn)?;
+                let owner = home.owner_unless_busy(&service, turn)?;
                 let published =
                     home.cx.conns.resources_mut(waiter).map(|links| &mut links.published);
                 let request =
@@ -73,7 +73,7 @@ impl UnaryRequest for BatchInstanceRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, publication) =
-            check_batch(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
+            check_batch_request(self, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
         register_publication(home, call.waiter, service, publication, turn)
     }
 }
@@ -86,15 +86,16 @@ fn requested_address(request: &InstanceRequest<'_>) -> Option<Box<(Box<str>, i32
 /// Handles a `PersistentInstanceRequest` (`naming.md` 3.3). The owner core checks for conflicts
 /// with ephemeral instances, and the replicated state checks the rest. Clients of any module may
 /// send it, because the instance outlives the connection.
-fn handle_persistent(
+fn handle_persistent_request(
     request: &InstanceRequest<'_>,
     home: &mut HomeState,
     waiter: Waiter,
     turn: &mut Turn<'_>,
 ) -> Outcome {
-    let call = check_persistent(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
+    let call =
+        check_persistent_request(request, &home.cx.env.settings.naming, turn.now, &mut home.ids)?;
     let service = call.service().expect("the call names a service");
-    let owner = home.checked_owner(service, turn)?;
+    let owner = home.owner_unless_busy(service, turn)?;
     home.cx.env.queues.send(owner, CoreRequest::ApiCall { waiter, call: Box::new(call) }, turn);
     Ok(None)
 }
@@ -107,7 +108,7 @@ fn register_publication(
     turn: &mut Turn<'_>,
 ) -> Outcome {
     home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
-    let owner = home.checked_owner(&service, turn)?;
+    let owner = home.owner_unless_busy(&service, turn)?;
     let connection = home.cx.conns.get_mut(waiter.conn).expect("checked by the caller");
     let published = &mut connection.resources.get_or_insert_default().published;
     if published.len() >= PUBLISHED_PER_CONNECTION_MAX && !published.contains(&service) {
@@ -141,7 +142,7 @@ pub fn check_ephemeral(
 ) -> Result<InstanceOp, GrpcRejection> {
     let name = RawServiceName::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
-    check_params(&name.params_with(instance), rules)?;
+    check_params(&name.params_with_instance(instance), rules)?;
     let service = name.required_key()?;
     match request.operation.as_deref() {
         Some("registerInstance") => {
@@ -160,7 +161,7 @@ pub fn check_ephemeral(
 
 /// Validates a request for a persistent instance, and builds the call that the owner core checks
 /// before proposing it. The checks for ephemeral instances do not apply (`grpc-protocol.md` 9.5).
-pub fn check_persistent(
+pub fn check_persistent_request(
     request: &InstanceRequest<'_>,
     rules: &NamingSettings,
     now: Now,
@@ -168,7 +169,7 @@ pub fn check_persistent(
 ) -> Result<CheckedCall, GrpcRejection> {
     let name = RawServiceName::new(&request.namespace, &request.group_name, &request.service_name);
     let instance = request.instance.as_ref();
-    check_params(&name.params_with(instance), rules)?;
+    check_params(&name.params_with_instance(instance), rules)?;
     let service = name.required_key()?;
     let operation = request.operation.as_deref();
     let purpose = match operation {
@@ -192,7 +193,7 @@ pub fn check_persistent(
 }
 
 /// Validates a batch, whose instances replace those that the connection has in the service.
-pub fn check_batch(
+pub fn check_batch_request(
     request: &BatchInstanceRequest<'_>,
     rules: &NamingSettings,
     now: Now,
@@ -226,5 +227,5 @@ pub fn check_batch(
 fn check_registration(instance: &Instance<'_>) -> Result<(), GrpcRejection> {
     let cluster = instance.cluster_name.as_deref().unwrap_or("");
     check::validate_registration(HeartbeatTimes::from_metadata(&instance.metadata), cluster)
-        .map_err(|error| GrpcRejection::typed(error.to_string()))
+        .map_err(|error| GrpcRejection::typed_invalid(error.to_string()))
 }

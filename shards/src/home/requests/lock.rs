@@ -33,16 +33,17 @@ impl UnaryRequest for LockOperationRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let instance = self.instance.as_ref();
-        let instance = instance.ok_or_else(|| GrpcRejection::typed("lockInstance is required"))?;
-        let action = parse_action(self.operation.as_deref(), instance)?;
+        let instance =
+            instance.ok_or_else(|| GrpcRejection::typed_invalid("lockInstance is required"))?;
+        let action = parse_lock_action(self.operation.as_deref(), instance)?;
         let is_named = |it: &LockType| instance.lock_type.as_deref() == Some(it.name());
         let lock_type = LockType::ALL.into_iter().find(is_named).ok_or_else(|| {
-            GrpcRejection::typed(
+            GrpcRejection::typed_invalid(
                 "invalid lockType: expected NACOS_LOCK, REENTRANT or NON_REENTRANT",
             )
         })?;
         let key = LockKey { name: instance.key.as_deref().unwrap_or_default().into(), lock_type };
-        let to = home.check_capacity(home.cx.env.map.raft_core(), turn)?;
+        let to = home.check_queue_capacity(home.cx.env.map.raft_core(), turn)?;
         let connection = home.cx.conns.get_mut(call.waiter.conn).expect("checked by the caller");
         let (owner, address) = match instance.owner.as_deref().unwrap_or_default() {
             "" => (connection.id().into(), connection.client_ip_text().into()),
@@ -58,14 +59,14 @@ impl UnaryRequest for LockOperationRequest<'_> {
     }
 }
 
-fn parse_action(
+fn parse_lock_action(
     operation: Option<&str>,
     instance: &LockInstance<'_>,
 ) -> Result<LockAction, GrpcRejection> {
     let capped = |ms: i64| ms.clamp(0, LOCK_LEASE_MS_MAX.into()) as u32;
     let lease_ms = match instance.lease_ms.0 {
         None | Some(..0) => Ok(LOCK_LEASE_MS_DEFAULT),
-        Some(0) => Err(GrpcRejection::typed("expiredTime must not be 0")),
+        Some(0) => Err(GrpcRejection::typed_invalid("expiredTime must not be 0")),
         Some(ms) => Ok(capped(ms)),
     };
     Ok(match operation {
@@ -77,7 +78,7 @@ fn parse_action(
         Some("RENEW") => LockAction::Renew { token: 0, lease_ms: lease_ms? },
         Some("RELEASE") => LockAction::Release { token: 0 },
         Some("CANCEL_WAIT") => LockAction::CancelWait,
-        _ => return Err(GrpcRejection::typed("There is no Handler of such operations!")),
+        _ => return Err(GrpcRejection::typed_invalid("There is no Handler of such operations!")),
     })
 }
 
@@ -133,14 +134,14 @@ impl Connections {
                 self.respond(waiter, response::lock::operation_response(*outcome), turn);
             }
             (LockReply::Failed(error), None) => {
-                self.respond(waiter, response::lock::error(*error), turn);
+                self.respond(waiter, response::lock::error_response(*error), turn);
             }
             (LockReply::Offer { key, owner }, None) => {
                 if let Some(connection) = self.get_mut(waiter.conn)
                     && connection.stage == Stage::Registered
                     && !connection.congested
                 {
-                    let request_id = id::for_connection(connection.next_request_number());
+                    let request_id = id::for_connection_push(connection.next_request_number());
                     let body = response::lock::lock_available_push(request_id, key, owner);
                     turn.effects.push(Effect::Push { conn: waiter.conn, body });
                 }

@@ -33,14 +33,16 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let waiter = call.waiter;
-        match check_request(self, &home.cx.env.settings.naming)? {
+        match check_fuzzy_watch_request(self, &home.cx.env.settings.naming)? {
             FuzzyOp::Watch { namespace, watch } => {
-                let directory = home.check_capacity(home.cx.env.map.directory(&namespace), turn)?;
+                let directory =
+                    home.check_queue_capacity(home.cx.env.map.dir_owner(&namespace), turn)?;
                 home.service_watches.watch(&mut home.cx, waiter.conn, &watch.pattern)?;
                 home.cx.env.queues.send(directory, CoreRequest::Watch { waiter, watch }, turn);
             }
             FuzzyOp::Cancel { namespace, pattern } => {
-                let directory = home.check_capacity(home.cx.env.map.directory(&namespace), turn)?;
+                let directory =
+                    home.check_queue_capacity(home.cx.env.map.dir_owner(&namespace), turn)?;
                 home.service_watches.unwatch(&mut home.cx, waiter.conn, &pattern);
                 home.cx.env.queues.send(directory, CoreRequest::Unwatch { waiter, pattern }, turn);
             }
@@ -50,7 +52,7 @@ impl UnaryRequest for FuzzyWatchRequest<'_> {
 }
 
 /// Validates the request. Unlike Nacos, limits the pattern's length, to bound the stored state.
-pub(super) fn check_request(
+pub(super) fn check_fuzzy_watch_request(
     request: &FuzzyWatchRequest<'_>,
     rules: &NamingSettings,
 ) -> Result<FuzzyOp, GrpcRejection> {
@@ -65,7 +67,7 @@ pub(super) fn check_request(
         other => return Err(GrpcRejection::unsupported(other)),
     };
     let pattern = Pattern::parse(text).ok_or_else(|| {
-        GrpcRejection::typed(
+        GrpcRejection::typed_invalid(
             "Param 'groupKeyPattern' is illegal, \
              it should be namespace>>groupPattern>>servicePattern",
         )

@@ -1,6 +1,6 @@
 //! Tests the permission that each request type requires.
 
-use super::config_batch_listen::retain_allowed;
+use super::config_batch_listen::retain_authorized_configs;
 use super::permission;
 use crate::auth::request::for_watch_pattern;
 use crate::auth::resource::{Action, Resource, ResourceKind};
@@ -55,7 +55,7 @@ fn every_request_type_has_the_expected_permission() {
 }
 
 #[test]
-fn watch_permission_covers_everything_the_pattern_matches() {
+fn fuzzy_watch_requires_permission_on_everything_its_pattern_may_match() {
     for (pattern, expected) in [
         ("n>>*>>*", "n::Naming/"),
         ("n>>g>>s", "n:g:Naming/s"),
@@ -80,14 +80,14 @@ fn batch_listen_drops_unauthorized_configs() {
             *namespace == expected
         }
     };
-    assert!(retain_allowed(&mut request, in_namespace("m")));
+    assert!(retain_authorized_configs(&mut request, in_namespace("m")));
     let Request::ConfigBatchListen(listen) = &request else {
         panic!("the request type must not change")
     };
     let left = listen.contexts.as_ref().unwrap();
     assert_eq!((left.len(), left[0].data_id.as_deref()), (1, Some("e")));
-    assert!(!retain_allowed(&mut request, in_namespace("n")), "no context is left");
+    assert!(!retain_authorized_configs(&mut request, in_namespace("n")), "no context is left");
     let empty = br#"{"configListenContexts":[]}"#;
     let mut request = Request::parse(Type::ConfigBatchListen, empty).unwrap().unwrap();
-    assert!(retain_allowed(&mut request, |_| false), "an empty listen is not refused");
+    assert!(retain_authorized_configs(&mut request, |_| false), "an empty listen is not refused");
 }

@@ -59,6 +59,6 @@ pub fn build_response(result: CallResult) -> Body {
         CallResult::Services { count, services } => {
             response::naming::service_list_response(count, services.iter().map(ServiceKey::service))
         }
-        other => response::naming::read_error_response(Kind::ServiceList, &other),
+        other => response::naming::failed_read_response(Kind::ServiceList, &other),
     }
 }

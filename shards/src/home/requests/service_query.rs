@@ -25,8 +25,8 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
     }
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
-        let (service, filter) = validate(self, &home.cx.env.settings.naming)?;
-        let owner = home.checked_owner(&service, turn)?;
+        let (service, filter) = validate_service_query(self, &home.cx.env.settings.naming)?;
+        let owner = home.owner_unless_busy(&service, turn)?;
         let (waiter, filter, purpose) = (call.waiter, Box::new(filter), QueryPurpose::Query);
         home.cx.env.queues.send(
             owner,
@@ -38,7 +38,7 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
 }
 
 /// Validates the query. A blank service name is allowed, and yields an empty service.
-pub fn validate(
+pub fn validate_service_query(
     request: &ServiceQueryRequest<'_>,
     rules: &NamingSettings,
 ) -> Result<(ServiceKey, Filter), GrpcRejection> {

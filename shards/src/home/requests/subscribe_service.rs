@@ -28,7 +28,7 @@ impl UnaryRequest for SubscribeServiceRequest<'_> {
         let waiter = call.waiter;
         let (service, filter, subscribe) = check_request(self, &home.cx.env.settings.naming)?;
         home.cx.conns.check_naming_client(&mut home.cx.env, waiter)?;
-        let owner = home.checked_owner(&service, turn)?;
+        let owner = home.owner_unless_busy(&service, turn)?;
         if subscribe {
             home.subscriptions.subscribe(&mut home.cx, waiter, &service, &filter)?;
             let filter = Box::new(filter);

@@ -18,7 +18,7 @@ impl Cursor {
     }
 
     /// The record at which a [`crate::message::inspection::Inspection::Subscribed`] query resumes.
-    pub fn slot(self) -> u32 {
+    pub fn resume_slot(self) -> u32 {
         self.slot
     }
 
@@ -103,13 +103,13 @@ pub enum Client {
 pub struct AddressRow {
     pub service: ServiceKey,
     pub address: Address,
-    pub role: AddressRole,
+    pub role: HttpClientRole,
     /// Time of the client's last heartbeat or poll, in Unix ms.
     pub active_ms: u64,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-pub enum AddressRole {
+pub enum HttpClientRole {
     Publishes { cluster: Box<str> },
     Polls { agent: Box<str> },
 }

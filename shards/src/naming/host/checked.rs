@@ -52,7 +52,7 @@ impl Host {
         self.opt_in != CheckOptIn::No
     }
 
-    pub fn is_hidden(&self) -> bool {
+    pub fn is_hidden_by_check(&self) -> bool {
         self.opt_in == CheckOptIn::Hidden
     }
 
@@ -77,13 +77,13 @@ impl Host {
 
 impl Publication {
     pub fn visible_hosts(&self) -> impl Iterator<Item = &Host> {
-        self.hosts().iter().filter(|host| !host.is_hidden())
+        self.hosts().iter().filter(|host| !host.is_hidden_by_check())
     }
 
     /// Sets the check status of the opted-in instance at this address. Returns true if it changed.
     pub fn set_check_status(&mut self, ip: &str, port: i32, status: CheckStatus) -> bool {
         let hosts = self.hosts_mut().iter_mut();
-        let checked = hosts.filter(|host| host.opts_in_to_checks() && host.is_at(ip, port));
+        let checked = hosts.filter(|host| host.opts_in_to_checks() && host.has_addr(ip, port));
         checked.fold(false, |changed, host| changed | host.set_check_status(status))
     }
 }
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn hidden_instance_is_restored_unchanged() {
+    fn instance_hidden_by_failed_checks_is_restored_unchanged() {
         let opted_in = host(&[(CHECK_KEY, GRPC)]);
         let mut all = Publication::Batch([opted_in.clone(), host(&[])].into());
         let before = all.clone();

@@ -1,10 +1,10 @@
 //! Edits of a published instance: health changes, and changes by administrators.
 
 use super::{
-    DEFAULT_CLUSTER, GroupedName, HeartbeatTimes, Host, Publication, write_custom_json_fields,
+    DEFAULT_CLUSTER, EscapedName, HeartbeatTimes, Host, Publication, write_custom_json_fields,
     write_metadata_json,
 };
-use crate::naming::digits::Digits;
+use crate::naming::digits::Decimal;
 use nacre_proto::json;
 use nacre_proto::open_api::parse_json_object;
 use nacre_proto::text::Pairs;
@@ -26,18 +26,18 @@ impl Publication {
 }
 
 impl Host {
-    pub fn is_at(&self, ip: &str, port: i32) -> bool {
+    pub fn has_addr(&self, ip: &str, port: i32) -> bool {
         self.port == port && self.ip() == ip
     }
 
     /// Returns true if the health changed.
     pub fn set_healthy(&mut self, healthy: bool) -> bool {
         let before = std::mem::replace(&mut self.healthy, healthy);
-        self.is_common = self.has_common_values();
+        self.is_common = self.has_default_values();
         before != healthy
     }
 
-    fn has_common_values(&self) -> bool {
+    fn has_default_values(&self) -> bool {
         self.weight() == 1.0
             && self.healthy
             && self.enabled
@@ -73,20 +73,20 @@ impl Host {
         }
         host.enabled = edit.enabled.unwrap_or(host.enabled);
         if let Some(metadata) = &edit.metadata {
-            let mut text = self.text.as_bytes()[..self.id_end()].to_vec();
+            let mut text = self.text.as_bytes()[..self.id_end_offset()].to_vec();
             write_metadata_json(&mut text, metadata);
-            host.metadata_bytes = (text.len() - self.id_end()) as u32;
+            host.metadata_bytes = (text.len() - self.id_end_offset()) as u32;
             write_custom_json_fields(&mut text, metadata);
             let text = String::from_utf8(text).expect("joined from text");
             host.text = text.into_boxed_str();
         }
-        host.is_common = host.has_common_values();
+        host.is_common = host.has_default_values();
         host
     }
 
     /// Appends the response of `GET /ns/instance` (`http-api.md` 3.1, 5). `service_key` is the JSON
     /// key of the service's name, which depends on the API version.
-    pub fn write_detail_json(&self, service_key: &str, grouped: &GroupedName, out: &mut Vec<u8>) {
+    pub fn write_detail_json(&self, service_key: &str, grouped: &EscapedName, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"");
         out.extend_from_slice(service_key.as_bytes());
         out.extend_from_slice(b"\":\"");
@@ -94,7 +94,9 @@ impl Host {
         out.extend_from_slice(b"\",\"ip\":");
         json::write_string(out, self.ip());
         out.extend_from_slice(b",\"port\":");
-        out.extend_from_slice(Digits::new(u64::from(self.port.unsigned_abs())).as_str().as_bytes());
+        out.extend_from_slice(
+            Decimal::new(u64::from(self.port.unsigned_abs())).as_str().as_bytes(),
+        );
         out.extend_from_slice(b",\"clusterName\":");
         json::write_string(out, self.cluster());
         out.extend_from_slice(b",\"weight\":");
@@ -133,9 +135,9 @@ mod tests {
         Host::new(instance, &key(), &mut IdGenerator::new(Core(0)), Now { tick_ms: 0, unix_ms: 0 })
     }
 
-    fn json(host: &Host) -> Value {
+    fn host_json(host: &Host) -> Value {
         let mut out = Vec::new();
-        host.write_json(&GroupedName::new(&key()), &mut out);
+        host.write_json(&EscapedName::new(&key()), &mut out);
         serde_json::from_slice(&out).unwrap()
     }
 
@@ -187,7 +189,7 @@ mod tests {
         let mut one = Publication::One(host(&base_instance()));
         assert!(!one.set_healthy(true));
         assert!(one.set_healthy(false) && !one.set_healthy(false));
-        assert_eq!(json(&one.hosts()[0])["healthy"], false);
+        assert_eq!(host_json(&one.hosts()[0])["healthy"], false);
         assert!(one.set_healthy(true));
         assert_eq!(one, Publication::One(host(&base_instance())));
     }
@@ -196,7 +198,7 @@ mod tests {
     fn instance_detail_json_matches_nacos() {
         let instance = Instance { metadata: [("a", "b")].into_iter().collect(), ..base_instance() };
         let mut out = Vec::new();
-        host(&instance).write_detail_json("service", &GroupedName::new(&key()), &mut out);
+        host(&instance).write_detail_json("service", &EscapedName::new(&key()), &mut out);
         let expected = r#"{"service":"g@@s","ip":"10.0.0.1","port":80,"clusterName":"DEFAULT",
             "weight":1.0,"healthy":true,"instanceId":"10.0.0.1#80#DEFAULT#g@@s",
             "metadata":{"a":"b"}}"#;

@@ -45,7 +45,7 @@ impl Host {
         let start = usize::from(self.ip_bytes);
         writer.text(&self.text[start..start + usize::from(self.cluster_bytes)]);
         writer.u8(self.id.to_u8());
-        writer.text(self.id_text());
+        writer.text(self.stored_id());
         writer.raw(&self.weight_bits.to_le_bytes());
         writer.text(self.metadata());
     }
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_round_trip() {
+    fn hosts_round_trip_through_the_binary_encoding() {
         let pairs = |pairs: &[(&'static str, &'static str)]| pairs.iter().copied().collect();
         let plain = Instance { ip: Some("10.0.0.1".into()), port: 80, ..Instance::default() };
         let table = [
@@ -177,7 +177,7 @@ mod tests {
             bytes[at] = byte;
             if let Ok(host) = Host::decode(&mut Reader::new(&bytes)) {
                 let mut out = Vec::new();
-                host.write_json(&super::super::GroupedName::new(&ServiceKey::from_valid("n", "g", "s")), &mut out);
+                host.write_json(&super::super::EscapedName::new(&ServiceKey::from_valid("n", "g", "s")), &mut out);
             }
         }
     }

@@ -45,7 +45,7 @@ impl Host {
     }
 
     /// Reconstructs the original instance from this copy made by the migration bridge.
-    pub fn to_original(&self) -> Self {
+    pub fn to_unmirrored(&self) -> Self {
         let pairs = self.metadata_pairs();
         let restored = pairs.0.iter().filter_map(|(key, value)| {
             Some((original_key(key)?.to_owned().into(), value.as_str().to_owned().into()))

@@ -13,7 +13,7 @@ fn host(instance: &Instance<'_>) -> Host {
 
 fn json_text(host: &Host) -> String {
     let mut out = Vec::new();
-    let at = host.write_json(&GroupedName::new(&service()), &mut out);
+    let at = host.write_json(&EscapedName::new(&service()), &mut out);
     let flag = if host.healthy() { "true," } else { "false," };
     assert!(out[at..].starts_with(flag.as_bytes()), "the position of `healthy`");
     String::from_utf8(out).unwrap()
@@ -29,7 +29,7 @@ fn base_instance() -> Instance<'static> {
 
 /// The expected JSON is the first query response in java-nacos-client-3.1.1.jsonl.
 #[test]
-fn java_instance_json_matches_reference() {
+fn java_sdk_instance_is_encoded_as_the_same_json_as_in_nacos() {
     let metadata = [("zone", "a"), ("version", "1")].into_iter().collect();
     let instance = Instance { metadata, ..base_instance() };
     let expected = concat!(
@@ -43,14 +43,14 @@ fn java_instance_json_matches_reference() {
 }
 
 #[test]
-fn id_generator_is_simple_without_metadata() {
+fn instance_id_generator_defaults_to_simple_without_metadata() {
     let json = to_json(&base_instance());
     assert_eq!(json["metadata"], json!({}));
     assert_eq!(json["instanceIdGenerator"], "simple");
 }
 
 #[test]
-fn instance_id_contains_the_cluster_as_sent() {
+fn instance_id_contains_the_cluster_name_exactly_as_the_client_sent_it() {
     let table = [
         (None, "192.0.2.11#8080#null#DEFAULT_GROUP@@j31-svc", "DEFAULT"),
         (Some(""), "192.0.2.11#8080##DEFAULT_GROUP@@j31-svc", "DEFAULT"),
@@ -66,7 +66,7 @@ fn instance_id_contains_the_cluster_as_sent() {
 }
 
 #[test]
-fn id_uses_client_supplied_id_or_service_name() {
+fn instance_id_is_the_clients_own_or_is_built_from_the_service_name_it_sent() {
     let json = to_json(&Instance { instance_id: Some("mine \"1\"".into()), ..base_instance() });
     assert_eq!(json["instanceId"], "mine \"1\"");
     let json = to_json(&Instance { service_name: Some("other".into()), ..base_instance() });
@@ -122,7 +122,7 @@ fn snowflake_ids_are_unique_and_repeatable() {
 }
 
 #[test]
-fn unusual_values_produce_valid_json() {
+fn unusual_instance_field_values_produce_valid_json() {
     let instance = Instance {
         ip: Some("a\"b\\\n".into()),
         port: -1,
@@ -142,7 +142,7 @@ fn unusual_values_produce_valid_json() {
 }
 
 #[test]
-fn json_len_hint_is_exact_for_common_hosts_and_else_an_upper_bound() {
+fn json_len_hint_is_exact_for_common_hosts_and_an_upper_bound_for_others() {
     let metadata: Pairs = [("zone", "a"), ("version", "1")].into_iter().collect();
     let reserved = [("preserved.heart.beat.interval", "100")].into_iter().collect();
     let usual = [
@@ -157,7 +157,7 @@ fn json_len_hint_is_exact_for_common_hosts_and_else_an_upper_bound() {
     for instance in usual {
         let host = host(&instance);
         assert_eq!(
-            host.json_len_hint(&GroupedName::new(&service())),
+            host.json_len_hint(&EscapedName::new(&service())),
             json_text(&host).len(),
             "{instance:?}"
         );
@@ -171,14 +171,14 @@ fn json_len_hint_is_exact_for_common_hosts_and_else_an_upper_bound() {
     for instance in unusual {
         let host = host(&instance);
         assert!(
-            host.json_len_hint(&GroupedName::new(&service())) >= json_text(&host).len(),
+            host.json_len_hint(&EscapedName::new(&service())) >= json_text(&host).len(),
             "{instance:?}"
         );
     }
 }
 
 #[test]
-fn equal_instances_are_equal_hosts() {
+fn hosts_built_from_equal_instances_compare_equal() {
     assert_eq!(host(&base_instance()), host(&base_instance()));
     assert_ne!(host(&base_instance()), host(&Instance { weight: 2.0, ..base_instance() }));
     assert_ne!(host(&base_instance()), host(&Instance { enabled: false, ..base_instance() }));
@@ -186,7 +186,7 @@ fn equal_instances_are_equal_hosts() {
 
 /// If clients could force hash collisions, building an instance list would take quadratic time.
 #[test]
-fn hash_covers_all_client_controlled_fields() {
+fn host_hash_covers_all_client_controlled_fields() {
     let hasher = ahash::RandomState::with_seeds(1, 2, 3, 4);
     let split = |ip: &'static str, cluster: &'static str| Instance {
         ip: Some(ip.into()),

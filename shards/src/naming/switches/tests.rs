@@ -1,10 +1,10 @@
 use super::*;
 
-type Predicate = fn(&Switches) -> bool;
+type SwitchCheck = fn(&Switches) -> bool;
 
 #[test]
-fn each_entry_sets_its_field() {
-    let table: &[(&str, &str, Predicate)] = &[
+fn each_switch_name_sets_the_corresponding_field() {
+    let table: &[(&str, &str, SwitchCheck)] = &[
         ("distroThreshold", "0.5", |s| s.distro_threshold == 0.5),
         ("clientBeatInterval", "7000", |s| s.client_beat_interval_ms == 7_000),
         ("pushVersion", "java:1.2.3", |s| &*s.push_versions[1] == "1.2.3"),
@@ -115,7 +115,7 @@ fn setting_a_switch_replaces_its_previous_value() {
 }
 
 #[test]
-fn local_value_overrides_replicated_until_set_for_all() {
+fn local_switch_value_wins_until_the_switch_is_set_cluster_wide() {
     let shared = SharedSwitches::default();
     let mut all = SwitchValues::default();
     shared.set_local("check", "false").unwrap();

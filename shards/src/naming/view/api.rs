@@ -36,19 +36,19 @@ impl View {
     pub fn hosts_body(&self, filter: &Filter, enabled_only: bool) -> Bytes {
         let selected = self.select_hosts(filter, enabled_only);
         let protected = self.reaches_protect_threshold(&selected, filter.healthy_only);
-        self.json_array(&selected, protected)
+        self.hosts_json_array(&selected, protected)
     }
 
     /// Returns the number of instances, including disabled ones, and one page as a JSON array.
     pub fn hosts_page(&self, filter: &Filter, start: usize, items: usize) -> (usize, Bytes) {
         let selected = self.select_hosts(filter, false);
         let end = start.saturating_add(items).min(selected.len());
-        (selected.len(), self.json_array(&selected[start.min(end)..end], false))
+        (selected.len(), self.hosts_json_array(&selected[start.min(end)..end], false))
     }
 
     /// The JSON object of each enabled instance, with its actual health.
     pub fn enabled_hosts(&self) -> impl Iterator<Item = &[u8]> {
-        let enabled = self.hosts.iter().filter(|span| span.enabled());
+        let enabled = self.hosts.iter().filter(|span| span.is_enabled());
         enabled.map(|span| &self.text[span.start as usize..][..span.bytes as usize])
     }
 
@@ -58,7 +58,7 @@ impl View {
         selected.peek().is_none() || selected.any(exists)
     }
 
-    pub(super) fn json_array(&self, spans: &[HostSpan], protected: bool) -> Bytes {
+    pub(super) fn hosts_json_array(&self, spans: &[HostSpan], protected: bool) -> Bytes {
         let bytes = spans.iter().map(|spans| spans.bytes as usize + 1).sum::<usize>();
         let mut out = Vec::with_capacity(bytes + 2);
         out.push(b'[');
@@ -85,7 +85,7 @@ mod tests {
     use serde_json::Value;
 
     #[test]
-    fn grouped_body_differs_only_in_name() {
+    fn grouped_body_differs_from_plain_body_only_in_the_service_name() {
         let hasher = RandomState::with_seed(1);
         let now = Now { tick_ms: 0, unix_ms: 0 };
         for name in ["s", "with \"quotes\"", "é"] {

@@ -66,16 +66,16 @@ impl View {
         let removed: Vec<_> = old_rest.iter().copied().filter(is_removed).collect();
         let bytes: usize = updated.iter().chain(&removed).map(|host| host.bytes as usize).sum();
         (bytes <= bytes_max).then(|| ViewDiff {
-            updated: self.json_array(&updated, is_protected),
-            removed: base.json_array(&removed, was_protected),
+            updated: self.hosts_json_array(&updated, is_protected),
+            removed: base.hosts_json_array(&removed, was_protected),
         })
     }
 
     fn host_content(&self, host: HostSpan, is_protected: bool) -> HostContent<'_> {
         let text = &self.text[host.start as usize..][..host.bytes as usize];
         let (before, rest) = text.split_at(host.healthy_at as usize);
-        let stored = if host.healthy() { "true" } else { "false" };
-        (before, host.healthy() || is_protected, &rest[stored.len()..])
+        let stored = if host.is_healthy() { "true" } else { "false" };
+        (before, host.is_healthy() || is_protected, &rest[stored.len()..])
     }
 
     /// Extracts an instance's address from its JSON. A missing IP is empty; a negative port is 0.
@@ -91,6 +91,6 @@ impl View {
         let strings = &strings[..strings.len() - 1];
         let ip_at = strings.windows(IP.len()).rposition(|window| window == IP);
         let ip = ip_at.map_or(&[][..], |at| &strings[at + IP.len()..]);
-        (ip, port, &self.clusters[host.cluster()])
+        (ip, port, &self.clusters[host.cluster_number()])
     }
 }

@@ -53,7 +53,7 @@ fn parse_json(body: &[u8]) -> Value {
 }
 
 /// Returns the listed IPs (unhealthy ones prefixed with `!`) and `reachProtectionThreshold`.
-fn listed_ips(body: &[u8]) -> (Vec<String>, bool) {
+fn parse_list(body: &[u8]) -> (Vec<String>, bool) {
     let json = parse_json(body);
     let mark = |host: &Value| if host["healthy"] == true { "" } else { "!" };
     let hosts = json["hosts"].as_array().unwrap();
@@ -63,7 +63,7 @@ fn listed_ips(body: &[u8]) -> (Vec<String>, bool) {
 
 /// The expected JSON was recorded from Nacos in java-nacos-client-3.1.1.jsonl.
 #[test]
-fn empty_service_json_matches_reference() {
+fn empty_service_json_matches_recorded_nacos_response() {
     let expected = concat!(
         r#"{"name":"j31-svc","groupName":"DEFAULT_GROUP","clusters":"","cacheMillis":10000,"#,
         r#""hosts":[],"lastRefTime":1795264929711,"checksum":"","allIps":false,"#,
@@ -79,7 +79,7 @@ fn default_filter_reuses_the_prebuilt_body() {
     let view = build_view(&[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)], None);
     let one = view.body(&Filter::all());
     assert_eq!(one.as_ptr(), view.body(&filter(Some(""), true)).as_ptr());
-    assert_eq!(listed_ips(&one), (vec!["1".into(), "2".into()], false));
+    assert_eq!(parse_list(&one), (vec!["1".into(), "2".into()], false));
     assert_ne!(one.as_ptr(), view.body(&filter(Some("DEFAULT"), false)).as_ptr());
 }
 
@@ -93,15 +93,15 @@ fn clusters_are_echoed_as_they_were_sent() {
 }
 
 #[test]
-fn reserved_capacity_is_exact() {
+fn view_reserves_exactly_the_capacity_that_it_uses() {
     let specs =
         [("1", "DEFAULT", true, true), ("22", "", true, true), ("3", "DEFAULT", true, true)];
     for count in 0..=3 {
         let view = build_view(&specs[..count], None);
-        let grouped = GroupedName::new(&service());
+        let grouped = EscapedName::new(&service());
         let hosts = specs[..count].iter().copied().map(host);
         let hosts: usize = hosts.map(|host| host.json_len_hint(&grouped) + 1).sum();
-        let frame = head_and_tail_bytes(&service(), Some(""), 10_000, 1_795_264_929_711);
+        let frame = envelope_json_len(&service(), Some(""), 10_000, 1_795_264_929_711);
         assert_eq!(hosts.saturating_sub(1) + frame, view.text.len());
     }
 }
@@ -134,21 +134,21 @@ fn filter_selects_by_cluster_and_health_and_omits_disabled() {
     ];
     for (clusters, healthy_only, expected) in table {
         let body = view.body(&filter(*clusters, *healthy_only));
-        assert_eq!(listed_ips(&body).0, *expected, "{clusters:?} {healthy_only}");
+        assert_eq!(parse_list(&body).0, *expected, "{clusters:?} {healthy_only}");
     }
     let everything = view.build_body(&Filter::all(), false);
-    assert_eq!(listed_ips(&everything).0, ["1", "!2", "3", "!4", "5"]);
+    assert_eq!(parse_list(&everything).0, ["1", "!2", "3", "!4", "5"]);
 }
 
 /// Covers protect thresholds 0, 0.5 and 1, with and without `healthyOnly` (`naming.md` 5.2, 17).
 #[test]
-fn protection_applies_only_at_or_below_an_explicit_threshold() {
+fn protect_threshold_applies_only_if_set_and_healthy_ratio_is_at_most_it() {
     let two: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", false, true)];
     let none: &'static [HostSpec] = &[("1", "DEFAULT", false, true), ("2", "DEFAULT", false, true)];
     let all: &'static [HostSpec] = &[("1", "DEFAULT", true, true), ("2", "DEFAULT", true, true)];
     /// The inputs (instances, threshold, `healthy_only`) and the expected IPs and protection flag.
-    type Row = (&'static [HostSpec], Option<f32>, bool, &'static [&'static str], bool);
-    let table: &[Row] = &[
+    type ProtectionCase = (&'static [HostSpec], Option<f32>, bool, &'static [&'static str], bool);
+    let table: &[ProtectionCase] = &[
         (two, None, false, &["1", "!2"], false),
         (none, None, false, &["!1", "!2"], false),
         (two, Some(0.0), false, &["1", "!2"], false),
@@ -168,7 +168,7 @@ fn protection_applies_only_at_or_below_an_explicit_threshold() {
         let metadata = threshold.map(|protect_threshold| ServiceMetadata { protect_threshold });
         let view = build_view(specs, metadata);
         for clusters in [Some(""), None] {
-            let (ips, protected) = listed_ips(&view.body(&filter(clusters, *healthy_only)));
+            let (ips, protected) = parse_list(&view.body(&filter(clusters, *healthy_only)));
             assert_eq!(
                 (ips.as_slice(), protected),
                 (expected.iter().map(|ip| ip.to_string()).collect::<Vec<_>>().as_slice(), *reached),
@@ -183,10 +183,10 @@ fn protection_counts_the_selected_clusters_only() {
     let metadata = Some(ServiceMetadata { protect_threshold: 0.5 });
     let view = build_view(&MIXED_HOSTS, metadata);
     assert_eq!(
-        listed_ips(&view.body(&filter(Some("a"), false))),
+        parse_list(&view.body(&filter(Some("a"), false))),
         (vec!["2".into(), "3".into()], true)
     );
-    assert_eq!(listed_ips(&view.body(&filter(Some("DEFAULT"), false))), (vec!["1".into()], false));
+    assert_eq!(parse_list(&view.body(&filter(Some("DEFAULT"), false))), (vec!["1".into()], false));
 }
 
 #[test]
@@ -198,16 +198,16 @@ fn cluster_filter_works_beyond_the_linear_search_limit() {
     for name in &names {
         let expected = specs.iter().filter(|spec| spec.1 == *name).map(|spec| spec.0);
         let body = view.body(&filter(Some(name), false));
-        assert_eq!(listed_ips(&body).0, expected.collect::<Vec<_>>());
+        assert_eq!(parse_list(&body).0, expected.collect::<Vec<_>>());
     }
 }
 
 #[test]
 fn equal_instances_are_shown_once() {
     let few = [MIXED_HOSTS[0], MIXED_HOSTS[1], MIXED_HOSTS[0]];
-    assert_eq!(listed_ips(&build_view(&few, None).body(&Filter::all())).0, ["1", "!2"]);
+    assert_eq!(parse_list(&build_view(&few, None).body(&Filter::all())).0, ["1", "!2"]);
     let many: Vec<HostSpec> = (0..40).map(|at| MIXED_HOSTS[at % 4]).collect();
-    assert_eq!(listed_ips(&build_view(&many, None).body(&Filter::all())).0, ["1", "!2", "3", "!4"]);
+    assert_eq!(parse_list(&build_view(&many, None).body(&Filter::all())).0, ["1", "!2", "3", "!4"]);
 }
 
 #[test]
@@ -224,13 +224,13 @@ fn filtered_bodies_are_cached_up_to_the_limit() {
     }
     assert_eq!(bodies.len(), FILTERED_BODIES_MAX);
     let newer = View { revision: view.revision + 1, ..build_view(&[], None) };
-    assert_eq!(listed_ips(&bodies.get(&newer, &filter(Some("a"), false))).0, [""; 0]);
+    assert_eq!(parse_list(&bodies.get(&newer, &filter(Some("a"), false))).0, [""; 0]);
     assert_eq!(bodies.len(), 1);
 }
 
 proptest! {
     #[test]
-    fn selection_matches_naive_implementation(
+    fn host_selection_matches_a_naive_implementation(
         picks in proptest::collection::vec(
             (0usize..40, 0usize..3, any::<bool>(), any::<bool>()),
             0..30,
@@ -258,6 +258,6 @@ proptest! {
             })
             .map(|(ip, _, healthy, _)| format!("{}{ip}", if *healthy { "" } else { "!" }))
             .collect();
-        prop_assert_eq!(listed_ips(&body).0, expected);
+        prop_assert_eq!(parse_list(&body).0, expected);
     }
 }

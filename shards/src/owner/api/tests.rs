@@ -81,7 +81,7 @@ impl Fixture {
             CoreReply::ApiReply { waiter: reply_waiter, result } => {
                 assert_eq!(reply_waiter, waiter);
                 match result {
-                    CallResult::Approved(approved) => self.apply(&approved.command),
+                    CallResult::Approved(approved) => self.apply_raft_command(&approved.command),
                     result => result,
                 }
             }
@@ -89,7 +89,7 @@ impl Fixture {
         }
     }
 
-    fn apply(&mut self, command: &[u8]) -> CallResult {
+    fn apply_raft_command(&mut self, command: &[u8]) -> CallResult {
         let decision = self.log.apply(1, command, &mut Vec::new());
         self.log.publish_tables();
         match decision {
@@ -190,7 +190,7 @@ impl Fixture {
                 }
                 Effect::CoreRequest {
                     core_request: CoreRequest::Propose { command, .. }, ..
-                } => _ = self.apply(&command),
+                } => _ = self.apply_raft_command(&command),
                 Effect::CoreRequest { core_request, .. } => {
                     self.state.handle(self.now, LOCAL_CORE, core_request);
                 }
@@ -200,7 +200,7 @@ impl Fixture {
         datagrams
     }
 
-    fn ack(&mut self, from: &str, number: u64) {
+    fn ack_udp_push(&mut self, from: &str, number: u64) {
         self.state.on_udp_ack(self.now, from.parse().unwrap(), number);
     }
 }
@@ -223,13 +223,13 @@ fn heartbeats_keep_instance_alive() {
     bench.advance(30_400);
     assert_eq!(bench.listed_ips(), [""; 0]);
     assert_eq!(bench.heartbeat(IP_A), CallResult::UnknownInstance);
-    let census = bench.state.counts();
+    let census = bench.state.service_counts();
     assert_eq!((census.heartbeats, census.publications, census.instances), (0, 0, 0));
     assert_eq!((census.timed_out, census.expired), (2, 1));
 }
 
 #[test]
-fn heartbeat_timeouts_are_bounded_per_turn() {
+fn heartbeat_timeouts_handled_per_event_loop_iteration_are_bounded() {
     let count = 2 * TIMERS_PER_TURN_MAX as u64 + 1;
     let mut bench = Fixture::new();
     for number in 0..count {
@@ -238,12 +238,12 @@ fn heartbeat_timeouts_are_bounded_per_turn() {
     bench.now.tick_ms += 20_000;
     let mut turns = 0;
     while bench.state.has_due_timers(bench.now) {
-        let before = bench.state.counts().timed_out;
+        let before = bench.state.service_counts().timed_out;
         bench.state.handle_timers(bench.now);
-        assert!(bench.state.counts().timed_out - before <= TIMERS_PER_TURN_MAX as u64);
+        assert!(bench.state.service_counts().timed_out - before <= TIMERS_PER_TURN_MAX as u64);
         turns += 1;
     }
-    assert_eq!((turns, bench.state.counts().timed_out), (3, count));
+    assert_eq!((turns, bench.state.service_counts().timed_out), (3, count));
 }
 
 #[test]
@@ -275,7 +275,7 @@ fn http_reregistration_replaces_the_instance_at_its_address() {
     bench.deregister(IP_A);
     bench.deregister(IP_A);
     assert_eq!(bench.listed_ips(), ["10.0.0.2"]);
-    assert_eq!(bench.state.counts().heartbeats, 1);
+    assert_eq!(bench.state.service_counts().heartbeats, 1);
 }
 
 #[test]
@@ -316,7 +316,7 @@ fn instance_is_removed_at_the_configured_client_expiry() {
 }
 
 #[test]
-fn admin_edit_overrides_published_instance() {
+fn admin_edit_overrides_the_instance_that_a_client_registered() {
     let mut bench = Fixture::new();
     let edit = |metadata: &[(&'static str, &'static str)]| Edit {
         weight: Some(3.0),
@@ -369,7 +369,7 @@ fn admin_edit_overrides_published_instance() {
 }
 
 #[test]
-fn detail_returns_instance_or_not_found() {
+fn get_instance_returns_the_instance_or_not_found() {
     let mut bench = Fixture::new();
     let detail = |ip| CheckedCall::GetInstance { service: key(), address: address(ip) };
     assert_eq!(bench.expect_rejection(detail(IP_A)), (ErrorKind::NotFound, Code::ResourceNotFound));
@@ -414,7 +414,7 @@ fn explicit_service_is_created_listed_and_deleted() {
         panic!("of the other kind")
     };
     assert!(rejection.text.contains("is persistent service"), "{}", rejection.text);
-    assert_eq!(bench.state.counts().heartbeats, 0);
+    assert_eq!(bench.state.service_counts().heartbeats, 0);
     assert_eq!(bench.call(delete()), CallResult::Done);
     assert_eq!(bench.call(create(false)), CallResult::Done);
     assert_eq!(bench.register(IP_A, &[]), CallResult::Done);
@@ -431,11 +431,11 @@ fn unused_explicit_service_is_cleaned_up() {
         bench.advance(60_000);
         bench.drain();
     }
-    assert_eq!((bench.log.service_counts(), bench.state.counts().services), ((0, 0, 0), 0));
+    assert_eq!((bench.log.service_counts(), bench.state.service_counts().services), ((0, 0, 0), 0));
 }
 
 #[test]
-fn protect_threshold_applies_only_with_explicit_settings() {
+fn protect_threshold_applies_only_to_services_with_explicit_settings() {
     let mut bench = Fixture::new();
     bench.register(IP_A, &[]);
     bench.advance(15_400);
@@ -455,7 +455,7 @@ const POLLER_1: &str = "192.0.2.7:4000";
 const POLLER_2: &str = "192.0.2.8:4000";
 
 #[test]
-fn pollers_are_notified_of_changes() {
+fn udp_pollers_are_notified_of_instance_changes() {
     let mut bench = Fixture::new();
     assert_eq!(bench.list(Some(POLLER_1))["hosts"], Value::Array(vec![]));
     bench.list(Some(POLLER_2));
@@ -466,19 +466,19 @@ fn pollers_are_notified_of_changes() {
     assert_eq!(first[0].1, first[1].1, "one list, one number");
     for (to, number, hosts) in first {
         assert_eq!(hosts, 0);
-        bench.ack(&to, number);
+        bench.ack_udp_push(&to, number);
     }
     bench.register(IP_A, &[]);
     let notified: Vec<_> = bench.drain().into_iter().map(|(to, _, hosts)| (to, hosts)).collect();
     assert_eq!(notified, [(POLLER_1.to_owned(), 1), (POLLER_2.to_owned(), 1)]);
-    assert_eq!(bench.state.counts().pollers, 2);
+    assert_eq!(bench.state.service_counts().pollers, 2);
     bench.advance(31_000);
-    assert_eq!(bench.state.counts().pollers, 0, "they stopped polling");
+    assert_eq!(bench.state.service_counts().pollers, 0, "they stopped polling");
     bench.deregister(IP_A);
     assert_eq!(bench.drain(), []);
     bench.advance(130_000);
     bench.drain();
-    assert_eq!(bench.state.counts().services, 0);
+    assert_eq!(bench.state.service_counts().services, 0);
 }
 
 #[test]
@@ -490,7 +490,7 @@ fn a_persistent_instance_is_shown_until_it_is_deregistered() {
     assert_eq!(bench.listed_ips(), [IP_A]);
     bench.advance(300_000);
     assert_eq!(bench.listed_ips(), [IP_A], "needs no heartbeats");
-    assert_eq!(bench.state.counts().persistent, 1);
+    assert_eq!(bench.state.service_counts().persistent, 1);
     let revision = list["lastRefTime"].as_u64().unwrap();
     assert_eq!(bench.add_persistent(IP_A, false), CallResult::Done);
     let list = bench.list(None);
@@ -504,7 +504,7 @@ fn a_persistent_instance_is_shown_until_it_is_deregistered() {
         bench.advance(60_000);
         bench.drain();
     }
-    assert_eq!(bench.state.counts().services, 0);
+    assert_eq!(bench.state.service_counts().services, 0);
 }
 
 fn deregister_call(ip: &str) -> CheckedCall {
@@ -512,7 +512,7 @@ fn deregister_call(ip: &str) -> CheckedCall {
 }
 
 #[test]
-fn service_cannot_mix_ephemeral_and_persistent() {
+fn service_cannot_mix_ephemeral_and_persistent_instances() {
     let mut bench = Fixture::new();
     bench.add_persistent(IP_A, true);
     let CallResult::Rejected(rejection) = bench.register(IP_A, &[]) else {
@@ -559,7 +559,7 @@ fn pending_persistent_registration_blocks_ephemeral_ones() {
 }
 
 #[test]
-fn override_expires_after_its_instance_is_removed() {
+fn admin_override_expires_after_its_instance_is_removed() {
     let mut bench = Fixture::new();
     bench.add_persistent(IP_A, true);
     let edit = Edit { weight: Some(2.0), ..Edit::default() };
@@ -581,7 +581,7 @@ fn override_expires_after_its_instance_is_removed() {
 }
 
 #[test]
-fn new_owner_loads_replicated_services() {
+fn restarted_owner_core_loads_services_from_the_replicated_state() {
     let mut bench = Fixture::new();
     bench.add_persistent(IP_A, true);
     bench.call(CheckedCall::Edit {
@@ -596,11 +596,11 @@ fn new_owner_loads_replicated_services() {
     assert_eq!(other.list(None)["hosts"][0]["weight"], 2.0);
     assert!(matches!(other.register(IP_A, &[]), CallResult::Rejected(_)));
     other.drain();
-    assert_eq!(other.state.counts().names, 1);
+    assert_eq!(other.state.service_counts().names, 1);
 }
 
 #[test]
-fn manual_health_requires_cluster_without_checker() {
+fn setting_health_manually_requires_a_cluster_without_a_health_checker() {
     let mut bench = Fixture::new();
     bench.add_persistent(IP_A, true);
     let health =
@@ -633,7 +633,7 @@ fn manual_health_requires_cluster_without_checker() {
 }
 
 /// Takes the changes for the health checker, as (IP, health or `None` if removed, check port).
-fn take_check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
+fn take_health_check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
     bench.state.sync_replicated_state(bench.now);
     let mut reported = Vec::new();
     while let Some((service, changes)) = bench.state.health.take_changes(&mut bench.state.services)
@@ -653,12 +653,12 @@ fn take_check_changes(bench: &mut Fixture) -> Vec<(String, Option<bool>, i32)> {
 fn health_checker_tracks_instances_and_its_updates_are_replicated() {
     let mut bench = Fixture::new();
     bench.add_persistent(IP_A, true);
-    assert_eq!(take_check_changes(&mut bench), [], "no checker yet");
+    assert_eq!(take_health_check_changes(&mut bench), [], "no checker yet");
     bench.state.track_check_changes();
     let put = |ip: &str, healthy, port| (ip.to_owned(), Some(healthy), port);
-    assert_eq!(take_check_changes(&mut bench), [put(IP_A, true, 80)]);
+    assert_eq!(take_health_check_changes(&mut bench), [put(IP_A, true, 80)]);
     bench.add_persistent("10.0.0.2", true);
-    assert_eq!(take_check_changes(&mut bench), [put("10.0.0.2", true, 80)]);
+    assert_eq!(take_health_check_changes(&mut bench), [put("10.0.0.2", true, 80)]);
     let update = |ip: &str, healthy, revision| HealthUpdate {
         service: key(),
         ip: ip.into(),
@@ -674,16 +674,16 @@ fn health_checker_tracks_instances_and_its_updates_are_replicated() {
     );
     bench.drain();
     assert_eq!(
-        take_check_changes(&mut bench),
+        take_health_check_changes(&mut bench),
         [put(IP_A, false, 80)],
         "the update with a stale revision is ignored"
     );
     assert_eq!(bench.listed_ips(), ["!10.0.0.1", "10.0.0.2"]);
     bench.call(deregister_call(IP_A));
-    assert_eq!(take_check_changes(&mut bench), [(IP_A.to_owned(), None, 80)]);
+    assert_eq!(take_health_check_changes(&mut bench), [(IP_A.to_owned(), None, 80)]);
     bench.call(deregister_call("10.0.0.2"));
-    assert_eq!(take_check_changes(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
-    assert_eq!(take_check_changes(&mut bench), []);
+    assert_eq!(take_health_check_changes(&mut bench), [("10.0.0.2".to_owned(), None, 80)]);
+    assert_eq!(take_health_check_changes(&mut bench), []);
     let many = vec![update(IP_A, true, 1); crate::limits::HEALTH_CHANGES_MAX + 1];
     let fits = (0..).take_while(|_| bench.state.proposals.propose_health(&many)).count();
     assert_eq!(fits, crate::limits::PROPOSALS_WAITING_MAX / 2);

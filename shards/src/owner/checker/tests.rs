@@ -12,7 +12,7 @@ struct Fixture {
     probe: Option<Probe>,
     /// The port to probe; `None` for the instance's own port.
     check_port: Option<i32>,
-    members: Option<Members>,
+    members: Option<LiveNodes>,
 }
 
 impl Fixture {
@@ -53,24 +53,24 @@ impl Fixture {
         let check_port = self.check_port.unwrap_or(port);
         let instance =
             CheckedInstance { service, ip, port, check_port, probe, healthy, revision: 7 };
-        assert!(self.with_context(|checks, context| checks.put(&instance, context)));
+        assert!(self.with_context(|checks, context| checks.upsert(&instance, context)));
     }
 
-    fn remove(&mut self, ip: &str) {
-        self.checks.remove(&self.service, ip, 80);
+    fn remove_instance(&mut self, ip: &str) {
+        self.checks.remove_instance(&self.service, ip, 80);
     }
 
     /// Advances the clock up to `now_ms`, stopping early when probes start. Returns those probes.
     fn run_until(&mut self, now_ms: u64) -> Vec<ProbeRequest> {
         let mut out = Vec::new();
         while self.now_ms < now_ms && out.is_empty() {
-            let next = self.wheel.next_ms().unwrap_or(now_ms).clamp(self.now_ms + 1, now_ms);
-            out = self.run_at(next);
+            let next = self.wheel.next_due_ms().unwrap_or(now_ms).clamp(self.now_ms + 1, now_ms);
+            out = self.start_probes_at(next);
         }
         out
     }
 
-    fn run_at(&mut self, now_ms: u64) -> Vec<ProbeRequest> {
+    fn start_probes_at(&mut self, now_ms: u64) -> Vec<ProbeRequest> {
         self.now_ms = now_ms;
         let mut out = Vec::new();
         while let Some((timer, tick)) = self.wheel.pop_due(now_ms) {
@@ -103,7 +103,7 @@ impl Fixture {
 }
 
 #[test]
-fn health_changes_after_the_threshold_in_both_directions() {
+fn health_changes_in_either_direction_after_enough_consecutive_results() {
     use ProbeOutcome::*;
     // Each row: initial health, probe outcomes, and the change expected only after the last.
     let table: &[(bool, &[ProbeOutcome], Option<bool>)] = &[
@@ -147,7 +147,7 @@ fn health_check_times_switch_sets_the_failure_threshold() {
 }
 
 #[test]
-fn health_change_is_proposed_with_revision_until_replicated() {
+fn health_change_is_proposed_with_its_revision_until_it_is_replicated() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.await_next_probe();
@@ -173,7 +173,7 @@ fn health_change_is_proposed_with_revision_until_replicated() {
 }
 
 #[test]
-fn obsolete_health_change_is_not_proposed() {
+fn health_change_that_no_longer_applies_is_not_proposed() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.await_next_probe();
@@ -185,13 +185,13 @@ fn obsolete_health_change_is_not_proposed() {
     bench.put("10.0.0.1", 80, true);
     let check = bench.await_next_probe();
     bench.finish_probe(&check, ProbeOutcome::Refused);
-    bench.remove("10.0.0.1");
+    bench.remove_instance("10.0.0.1");
     assert_eq!(bench.checks.take_updates(10), []);
 }
 
 #[test]
-fn exactly_one_node_checks_an_instance_with_failover() {
-    let members = |local, nodes: &[u64]| Some(Members { local, nodes: nodes.to_vec() });
+fn exactly_one_node_checks_an_instance_and_another_takes_over_if_it_fails() {
+    let members = |local, nodes: &[u64]| Some(LiveNodes { local, nodes: nodes.to_vec() });
     let mut checked_by = Vec::new();
     for local in [1, 2, 3] {
         let mut bench = Fixture::new();
@@ -244,7 +244,7 @@ fn first_checks_are_spread_over_two_to_seven_seconds_skewed_low() {
 }
 
 #[test]
-fn intervals_adapt_within_their_bounds() {
+fn check_intervals_adapt_within_their_bounds() {
     use ProbeOutcome::*;
     let tcp = Switches::default().tcp;
     let http = Switches::default().http;
@@ -261,7 +261,7 @@ fn intervals_adapt_within_their_bounds() {
         (http, 500, Passed, 5, 500),
     ];
     for (pace, before, outcome, took_ms, after) in table {
-        assert_eq!(next_interval(pace, before, outcome, took_ms), after, "{before} {outcome:?}");
+        assert_eq!(adapt_interval(pace, before, outcome, took_ms), after, "{before} {outcome:?}");
     }
     // An instance that responds quickly is eventually checked once a second.
     let mut bench = Fixture::new();
@@ -301,7 +301,7 @@ fn disabled_checks_neither_probe_nor_change_health() {
     let check = bench.await_next_probe();
     bench.switches.health_check_enabled = false;
     bench.finish_probe(&check, ProbeOutcome::Refused);
-    assert!(!bench.checks.has_updates());
+    assert!(!bench.checks.has_health_updates());
     assert_eq!(bench.run_until(100_000), []);
     bench.switches.health_check_enabled = true;
     assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
@@ -326,7 +326,7 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
     assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
     assert_eq!(bench.checks.counters().unchecked, [2, 1, 1]);
     for ip in ["169.254.169.254", "127.0.0.1", "host.example", "10.0.0.8", "10.0.0.9"] {
-        bench.remove(ip);
+        bench.remove_instance(ip);
     }
     assert_eq!(bench.checks.counters().unchecked, [0; 3]);
     assert_eq!(bench.checks.counters().checked, 0);
@@ -334,7 +334,7 @@ fn uncheckable_instances_keep_their_health_and_are_counted() {
 }
 
 #[test]
-fn changed_checker_applies_from_the_next_probe() {
+fn changed_health_checker_applies_from_the_next_probe() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.await_next_probe();
@@ -346,14 +346,14 @@ fn changed_checker_applies_from_the_next_probe() {
     let check = bench.await_next_probe();
     assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
     assert!(matches!(&check.probe, Probe::Get(get) if &*get.path == "/up"));
-    bench.remove("10.0.0.1");
+    bench.remove_instance("10.0.0.1");
     bench.finish_probe(&check, ProbeOutcome::Refused);
-    assert!(!bench.checks.has_updates());
+    assert!(!bench.checks.has_health_updates());
     assert_eq!(bench.run_until(60_000), []);
 }
 
 #[test]
-fn probes_are_bounded_per_core_and_host_without_starvation() {
+fn probes_are_limited_per_core_and_per_host_without_starvation() {
     let mut bench = Fixture::new();
     for number in 0..1_000 {
         bench.put(&format!("10.1.{}.{}", number / 250, number % 250), 80, true);
@@ -364,7 +364,7 @@ fn probes_are_bounded_per_core_and_host_without_starvation() {
     while probed.len() < 2_000 {
         assert!(bench.now_ms < 60_000, "only {} were probed", probed.len());
         let next_ms = bench.now_ms + 16;
-        for check in bench.run_at(next_ms) {
+        for check in bench.start_probes_at(next_ms) {
             *probed.entry(check.to).or_default() += 1;
             in_flight.push(check);
         }
@@ -390,11 +390,11 @@ fn result_for_removed_instance_is_ignored() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.await_next_probe();
-    bench.remove("10.0.0.1");
+    bench.remove_instance("10.0.0.1");
     bench.put("10.0.0.1", 80, true);
     bench.finish_probe(&check, ProbeOutcome::Refused);
     bench.finish_probe(&check, ProbeOutcome::Refused);
-    assert!(!bench.checks.has_updates());
+    assert!(!bench.checks.has_health_updates());
     assert_eq!(bench.checks.counters().in_flight, 0);
     assert_eq!(bench.run_probe(ProbeOutcome::Refused), Some(false));
 }
@@ -404,9 +404,9 @@ fn stopping_node_neither_probes_nor_changes_health() {
     let mut bench = Fixture::new();
     bench.put("10.0.0.1", 80, true);
     let check = bench.await_next_probe();
-    bench.checks.stop();
+    bench.checks.stop_checks();
     bench.finish_probe(&check, ProbeOutcome::Refused);
-    assert!(!bench.checks.has_updates());
+    assert!(!bench.checks.has_health_updates());
     assert_eq!(bench.run_until(60_000), []);
 }
 
@@ -419,17 +419,18 @@ fn instances_are_keyed_by_service_and_port() {
     bench.put("10.0.0.1", 80, true);
     bench.put("10.0.0.1", 80, true);
     assert_eq!(bench.checks.counters().checked, 3);
-    bench.remove("10.0.0.1");
-    bench.remove("10.0.0.1");
+    bench.remove_instance("10.0.0.1");
+    bench.remove_instance("10.0.0.1");
     assert_eq!(bench.checks.counters().checked, 2);
     assert_eq!(bench.checks.probes.len(), 1);
 }
 
 #[test]
-fn state_reports_last_outcome_and_unhealthy_time() {
+fn check_state_reports_last_outcome_and_when_instance_became_unhealthy() {
     let mut fixture = Fixture::new();
     fixture.put("10.0.0.1", 80, true);
-    let state = |fixture: &Fixture| fixture.checks.state(&fixture.service, "10.0.0.1", 80).unwrap();
+    let state =
+        |fixture: &Fixture| fixture.checks.check_state(&fixture.service, "10.0.0.1", 80).unwrap();
     let fresh = CheckState { unchecked: None, last: None, unhealthy_ms: None };
     assert_eq!(state(&fixture), fresh);
     assert_eq!(fixture.run_probe(ProbeOutcome::Refused), Some(false));
@@ -442,7 +443,7 @@ fn state_reports_last_outcome_and_unhealthy_time() {
     fixture.put("10.0.0.1", 80, true);
     assert_eq!(state(&fixture).unhealthy_ms, None);
     fixture.put("host.example", 80, true);
-    let named = fixture.checks.state(&fixture.service, "host.example", 80).unwrap();
+    let named = fixture.checks.check_state(&fixture.service, "host.example", 80).unwrap();
     assert_eq!(named.unchecked, Some(SkipReason::HostName));
-    assert_eq!(fixture.checks.state(&fixture.service, "10.0.0.2", 80), None);
+    assert_eq!(fixture.checks.check_state(&fixture.service, "10.0.0.2", 80), None);
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 impl Directory {
-    pub(super) fn linked_matches(&self, pattern: &Pattern) -> BTreeSet<ServiceKey> {
+    pub(super) fn matching_linked(&self, pattern: &Pattern) -> BTreeSet<ServiceKey> {
         let selects = |name: &str| pattern.service.matches(name);
         let names = self.sharing.linked_services(pattern.namespace(), &selects).into_iter();
         names.filter(|key| pattern.matches(key)).take(self.matches_max).collect()
@@ -21,7 +21,7 @@ impl Directory {
             return;
         }
         let old = std::mem::replace(&mut self.sharing, new.clone());
-        let mut sources = new.copies.differences(&old.copies);
+        let mut sources = new.copies.differing_services(&old.copies);
         sources.retain(|(_, is_new_or_gone)| *is_new_or_gone);
         let mut changes = BTreeMap::<_, Vec<usize>>::new();
         for at in 0..self.patterns.len() {
@@ -33,11 +33,11 @@ impl Directory {
                 });
                 names.map(service_key).filter(|key| state.pattern.matches(key)).collect()
             } else {
-                state.linked.iter().cloned().chain(self.linked_matches(&state.pattern)).collect()
+                state.linked.iter().cloned().chain(self.matching_linked(&state.pattern)).collect()
             };
             let state = &mut self.patterns[at];
             for key in keys {
-                let exists = new.first_source(&key).is_some();
+                let exists = new.active_source(&key).is_some();
                 let has_changed = match exists {
                     true => {
                         state.linked.len() < self.matches_max && state.linked.insert(key.clone())

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 const CORES: usize = 3;
 
-fn directory(patterns: usize, matches: usize) -> Directory {
+fn directory_with_limits(patterns: usize, matches: usize) -> Directory {
     let rules = NamingSettings {
         fuzzy_patterns_max: patterns,
         fuzzy_matches_max: matches,
@@ -23,7 +23,7 @@ fn key(text: &str) -> ServiceKey {
 }
 
 fn publish_name(directory: &mut Directory, text: &str) {
-    directory.update_name(key(text), true, true);
+    directory.update_service_name(key(text), true, true);
 }
 
 fn body_json(body: &Body) -> Value {
@@ -94,7 +94,7 @@ fn parse_notice(effect: Effect) -> (u16, String) {
 
 #[test]
 fn service_list_is_paginated_and_matches_group_exactly() {
-    let mut directory = directory(20, 500);
+    let mut directory = directory_with_limits(20, 500);
     for name in ["n@@g@@b", "n@@g@@a", "n@@g@@c", "n@@G@@x", "m@@g@@y", "n@@g@@a"] {
         publish_name(&mut directory, name);
     }
@@ -120,25 +120,25 @@ fn service_list_is_paginated_and_matches_group_exactly() {
 }
 
 #[test]
-fn name_stays_listed_until_cleaned_up() {
-    let mut directory = directory(20, 500);
+fn service_name_stays_listed_without_instances_until_cleaned_up() {
+    let mut directory = directory_with_limits(20, 500);
     publish_name(&mut directory, "n@@g@@a");
-    directory.update_name(key("n@@g@@a"), true, false);
+    directory.update_service_name(key("n@@g@@a"), true, false);
     assert_eq!(list_page(&directory, "n", "g", 1, 10).0, 1);
-    directory.update_name(key("n@@g@@a"), false, false);
+    directory.update_service_name(key("n@@g@@a"), false, false);
     assert_eq!(list_page(&directory, "n", "g", 1, 10).0, 0);
-    directory.update_name(key("n@@g@@a"), false, false);
+    directory.update_service_name(key("n@@g@@a"), false, false);
     assert_eq!(directory.name_count(), 0);
     assert!(directory.namespaces.is_empty(), "empty groups are removed");
 }
 
 #[test]
-fn watch_returns_difference_to_known_names() {
-    let mut directory = directory(20, 500);
+fn fuzzy_watch_returns_the_difference_to_the_names_the_client_knows() {
+    let mut directory = directory_with_limits(20, 500);
     for name in ["n@@g@@a1", "n@@g@@a2", "n@@h@@a3", "m@@g@@a4", "n@@g@@b"] {
         publish_name(&mut directory, name);
     }
-    directory.update_name(key("n@@g@@a2"), true, false);
+    directory.update_service_name(key("n@@g@@a2"), true, false);
     let table: &[(&str, &[&str], &[&str])] = &[
         // Services without instances count as well (naming.md 8.4).
         ("n>>g>>a*", &[], &["+n@@g@@a1", "+n@@g@@a2"]),
@@ -160,7 +160,7 @@ fn watch_returns_difference_to_known_names() {
 
 #[test]
 fn watching_cores_are_notified_of_name_changes() {
-    let mut directory = directory(20, 500);
+    let mut directory = directory_with_limits(20, 500);
     watch(&mut directory, (1, 1), "n>>g>>a*", &[]);
     watch(&mut directory, (1, 2), "n>>g>>a*", &[]);
     watch(&mut directory, (2, 1), "n>>*>>*", &[]);
@@ -169,9 +169,9 @@ fn watching_cores_are_notified_of_name_changes() {
     publish_name(&mut directory, "n@@g@@a");
     publish_name(&mut directory, "m@@g@@a");
     assert_eq!(drain_all(&mut directory), [], "nothing changed");
-    directory.update_name(key("n@@g@@a"), true, false);
+    directory.update_service_name(key("n@@g@@a"), true, false);
     assert_eq!(drain_all(&mut directory), [(1, "-n@@g@@a".into()), (2, "-n@@g@@a".into())]);
-    directory.update_name(key("n@@g@@a"), false, false);
+    directory.update_service_name(key("n@@g@@a"), false, false);
     assert_eq!(drain_all(&mut directory), []);
 
     directory.unwatch(now(1), conn(1, 1), "n>>g>>a*");
@@ -183,8 +183,8 @@ fn watching_cores_are_notified_of_name_changes() {
 }
 
 #[test]
-fn only_latest_change_is_queued_without_credit() {
-    let mut directory = directory(20, 500);
+fn only_the_latest_change_per_name_is_queued_while_the_receiver_is_full() {
+    let mut directory = directory_with_limits(20, 500);
     watch(&mut directory, (1, 1), "n>>g>>*", &[]);
     watch(&mut directory, (2, 1), "n>>g>>*", &[]);
     publish_name(&mut directory, "n@@g@@a");
@@ -192,8 +192,8 @@ fn only_latest_change_is_queued_without_credit() {
     let mut out = vec![];
     assert!(directory.drain(&mut [9, 1, 0], &mut out));
     assert_eq!(out.drain(..).map(parse_notice).collect::<Vec<_>>(), [(1, "+n@@g@@a".into())]);
-    directory.update_name(key("n@@g@@b"), true, false);
-    directory.update_name(key("n@@g@@a"), true, false);
+    directory.update_service_name(key("n@@g@@b"), true, false);
+    directory.update_service_name(key("n@@g@@a"), true, false);
     let expected: Vec<(u16, String)> = vec![
         (1, "-n@@g@@b".into()),
         (1, "-n@@g@@a".into()),
@@ -205,8 +205,8 @@ fn only_latest_change_is_queued_without_credit() {
 
 /// The limit counts distinct fuzzy watch patterns; the error code is 50310 (`naming.md` 8.2).
 #[test]
-fn patterns_beyond_the_namespace_limit_are_rejected() {
-    let mut directory = directory(2, 500);
+fn fuzzy_watch_patterns_beyond_the_namespace_limit_are_rejected() {
+    let mut directory = directory_with_limits(2, 500);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>a", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>b", &[]).0, 0);
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>c", &[]).0, 50310);
@@ -224,7 +224,7 @@ fn patterns_beyond_the_namespace_limit_are_rejected() {
 
 #[test]
 fn unwatched_patterns_expire() {
-    let mut directory = directory(20, 500);
+    let mut directory = directory_with_limits(20, 500);
     watch(&mut directory, (1, 1), "n>>g>>a", &[]);
     watch(&mut directory, (1, 1), "n>>g>>b", &[]);
     directory.unwatch(now(1_000), conn(1, 1), "n>>g>>a");
@@ -238,8 +238,8 @@ fn unwatched_patterns_expire() {
 
 /// A pattern at its match limit returns error 50311 and reports no deletions (`naming.md` 8.2-8.4).
 #[test]
-fn full_match_set_ignores_new_names_and_is_refilled() {
-    let mut directory = directory(20, 3);
+fn pattern_at_its_match_limit_ignores_new_names_until_a_match_is_removed() {
+    let mut directory = directory_with_limits(20, 3);
     for name in ["a", "b", "c", "d"] {
         publish_name(&mut directory, &format!("n@@g@@{name}"));
     }
@@ -248,16 +248,16 @@ fn full_match_set_ignores_new_names_and_is_refilled() {
     assert_eq!(watch(&mut directory, (1, 1), "n>>g>>*", &known), (50311, expected));
     publish_name(&mut directory, "n@@g@@e");
     assert_eq!(drain_all(&mut directory), [], "full: ignored");
-    directory.update_name(key("n@@g@@b"), true, false);
+    directory.update_service_name(key("n@@g@@b"), true, false);
     assert_eq!(drain_all(&mut directory), [(1, "-n@@g@@b".into())], "refilled silently");
     let matched: Vec<_> = directory.patterns[0].matched.iter().map(ServiceKey::service).collect();
     assert_eq!(matched, ["a", "c", "d"]);
-    directory.update_name(key("n@@g@@e"), true, false);
+    directory.update_service_name(key("n@@g@@e"), true, false);
     assert_eq!(drain_all(&mut directory), [], "it was not in the set");
 }
 
 #[derive(Default)]
-struct Model {
+struct DirectoryModel {
     listed: BTreeSet<String>,
     matched: BTreeSet<String>,
 }
@@ -267,14 +267,14 @@ proptest! {
     /// listed. A watcher that applies all notifications ends up with the names that have instances,
     /// plus those that were listed without instances when it started.
     #[test]
-    fn watchers_and_service_lists_match_the_model(
+    fn fuzzy_watchers_and_service_lists_match_a_reference_model(
         steps in proptest::collection::vec((0u8..12, 0u8..3, 0usize..3), 1..200),
         pattern in proptest::sample::select(&["n>>g>>s*", "n>>*>>*1*", "n>>g>>*", "n>>g>>s3"]),
         watch_at in 0usize..100,
     ) {
-        let mut directory = directory(20, 500);
+        let mut directory = directory_with_limits(20, 500);
         let parsed = Pattern::parse(pattern).unwrap();
-        let mut model = Model::default();
+        let mut model = DirectoryModel::default();
         let mut client: Option<BTreeSet<String>> = None;
         let apply = |client: &mut BTreeSet<String>, change: &str| {
             match change.split_at(1) {
@@ -294,7 +294,7 @@ proptest! {
             }
             let name = format!("n@@g@@s{number}");
             let (listed, published) = (*state < 2, *state < 1);
-            directory.update_name(key(&name), listed, published);
+            directory.update_service_name(key(&name), listed, published);
             if listed { model.listed.insert(name.clone()); } else { model.listed.remove(&name); }
             if published && parsed.matches(&key(&name)) {
                 model.matched.insert(name);
@@ -324,7 +324,7 @@ proptest! {
 }
 
 #[test]
-fn label_index_tracks_names_groups_and_namespaces() {
+fn dns_label_index_tracks_service_names_groups_and_namespaces() {
     let rules = NamingSettings { index_dns_labels: true, ..NamingSettings::default() };
     let mut directory = Directory::new(CORES, RandomState::with_seeds(1, 2, 3, 4), &rules);
     let count = |directory: &Directory, group: &str, service: &str| {
@@ -339,8 +339,8 @@ fn label_index_tracks_names_groups_and_namespaces() {
     assert_eq!(queries.map(|(group, service)| count(&directory, group, service)), [1, 1, 1]);
     let expected = [[0, 1, 1], [0, 0, 1], [0, 0, 0]];
     for (name, expected) in names.into_iter().zip(expected) {
-        directory.update_name(key(name), false, false);
-        directory.update_name(key(name), false, false);
+        directory.update_service_name(key(name), false, false);
+        directory.update_service_name(key(name), false, false);
         assert_eq!(queries.map(|(group, service)| count(&directory, group, service)), expected);
     }
 }

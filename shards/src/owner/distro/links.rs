@@ -2,20 +2,20 @@
 
 use crate::distro::link::{LinkReply, LinkRequest};
 use crate::distro::message::{self, SyncResponse};
-use crate::distro::{Digests, Reply};
+use crate::distro::{DigestSpan, Reply};
 use crate::key::{Core, Home};
 use crate::message::CoreReply;
 use crate::message::effect::Effect;
 use crate::message::result::CallResult;
 use crate::message::waiter::Waiter;
 use crate::owner::context::Context;
-use crate::owner::distro::{Distro, apply_items, full_slots_page};
+use crate::owner::distro::{DistroState, apply_peer_items, full_slots_page};
 use crate::owner::heartbeats::Heartbeats;
 use crate::owner::retention::Retention;
 use bytes::Bytes;
 
-impl Distro {
-    /// Handles a link task's request. Returns `None` if [`Self::drain_links`] replies later.
+impl DistroState {
+    /// Handles a link task's request. Returns `None` if [`Self::flush_links`] replies later.
     pub fn on_link_request(
         &mut self,
         cx: &mut Context<'_>,
@@ -29,17 +29,17 @@ impl Distro {
         match request {
             LinkRequest::Enable => self.uses_links = true,
             LinkRequest::Open { link, slots, is_synced } => {
-                links.open(link, slots, is_synced);
+                links.open_outgoing(link, slots, is_synced);
                 return Some(LinkReply::Opened { link });
             }
             LinkRequest::Next { link, response } => {
                 links.wait_for_message(link, response, task);
                 return None;
             }
-            LinkRequest::Close { link } => links.close(link, false),
+            LinkRequest::Close { link } => links.close_outgoing(link, false),
             LinkRequest::Stop => links.begin_shutdown(),
             LinkRequest::Admit { peer, connection, slots } => {
-                links.admit(peer, connection, slots);
+                links.admit_connection(peer, connection, slots);
                 return Some(LinkReply::Admitted { connection });
             }
             LinkRequest::Receive { connection, message } => {
@@ -66,14 +66,14 @@ impl Distro {
         let (peer, slots) = self.links.admitted_peer(connection)?;
         let (items, digests) = message::decode(message)?;
         let is_complete =
-            |range: &Digests| (range.first, range.digests.len()) == (slots.first, slots.count());
+            |range: &DigestSpan| (range.first, range.digests.len()) == (slots.first, slots.count());
         if !items.iter().all(|(slot, _)| slots.contains(*slot)) || !digests.iter().all(is_complete)
         {
             return None;
         }
-        apply_items(cx, heartbeats, retention, peer, &items);
-        let distro = cx.services.exchange_mut()?;
-        self.links.on_received(connection, &items);
+        apply_peer_items(cx, heartbeats, retention, peer, &items);
+        let distro = cx.services.distro_mut()?;
+        self.links.record_repaired_slots(connection, &items);
         let Some(digests) = digests else { return Some(SyncResponse::default().encode()) };
         let differ = distro.mismatched_slots(peer, &digests);
         self.links.on_digests_compared(connection, differ.clone());
@@ -81,11 +81,11 @@ impl Distro {
     }
 
     /// Queues changes and repairs on the peer links, and hands messages to the links' I/O tasks.
-    pub(super) fn drain_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
-        let Some(exchange) = cx.services.exchange_mut() else { return };
+    pub(super) fn flush_links(&mut self, cx: &mut Context<'_>, out: &mut Vec<Effect>) {
+        let Some(exchange) = cx.services.distro_mut() else { return };
         self.links.close_if_stalled(cx.env.stalled_ms);
         if self.links.take_digest_request() {
-            exchange.request_comparison();
+            exchange.request_digest_comparison();
         }
         if self.has_changes_for_links(exchange)
             && let Some((items, digests)) = cx.services.take_changes(cx.now)
@@ -95,7 +95,7 @@ impl Distro {
         if !self.links.has_work() {
             return;
         }
-        while let Some((link, slots, after)) = self.links.next_repair()
+        while let Some((link, slots, after)) = self.links.next_link_to_repair()
             && let Reply::Slots { items, next } =
                 full_slots_page(cx.env.core, cx.services, slots, after)
         {

@@ -1,7 +1,7 @@
 use super::*;
 use crate::distro::link::SlotRange;
-use crate::distro::retention::{Conditions, Visibility};
-use crate::distro::{Members, PurgeScope, Reachability};
+use crate::distro::retention::{ClusterState, Reach};
+use crate::distro::{LiveNodes, PurgeScope, Reachability};
 use crate::distro::{Request, Route};
 use crate::key::{CoreMap, Owner};
 use crate::limits::UNSAVED_CHANGES_MIN;
@@ -32,7 +32,7 @@ fn service(n: u32) -> ServiceKey {
     ServiceKey::from_valid("public", "g", &format!("s{n}"))
 }
 
-fn client(slot: u32) -> ClientKey {
+fn client_key(slot: u32) -> ClientKey {
     ClientKey::Connection { home: Home(Core(0)), slot, generation: 1 }
 }
 
@@ -42,18 +42,23 @@ fn publish(owner: &mut OwnerState, n: u32, slot: u32, port: i64) {
     let host = Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now(0));
     owner
         .retention
-        .put(&mut context!(owner, now(0)), &key, client(slot), Box::new(Publication::One(host)))
+        .upsert(
+            &mut context!(owner, now(0)),
+            &key,
+            client_key(slot),
+            Box::new(Publication::One(host)),
+        )
         .unwrap();
 }
 
-fn withdraw(owner: &mut OwnerState, n: u32, slot: u32) {
+fn withdraw_instance(owner: &mut OwnerState, n: u32, slot: u32) {
     let id = owner.services.find(&service(n)).unwrap();
-    context!(owner, now(0)).remove_publication(id, client(slot), Cause::Request);
+    context!(owner, now(0)).remove_publication(id, client_key(slot), Cause::Request);
 }
 
-fn take_changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::Digests>) {
+fn take_changes(owner: &mut OwnerState) -> (Items, Option<crate::distro::DigestSpan>) {
     let waiter = Waiter::for_internal_request(Home(Core(0)));
-    owner.services.exchange_mut().unwrap().request_comparison();
+    owner.services.distro_mut().unwrap().request_digest_comparison();
     assert!(
         owner.handle_distro(now(0), Core(0), waiter, Request::Changes, &mut Vec::new()).is_none()
     );
@@ -82,7 +87,7 @@ fn execute(owner: &mut OwnerState, request: Request) -> Reply {
 
 fn apply(
     owner: &mut OwnerState,
-    (items, digests): (Items, Option<crate::distro::Digests>),
+    (items, digests): (Items, Option<crate::distro::DigestSpan>),
 ) -> Vec<u16> {
     match execute(owner, Request::Apply { peer: PEER, items, digests }) {
         Reply::Applied { mismatched: differ } => differ,
@@ -103,7 +108,7 @@ fn registrations_and_removals_are_replicated() {
     assert!(apply(&mut remote, take_changes(&mut local)).is_empty());
     assert_eq!(ports(&remote, 1), [80, 81]);
     publish(&mut local, 1, 1, 90);
-    withdraw(&mut local, 1, 2);
+    withdraw_instance(&mut local, 1, 2);
     assert!(apply(&mut remote, take_changes(&mut local)).is_empty());
     assert_eq!(ports(&remote, 1), [90]);
     // Changes received from a peer are not sent on.
@@ -116,7 +121,7 @@ fn digests_detect_and_repair_lost_message() {
     publish(&mut local, 1, 1, 80);
     publish(&mut local, 2, 1, 80);
     apply(&mut remote, take_changes(&mut local));
-    withdraw(&mut local, 1, 1);
+    withdraw_instance(&mut local, 1, 1);
     publish(&mut local, 2, 1, 90);
     publish(&mut local, 3, 1, 80);
     let (_, digests) = take_changes(&mut local);
@@ -200,7 +205,7 @@ fn replicated_change_notifies_subscriber() {
 #[test]
 fn call_is_forwarded_to_responsible_node() {
     let (mut node1, mut node2) = (new_cluster_node(), new_cluster_node());
-    let members = |local: u64| Request::Members(Members { local, nodes: vec![1, 2] });
+    let members = |local: u64| Request::Members(LiveNodes { local, nodes: vec![1, 2] });
     execute(&mut node1, members(1));
     execute(&mut node2, members(2));
     let waiter = Waiter::for_ticket(Home(Core(0)), 5);
@@ -235,7 +240,7 @@ fn call_is_forwarded_to_responsible_node() {
 }
 
 #[test]
-fn registration_replaces_instance_from_previous_run() {
+fn registration_replaces_instance_saved_by_the_previous_server_run() {
     let (mut before, mut restarted) = (new_cluster_node(), new_cluster_node());
     publish(&mut before, 1, 1, 80);
     publish(&mut before, 1, 2, 81);
@@ -291,7 +296,7 @@ fn register_over_http(owner: &mut OwnerState, port: i64, via: Route) {
 }
 
 #[test]
-fn departed_nodes_idle_http_clients_expire_unless_they_used_only_it() {
+fn departed_nodes_idle_http_clients_expire_except_directly_connected_ones() {
     let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     register_over_http(&mut local, 80, Route::DIRECT);
     register_over_http(&mut local, 81, Route::via(7));
@@ -308,13 +313,11 @@ fn departed_nodes_idle_http_clients_expire_unless_they_used_only_it() {
 
 #[test]
 fn isolated_node_lists_idle_http_client_without_replicating_it() {
-    for (visibility, is_excluded) in [
-        (Visibility::Isolated, false),
-        (Visibility::Fragmented, false),
-        (Visibility::Incomplete, true),
-    ] {
+    for (visibility, is_excluded) in
+        [(Reach::Isolated, false), (Reach::Fragmented, false), (Reach::Incomplete, true)]
+    {
         let (mut local, mut quorum) = (new_cluster_node(), new_cluster_node());
-        let conditions = Conditions { visibility, is_synced: false, retention_ms: 180_000 };
+        let conditions = ClusterState { visibility, is_synced: false, retention_ms: 180_000 };
         let reachability = Reachability { conditions, is_excluded, ..Reachability::default() };
         execute(&mut local, Request::Reachability(reachability));
         register_over_http(&mut local, 80, Route::MULTIPLE_NODES);
@@ -323,7 +326,11 @@ fn isolated_node_lists_idle_http_client_without_replicating_it() {
             local.retention.expire_retained(&mut context!(local, now(ms)));
         }
         assert_eq!(ports(&local, 1), [80]);
-        assert_eq!(local.heartbeats.timeout_counts(), (0, 0), "the instance stays healthy");
+        assert_eq!(
+            local.heartbeats.unhealthy_and_removed_counts(),
+            (0, 0),
+            "the instance stays healthy"
+        );
         apply(&mut quorum, take_changes(&mut local));
         assert_eq!(ports(&quorum, 1), [0; 0]);
         execute(&mut local, Request::Reachability(Reachability::default()));
@@ -333,7 +340,7 @@ fn isolated_node_lists_idle_http_client_without_replicating_it() {
 }
 
 #[test]
-fn slot_purge_removes_only_peer_instances_and_triggers_repair() {
+fn slot_purge_removes_only_the_peers_instances_and_triggers_repair() {
     let (mut local, mut remote) = (new_cluster_node(), new_cluster_node());
     publish(&mut local, 1, 1, 80);
     publish(&mut local, 2, 1, 81);
@@ -365,11 +372,11 @@ fn node_after_handover(clients: usize, timeout_ms: u64) -> OwnerState {
 }
 
 #[test]
-fn handover_waits_for_the_heartbeat_timeout_while_a_member_is_unreachable() {
+fn client_handover_waits_for_heartbeat_timeout_while_a_member_is_unreachable() {
     for (timeout_ms, expected_ms) in [(3_000, 8_000), (15_000, 15_000), (25_000, 25_000)] {
         let mut owner = node_after_handover(1, timeout_ms);
-        let visibility = Visibility::MemberUnreachable;
-        let conditions = Conditions { visibility, is_synced: false, retention_ms: 180_000 };
+        let visibility = Reach::MemberUnreachable;
+        let conditions = ClusterState { visibility, is_synced: false, retention_ms: 180_000 };
         let reachability = Reachability { conditions, ..Reachability::default() };
         execute(&mut owner, Request::Reachability(reachability));
         let removed_ms = (0..60_000).step_by(500).find(|ms| {
@@ -381,7 +388,7 @@ fn handover_waits_for_the_heartbeat_timeout_while_a_member_is_unreachable() {
 }
 
 #[test]
-fn handovers_beyond_the_limit_are_removed_immediately() {
+fn handed_over_clients_beyond_the_limit_are_removed_immediately() {
     assert_eq!(ports(&node_after_handover(HANDOVERS_MAX + 1, 15_000), 1).len(), HANDOVERS_MAX);
 }
 
@@ -391,7 +398,7 @@ fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
         let (mut stalled, mut quorum) = (new_cluster_node(), new_cluster_node());
         register_over_http(&mut stalled, 80, Route::MULTIPLE_NODES);
         register_over_http(&mut stalled, 81, Route::DIRECT);
-        stalled.on_stall(now(gap_ms), gap_ms);
+        stalled.on_process_stall(now(gap_ms), gap_ms);
         apply(&mut quorum, take_changes(&mut stalled));
         assert_eq!(HashSet::<i32>::from_iter(ports(&quorum, 1)), HashSet::from_iter(replicated));
         assert_eq!(ports(&stalled, 1).len(), 2);
@@ -399,10 +406,10 @@ fn long_stall_does_not_revive_http_clients_removed_by_the_quorum() {
 }
 
 #[test]
-fn stall_restarts_the_cleanup_grace_period() {
+fn process_stall_restarts_the_cleanup_grace_period() {
     let mut leader = new_cluster_node();
     execute(&mut leader, Request::Reachability(Reachability::default()));
-    leader.on_stall(now(9_000), 2_000);
+    leader.on_process_stall(now(9_000), 2_000);
     assert_eq!(leader.log.cleanup_since_ms(), Some(9_000));
 }
 
@@ -411,7 +418,7 @@ fn starting_node_adopts_revision_from_peer_with_fast_clock() {
     let mut starting = new_cluster_node();
     publish(&mut starting, 1, 1, 80);
     let revision = now(8 * 3_600_000).unix_ms;
-    apply(&mut starting, (vec![(0, item::served_revision(revision).into())], None));
+    apply(&mut starting, (vec![(0, item::encode_revision(revision).into())], None));
     assert!(starting.service(&service(1)).is_some_and(|service| service.revision > revision));
 }
 
@@ -430,7 +437,7 @@ fn subscribe(
 }
 
 #[test]
-fn new_subscriber_gets_a_higher_revision_while_peers_may_differ() {
+fn new_subscriber_gets_a_higher_revision_while_peers_lists_may_differ() {
     let mut owner = new_cluster_node();
     publish(&mut owner, 1, 1, 80);
     let first = subscribe(&mut owner, 10_000, 0);
@@ -451,20 +458,20 @@ fn new_subscriber_gets_a_higher_revision_while_peers_may_differ() {
 }
 
 #[test]
-fn revision_is_raised_while_peers_may_list_more_linked_sources() {
+fn revision_is_raised_while_peers_may_still_list_a_linked_source() {
     use crate::config::sharing::record::{Edit, Kind, Side};
-    use crate::durable::sharing::{command, examples};
+    use crate::durable::sharing::{edit_command, examples};
     let tables = std::sync::Arc::<crate::config::table::Tables>::default();
     let mut state = crate::durable::state::ReplicatedState::new(tables.clone());
     let mut owner = new_cluster_node();
     owner.set_tables(tables);
     let mut edit = |owner: &mut OwnerState, at_ms, edit| {
-        state.apply(1, &command(None, edit), &mut Vec::new());
+        state.apply(1, &edit_command(None, edit), &mut Vec::new());
         state.publish_tables();
         owner.sync_replicated_state(now(at_ms));
     };
     let header = |group| examples::header(Kind::Service, ["public", "rule", group, "*"]);
-    edit(&mut owner, 0, examples::export(header("base"), &["public"]));
+    edit(&mut owner, 0, examples::put_export_edit(header("base"), &["public"]));
     let link = examples::link(header("g"), &[["public", "base"]]);
     edit(&mut owner, 0, Edit::PutLink { link });
     publish(&mut owner, 1, 1, 80);
@@ -484,22 +491,22 @@ fn isolated_node_keeps_the_revision_while_a_provider_reconnects() {
     let mut owner = new_cluster_node();
     publish(&mut owner, 1, 1, 80);
     let mut reachability = Reachability::default();
-    reachability.conditions.visibility = Visibility::Isolated;
+    reachability.conditions.visibility = Reach::Isolated;
     execute(&mut owner, Request::Reachability(reachability));
     let before = subscribe(&mut owner, 40_000, 0).revision;
     publish(&mut owner, 1, 2, 80);
-    withdraw(&mut owner, 1, 1);
+    withdraw_instance(&mut owner, 1, 1);
     assert_eq!(subscribe(&mut owner, 41_000, 0).revision, before);
-    withdraw(&mut owner, 1, 2);
+    withdraw_instance(&mut owner, 1, 2);
     assert!(subscribe(&mut owner, 42_000, 0).revision > before);
 }
 
 #[test]
-fn isolated_node_raises_an_old_revision_only_after_the_partition() {
+fn isolated_node_raises_an_old_revision_only_after_the_partition_ends() {
     let mut owner = new_cluster_node();
     publish(&mut owner, 1, 1, 80);
     let mut reachability = Reachability { peers_may_differ: true, ..Reachability::default() };
-    reachability.conditions.visibility = Visibility::Isolated;
+    reachability.conditions.visibility = Reach::Isolated;
     execute(&mut owner, Request::Reachability(reachability));
     let raised = subscribe(&mut owner, 10_000, 0).revision;
     assert_eq!(raised, now(10_000).unix_ms, "the client may have missed a recent change");
@@ -526,7 +533,7 @@ fn read_all_pages(owner: &mut OwnerState, request: impl Fn(u32) -> Request) -> I
 
 /// Older releases load the `instances` file without compacting it, and must get the same result.
 #[test]
-fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
+fn snapshot_plus_saved_changes_equals_a_later_snapshot() {
     let (mut local, mut peer) = (new_cluster_node(), new_cluster_node());
     let snapshot =
         |owner: &mut OwnerState| read_all_pages(owner, |from| Request::Published { from });
@@ -537,13 +544,13 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
         let (n, slot) = (random as u32 % 4, (random >> 8) as u32 % 8);
         match (random >> 16) % 6 {
             0 | 1 => publish(&mut local, n, slot, 2 + step as i64),
-            2 => withdraw(&mut local, n, slot),
+            2 => withdraw_instance(&mut local, n, slot),
             3 => {
                 let cx = &mut context!(local, now(0));
                 local.retention.retain(
                     cx,
                     &service(n),
-                    client(slot),
+                    client_key(slot),
                     crate::message::RetainReason::SlowRedo,
                 );
             }
@@ -555,7 +562,7 @@ fn a_snapshot_and_its_changes_equal_a_later_snapshot() {
         }
     }
     file.extend(read_all_pages(&mut local, |_| Request::Edits));
-    let (mut compacted, mut expected) = (unsaved::compact(&file), snapshot(&mut local));
+    let (mut compacted, mut expected) = (unsaved::compact_items(&file), snapshot(&mut local));
     compacted.sort();
     expected.sort();
     assert_eq!(compacted, expected);
@@ -584,7 +591,7 @@ fn too_many_unsaved_changes_require_a_snapshot() {
 }
 
 #[test]
-fn redirect_grace_period_is_extended_for_many_clients() {
+fn redirect_grace_period_is_extended_when_many_clients_are_redirected() {
     let listed_after = |clients: u32, ms: u64| {
         let rules = NamingSettings { redirect_grace_ms: 100, ..NamingSettings::default() };
         let mut owner = OwnerState::new(Core(0), CORES, 7, rules);
@@ -594,14 +601,14 @@ fn redirect_grace_period_is_extended_for_many_clients() {
             owner.retention.retain(
                 cx,
                 &service(n),
-                client(n),
+                client_key(n),
                 crate::message::RetainReason::Disconnected,
             );
         }
         (100..=ms)
             .step_by(100)
             .for_each(|ms| owner.retention.expire_retained(&mut context!(owner, now(ms))));
-        owner.counts().instances
+        owner.service_counts().instances
     };
     assert_eq!(listed_after(10, 100), 0);
     assert_eq!(listed_after(1_000, 900), 1_000);

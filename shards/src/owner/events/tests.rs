@@ -43,7 +43,7 @@ fn host(port: i64, weight: f64) -> Host {
     Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), Now { tick_ms: 0, unix_ms: 0 })
 }
 
-fn client(slot: u32, stream: u32) -> Waiter {
+fn client_waiter(slot: u32, stream: u32) -> Waiter {
     Waiter { conn: ConnKey { home: Home(LOCAL_CORE), slot, generation: 0 }, stream }
 }
 
@@ -59,24 +59,30 @@ impl Fixture {
         let now = Now { tick_ms: 1_000, unix_ms: 1_700_000_001_000 };
         let unset = Position { journal: 0, number: 0 };
         let mut fixture = Self { owner, log, now, position: unset };
-        let first = fixture.read(None).expect("a new reader gets the end position");
+        let first = fixture.read_events(None).expect("a new reader gets the end position");
         assert_eq!((first.events.len(), first.is_lost), (0, false));
         fixture.position = first.next;
         fixture
     }
 
-    fn read(&mut self, after: Option<Position>) -> Option<EventPage> {
+    fn read_events(&mut self, after: Option<Position>) -> Option<EventPage> {
         let read = EventsRequest { after, filter: EventFilter::default() };
-        let reply =
-            self.owner.events().read(self.now, (LOCAL_CORE, READER), Inspection::Events(read))?;
+        let reply = self.owner.events().on_read(
+            self.now,
+            (LOCAL_CORE, READER),
+            Inspection::Events(read),
+        )?;
         Some(expect_event_page(reply))
     }
 
     /// Returns the events since the last call, as (kind, port or dataId, cause or author).
     fn take_events(&mut self) -> Vec<(Kind, String, String)> {
-        let Some(page) = self.read(Some(self.position)) else {
-            let cancelled =
-                self.owner.events().read(self.now, (LOCAL_CORE, READER), Inspection::CancelEvents);
+        let Some(page) = self.read_events(Some(self.position)) else {
+            let cancelled = self.owner.events().on_read(
+                self.now,
+                (LOCAL_CORE, READER),
+                Inspection::CancelEvents,
+            );
             assert_eq!(cancelled, Some(CoreReply::Confirmed));
             self.owner.drain(self.now, &mut SendCredit::unbounded(1), &mut Vec::new());
             return Vec::new();
@@ -107,10 +113,10 @@ impl Fixture {
         for command in commands {
             self.log.apply(1, command, &mut Vec::new());
         }
-        let removals = self.log.take_removals();
+        let removals = self.log.take_removed_configs();
         let changes = self.log.publish_tables();
         self.owner.sync_replicated_state(self.now);
-        self.owner.services.events().record_configs(
+        self.owner.services.event_recorder().record_config_changes(
             self.now,
             &self.owner.env.tables,
             &changes,
@@ -136,7 +142,7 @@ fn events(all: &[(Kind, &str, &str)]) -> Vec<(Kind, String, String)> {
 #[test]
 fn instance_changes_are_reported_with_cause() {
     let mut fixture = Fixture::new();
-    let one = client(1, 5);
+    let one = client_waiter(1, 5);
     fixture.publish(one, &[host(80, 1.0), host(81, 1.0)]);
     let expected = [(Kind::Registered, "80", "Request"), (Kind::Registered, "81", "Request")];
     assert_eq!(fixture.take_events(), events(&expected));
@@ -154,21 +160,21 @@ fn instance_changes_are_reported_with_cause() {
     let expected =
         [(Kind::HealthChanged, "80", "Heartbeat"), (Kind::HealthChanged, "82", "Heartbeat")];
     assert_eq!(fixture.take_events(), events(&expected));
-    fixture.withdraw(client(1, 0));
+    fixture.withdraw(client_waiter(1, 0));
     let expected = [(Kind::Removed, "80", "Disconnect"), (Kind::Removed, "82", "Disconnect")];
     assert_eq!(fixture.take_events(), events(&expected));
 }
 
 /// Covers a client that reconnects and registers before its old connection is found dead.
 #[test]
-fn no_event_while_other_connection_publishes_instance() {
+fn removing_an_instance_emits_no_event_while_another_connection_has_it() {
     let mut fixture = Fixture::new();
-    fixture.publish(client(1, 5), &[host(80, 1.0)]);
+    fixture.publish(client_waiter(1, 5), &[host(80, 1.0)]);
     assert_eq!(fixture.take_events().len(), 1);
-    fixture.publish(client(2, 5), &[host(80, 1.0)]);
-    fixture.withdraw(client(1, 0));
+    fixture.publish(client_waiter(2, 5), &[host(80, 1.0)]);
+    fixture.withdraw(client_waiter(1, 0));
     assert_eq!(fixture.take_events(), []);
-    fixture.withdraw(client(2, 0));
+    fixture.withdraw(client_waiter(2, 0));
     assert_eq!(fixture.take_events(), events(&[(Kind::Removed, "80", "Disconnect")]));
 }
 
@@ -235,14 +241,14 @@ fn config_events_include_author() {
 }
 
 #[test]
-fn journal_is_dropped_without_readers() {
+fn event_journal_is_dropped_when_no_reader_has_polled_recently() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.take_events(), []);
     fixture.now.tick_ms += 10 * crate::limits::JOURNAL_RETENTION_MS;
     fixture.owner.tick(fixture.now);
-    fixture.publish(client(1, 5), &[host(80, 1.0)]);
+    fixture.publish(client_waiter(1, 5), &[host(80, 1.0)]);
     assert!(fixture.owner.events().journal.is_none());
-    let late = fixture.read(Some(fixture.position)).expect("an answer");
+    let late = fixture.read_events(Some(fixture.position)).expect("an answer");
     assert!(late.is_lost, "the reader must learn of the lost events");
-    assert_eq!(fixture.owner.counts().readers_behind, 1);
+    assert_eq!(fixture.owner.service_counts().readers_behind, 1);
 }

@@ -56,7 +56,7 @@ impl HealthChecks {
         }
     }
 
-    pub fn queue_check(&mut self, id: ServiceId, service: &mut Service) {
+    pub fn queue_changed_service(&mut self, id: ServiceId, service: &mut Service) {
         let (Some(checks), Some(part)) = (&mut self.changed, &mut service.replicated) else {
             return;
         };
@@ -96,7 +96,7 @@ fn diff_check_targets(old: Option<&Entry>, new: Option<&Entry>) -> Vec<CheckChan
             changes.push(CheckChange::Removed { ip: host.ip().into(), port: host.port() });
         } else if order.is_gt() || !same_clusters || before[0] != after[0] {
             let entry = new.expect("it has this instance");
-            changes.push(CheckChange::Put(entry.check_target(&after[0])));
+            changes.push(CheckChange::Put(entry.probe_target(&after[0])));
         }
         before = &before[usize::from(order.is_le())..];
         after = &after[usize::from(order.is_ge())..];

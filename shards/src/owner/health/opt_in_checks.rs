@@ -9,7 +9,7 @@ use crate::message::event::Cause;
 use crate::naming::host::{Host, Publication};
 use crate::naming::services::{Service, ServiceId, Services};
 use crate::owner::checker::{CheckedInstance, EPHEMERAL_REVISION, EphemeralCheckResult};
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use crate::owner::health::HealthChecks;
 use crate::owner::table::ServiceTable;
 use crate::time::Now;
@@ -17,7 +17,7 @@ use crate::wheel::Wheel;
 
 pub type Address = (Box<str>, i32);
 
-fn checked_addresses(service: &Service, publisher: ClientKey) -> Vec<Address> {
+fn health_checked_addresses(service: &Service, publisher: ClientKey) -> Vec<Address> {
     if !is_local(publisher) {
         return Vec::new();
     }
@@ -27,7 +27,7 @@ fn checked_addresses(service: &Service, publisher: ClientKey) -> Vec<Address> {
     hosts.map(|host| (host.ip().into(), host.port())).collect()
 }
 
-pub fn opts_in(publisher: ClientKey, publication: &Publication) -> bool {
+pub fn has_opted_in_instance(publisher: ClientKey, publication: &Publication) -> bool {
     is_local(publisher) && publication.hosts().iter().any(|host| host.opts_in_to_checks())
 }
 
@@ -35,8 +35,8 @@ fn is_local(publisher: ClientKey) -> bool {
     !matches!(publisher, ClientKey::Remote { .. })
 }
 
-fn is_opted_in(service: &Service, ip: &str, port: i32) -> bool {
-    let is_match = |host: &Host| host.opts_in_to_checks() && host.is_at(ip, port);
+fn is_address_opted_in(service: &Service, ip: &str, port: i32) -> bool {
+    let is_match = |host: &Host| host.opts_in_to_checks() && host.has_addr(ip, port);
     let mut all = service.publishers.iter_from(0);
     all.any(|(_, client, publication)| is_local(client) && publication.hosts().iter().any(is_match))
 }
@@ -48,14 +48,14 @@ impl HealthChecks {
         publisher: ClientKey,
         service: impl FnOnce() -> Option<&'a Service>,
     ) -> Vec<Address> {
-        let service = self.checks.has_ephemeral().then(service).flatten();
-        service.map_or_else(Vec::new, |service| checked_addresses(service, publisher))
+        let service = self.checks.checks_ephemeral_instances().then(service).flatten();
+        service.map_or_else(Vec::new, |service| health_checked_addresses(service, publisher))
     }
 
     pub fn update_client_checks(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         wheel: &mut Wheel,
         (service, publisher): (&Service, ClientKey),
         before: &[Address],
@@ -68,10 +68,10 @@ impl HealthChecks {
             Some((host.ip().into(), host.port(), check_port, grpc_service))
         });
         let targets: Vec<(Box<str>, i32, i32, _)> = targets.collect();
-        let removed = before.iter().filter(|(ip, port)| !is_opted_in(service, ip, *port));
+        let removed = before.iter().filter(|(ip, port)| !is_address_opted_in(service, ip, *port));
         let removed: Vec<&Address> = removed.collect();
         for (ip, port) in removed {
-            self.checks.remove(&key, ip, *port);
+            self.checks.remove_instance(&key, ip, *port);
         }
         for (ip, port, check_port, grpc_service) in targets {
             let instance = CheckedInstance {
@@ -84,7 +84,9 @@ impl HealthChecks {
                 revision: EPHEMERAL_REVISION,
             };
             // Instances above the limit are not health-checked.
-            self.with_checks(now, env, wheel, |checks, context| checks.put(&instance, context));
+            self.with_scheduler(now, env, wheel, |checks, context| {
+                checks.upsert(&instance, context)
+            });
         }
     }
 }
@@ -106,10 +108,10 @@ fn local_publishers_at(
 ) -> Vec<(ServiceId, ClientKey)> {
     let Some(id) = services.find(key) else { return Vec::new() };
     let publishers =
-        services.peek(id).into_iter().flat_map(|service| service.publishers.iter_from(0));
+        services.get_ref(id).into_iter().flat_map(|service| service.publishers.iter_from(0));
     let local = publishers.filter(|(_, client, _)| is_local(*client));
     let matching = local
-        .filter(|(.., publication)| publication.hosts().iter().any(|host| host.is_at(ip, port)));
+        .filter(|(.., publication)| publication.hosts().iter().any(|host| host.has_addr(ip, port)));
     matching.map(|(_, client, _)| (id, client)).collect()
 }
 

@@ -24,7 +24,7 @@ struct Fixture {
     now: Now,
 }
 
-fn key() -> ServiceKey {
+fn service_key() -> ServiceKey {
     ServiceKey::from_valid("public", "G", "s")
 }
 
@@ -51,8 +51,9 @@ impl Fixture {
         let ip = Some(ip.to_owned().into());
         let cluster_name = Some("DEFAULT".into());
         let instance = Instance { ip, port: 80, cluster_name, ..Instance::default() };
-        let host = Host::new(&instance, &key(), &mut IdGenerator::new(LOCAL_CORE), self.now);
-        match register_persistent(key(), &host, Purpose::Http) {
+        let host =
+            Host::new(&instance, &service_key(), &mut IdGenerator::new(LOCAL_CORE), self.now);
+        match register_persistent(service_key(), &host, Purpose::Http) {
             CheckedCall::ProposeIf { approved, .. } => self.apply_command(&approved.command),
             other => panic!("{other:?}"),
         }
@@ -62,7 +63,7 @@ impl Fixture {
         let (name, check_port, metadata) = ("DEFAULT", 8_080, "{}");
         let cluster =
             ClusterDraft { name, check_port, use_instance_port: false, checker, metadata };
-        let key = key();
+        let key = service_key();
         let change = NamingChange::SetCluster { service: ServiceRef::from_key(&key), cluster };
         self.apply_command(&Command::Naming(change).encode());
     }
@@ -111,7 +112,7 @@ impl Fixture {
     }
 
     fn instance_health(&mut self) -> Vec<bool> {
-        let entry = self.owner.env.tables.services().get(&key()).expect("the service");
+        let entry = self.owner.env.tables.services().get(&service_key()).expect("the service");
         entry.instances.iter().map(|instance| instance.host.healthy()).collect()
     }
 }
@@ -152,13 +153,13 @@ fn health_changes_are_batched() {
 }
 
 #[test]
-fn cluster_settings_select_the_probe() {
+fn service_cluster_health_checker_settings_select_the_probe_type() {
     let mut fixture = Fixture::new();
     fixture.register("10.0.0.1");
     assert_eq!(fixture.wait_for_probes(10_000).len(), 1);
     fixture.set_checker(r#"{"type":"NONE"}"#);
     assert_eq!(fixture.wait_for_probes(60_000), []);
-    assert_eq!(fixture.owner.check_counters().checked, 0);
+    assert_eq!(fixture.owner.health_check_counters().checked, 0);
     fixture.set_checker(r#"{"type":"HTTP","path":"/up"}"#);
     let check = fixture.wait_for_probes(10_000).remove(0);
     assert_eq!(check.to, "10.0.0.1:8080".parse().unwrap());
@@ -174,15 +175,15 @@ fn cluster_settings_select_the_probe() {
     fixture.owner.on_probe_done(fixture.now, check.id, ProbeOutcome::Refused);
     assert_eq!(fixture.wait_for_probes(60_000), []);
     assert_eq!(
-        (fixture.owner.check_counters().unchecked, fixture.apply_proposals()),
+        (fixture.owner.health_check_counters().unchecked, fixture.apply_proposals()),
         ([0, 0, 1], 0)
     );
-    let key = key();
+    let key = service_key();
     let change =
         NamingChange::Deregister { service: ServiceRef::from_key(&key), ip: "10.0.0.1", port: 80 };
     fixture.apply_command(&Command::Naming(change).encode());
     fixture.wait_for_probes(1_000);
-    assert_eq!(fixture.owner.check_counters().unchecked, [0; 3]);
+    assert_eq!(fixture.owner.health_check_counters().unchecked, [0; 3]);
 }
 
 #[test]

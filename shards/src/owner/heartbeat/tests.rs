@@ -32,7 +32,7 @@ impl Fixture {
     /// Advances the clock to `end_ms`. Returns each timeout: time, publisher key, action.
     fn advance_to(&mut self, end_ms: u64) -> Vec<(u64, ClientKey, TimeoutAction)> {
         let mut all = Vec::new();
-        while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end_ms) {
+        while let Some(next) = self.wheel.next_due_ms().filter(|next| *next <= end_ms) {
             while let Some((timer, tick)) = self.wheel.pop_due(next) {
                 let Timer::Heartbeat(at) = timer else { panic!("{timer:?}") };
                 let missed = self.heartbeats.on_timer(at, tick, next, &mut self.wheel);
@@ -57,7 +57,7 @@ fn missed_heartbeats_mark_unhealthy_then_remove_on_time() {
         let mut fixture = Fixture::new();
         let service = fixture.create_service("s");
         let at = fixture.insert(service, 80, times, 1_000);
-        let publisher = fixture.heartbeats.publisher(at);
+        let publisher = fixture.heartbeats.publisher_key(at);
         let seen = fixture.advance_to(200_000);
         assert_eq!(seen.len(), expected.len(), "{seen:?}");
         for ((at_ms, key, action), (after, expected_action)) in seen.into_iter().zip(expected) {
@@ -73,7 +73,7 @@ fn missed_heartbeats_mark_unhealthy_then_remove_on_time() {
 }
 
 #[test]
-fn heartbeats_keep_alive_and_restore_health() {
+fn heartbeats_prevent_expiry_and_make_an_unhealthy_instance_healthy() {
     let mut fixture = Fixture::new();
     let service = fixture.create_service("s");
     let at = fixture.insert(service, 80, DEFAULT, 0);
@@ -98,7 +98,7 @@ fn shorter_timeouts_apply_immediately_and_removal_cancels_timer() {
     let short = Timeouts { interval: 100, timeout: 500, delete: 1_000 };
     fixture.heartbeats.update_timeouts(first, short, &mut fixture.wheel);
     assert_eq!(fixture.advance_to(900).len(), 1);
-    fixture.heartbeats.renew(
+    fixture.heartbeats.renew_registration(
         first,
         fixture.heartbeats.latest_registration(first),
         true,
@@ -115,18 +115,18 @@ fn shorter_timeouts_apply_immediately_and_removal_cancels_timer() {
 }
 
 #[test]
-fn timeouts_are_clamped() {
+fn heartbeat_timeouts_are_clamped_to_their_allowed_range() {
     let heartbeat_times =
         |interval_ms, timeout_ms, delete_ms| HeartbeatTimes { interval_ms, timeout_ms, delete_ms };
     let times = Timeouts::new(heartbeat_times(i64::MAX, -1, 600_000), 180_000);
     assert_eq!(times, Timeouts { interval: u32::MAX, timeout: 0, delete: 180_000 });
-    assert_eq!(times.without_expiry(180_000).delete, 180_000);
+    assert_eq!(times.with_client_expiry_only(180_000).delete, 180_000);
     assert_eq!(Timeouts::new(HeartbeatTimes::DEFAULT, 180_000), DEFAULT);
 }
 
 proptest! {
     #[test]
-    fn table_matches_map_model(
+    fn heartbeat_table_behaves_like_a_reference_map(
         steps in proptest::collection::vec((0i32..8, any::<bool>()), 0..200)
     ) {
         let mut fixture = Fixture::new();

@@ -29,7 +29,7 @@ fn registrations_at<'a>(
                 .is_none_or(|registration| registration.may_match_address(address))
                 .then(|| publication.hosts().first());
             host.flatten()
-                .filter(|host| host.is_at(ip, port))
+                .filter(|host| host.has_addr(ip, port))
                 .map(|host| (registration, client, host))
         },
     )
@@ -44,15 +44,15 @@ impl Heartbeats {
         ip: &str,
         port: i32,
     ) -> Registration {
-        let Some(distro) = cx.services.exchange() else {
+        let Some(distro) = cx.services.distro() else {
             return self.unique_registration(cx, cx.now.unix_ms, key, ip, port);
         };
         let service = cx.services.service(key);
         let existing = service.into_iter().flat_map(|service| registrations_at(service, ip, port));
         let existing = existing
             .filter_map(|(registration, ..)| registration)
-            .chain(self.tombstones.last(key, ip, port));
-        let next_ms = existing.map(|registration| registration.at_ms() + 1).max();
+            .chain(self.tombstones.lookup(key, ip, port));
+        let next_ms = existing.map(|registration| registration.time_ms() + 1).max();
         self.unique_registration(
             cx,
             distro.clock_ms(cx.now).max(next_ms.unwrap_or(0)),
@@ -70,11 +70,11 @@ impl Heartbeats {
         ip: &str,
         port: i32,
     ) -> Registration {
-        let last = self.tombstones.last(key, ip, port);
-        self.unique_registration(cx, last.map_or(0, |last| last.at_ms() + 1), key, ip, port)
+        let last = self.tombstones.lookup(key, ip, port);
+        self.unique_registration(cx, last.map_or(0, |last| last.time_ms() + 1), key, ip, port)
     }
 
-    /// Creates a registration at `at_ms`, or just after if it collides with another address's
+    /// Creates a registration at `time_ms`, or just after if it collides with another address's
     /// (rare).
     pub(super) fn unique_registration(
         &self,
@@ -103,15 +103,15 @@ impl Heartbeats {
         key: &ServiceKey,
         address: &InstanceAddr,
     ) -> Option<(Host, HeartbeatTimes, Registration)> {
-        cx.services.exchange()?;
-        let service = cx.services.peek(cx.services.find(key)?)?;
+        cx.services.distro()?;
+        let service = cx.services.get_ref(cx.services.find(key)?)?;
         let remote = registrations_at(service, &address.ip, address.port);
         let remote = remote.filter(|(_, client, _)| matches!(client, ClientKey::Remote { .. }));
         let (latest, _, host) = remote.max_by_key(|(latest, ..)| *latest)?;
         let (ip, port) = (&address.ip, address.port);
         let registration = match latest {
             // Timestamp the takeover just after the copy, so the client's next registration wins.
-            Some(latest) => self.unique_registration(cx, latest.at_ms() + 1, key, ip, port),
+            Some(latest) => self.unique_registration(cx, latest.time_ms() + 1, key, ip, port),
             None => self.new_registration(cx, key, ip, port),
         };
         Some((host.clone().into_ephemeral(), host.heartbeat_times(), registration))
@@ -119,11 +119,11 @@ impl Heartbeats {
 
     /// Replicates the `DIRECT` flag, which says that a client sends heartbeats only to this node.
     /// Peers need the flag if this node becomes unreachable.
-    pub(super) fn replicate_route(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
+    pub(super) fn replicate_direct_flag(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
         let is_direct = self.table.route(at) == Route::DIRECT;
         let flags = if is_direct { Flags::DIRECT } else { Flags::NONE };
-        if cx.services.exchange().is_some() {
-            cx.services.set_flags(id, self.table.publisher(at), flags);
+        if cx.services.distro().is_some() {
+            cx.services.set_flags(id, self.table.publisher_key(at), flags);
         }
     }
 
@@ -139,9 +139,9 @@ impl Heartbeats {
         let Some(registration) = Registration::from_client(client) else { return true };
         let [host] = publication.hosts() else { return true };
         let (ip, port) = (host.ip(), host.port());
-        if let Some(distro) = cx.services.exchange_mut() {
-            distro.observe_clock(cx.now, registration.at_ms());
-            let last = self.tombstones.last(key, ip, port);
+        if let Some(distro) = cx.services.distro_mut() {
+            distro.observe_peer_timestamp(cx.now, registration.time_ms());
+            let last = self.tombstones.lookup(key, ip, port);
             if let Some(end) = last.filter(|end| registration <= *end) {
                 distro.send_tombstone(key, ip, port, end);
                 return false;
@@ -152,10 +152,10 @@ impl Heartbeats {
             && self.table.latest_registration(at) > registration
         {
             // The local registration wins. If it is a repeat, peers lack it, so replicate it.
-            self.rekey(cx, id, at);
+            self.rekey_client(cx, id, at);
             return false;
         }
-        let Some(service) = cx.services.peek(id) else { return true };
+        let Some(service) = cx.services.get_ref(id) else { return true };
         if service.publishers.get(client).is_some() {
             return true;
         }
@@ -170,7 +170,7 @@ impl Heartbeats {
 
     /// Removes the earlier registrations of a newly registered client's address.
     pub fn remove_superseded(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(service) = cx.services.peek(id).filter(|_| cx.services.exchange().is_some())
+        let Some(service) = cx.services.get_ref(id).filter(|_| cx.services.distro().is_some())
         else {
             return;
         };
@@ -202,7 +202,7 @@ impl Heartbeats {
         if local.is_some_and(|at| self.table.latest_registration(at) < cutoff) {
             self.remove_local(cx, id, ip, port);
         }
-        let Some(service) = cx.services.peek(id) else { return };
+        let Some(service) = cx.services.get_ref(id) else { return };
         let others = registrations_at(service, ip, port).filter(|(registration, client, _)| {
             matches!(client, ClientKey::Remote { .. })
                 && registration.is_some_and(|registration| registration < cutoff)
@@ -220,8 +220,8 @@ impl Heartbeats {
         (ip, port): (&str, i32),
         end: Registration,
     ) {
-        if let Some(distro) = cx.services.exchange_mut() {
-            distro.observe_clock(cx.now, end.at_ms());
+        if let Some(distro) = cx.services.distro_mut() {
+            distro.observe_peer_timestamp(cx.now, end.time_ms());
             self.tombstones.insert(cx.now.tick_ms, (key, ip, port), end);
         }
         if let Some(id) = cx.services.find(key) {
@@ -236,7 +236,7 @@ impl Heartbeats {
         id: ServiceId,
         client: ClientKey,
     ) {
-        let Some((distro, service)) = cx.services.exchange_and_service(id) else {
+        let Some((distro, service)) = cx.services.distro_and_service(id) else {
             return;
         };
         let hosts = service.publishers.get(client).map(Publication::hosts);
@@ -252,15 +252,15 @@ impl Heartbeats {
     /// Removes a local instance that another node has taken over.
     fn remove_local(&mut self, cx: &mut Context<'_>, id: ServiceId, ip: &str, port: i32) {
         let Some(at) = self.table.find(id, ip, port) else { return };
-        let publisher = self.table.publisher(at);
+        let publisher = self.table.publisher_key(at);
         self.table.remove(at);
         cx.remove_publication(id, publisher, Cause::Node);
     }
 
     /// Derives a client's key from its latest registration, and replicates the new key.
-    pub(super) fn rekey(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
-        let before = self.table.publisher(at);
-        cx.services.rekey_local(id, before, self.table.rekey(at));
+    pub(super) fn rekey_client(&mut self, cx: &mut Context<'_>, id: ServiceId, at: u32) {
+        let before = self.table.publisher_key(at);
+        cx.services.change_local_client_key(id, before, self.table.update_client_key(at));
     }
 }
 

@@ -6,7 +6,7 @@ use crate::message::event::{EventFilter, Kind, Subject};
 
 const READER: Waiter = Waiter::for_ticket(Home(Core(0)), 7);
 
-fn event(namespace: &str, number: usize) -> Event {
+fn config_changed_event(namespace: &str, number: usize) -> Event {
     let (data_id, group) = (&*number.to_string(), "g");
     let key = ConfigKey::from_valid(ConfigName { data_id, group, namespace });
     let author = Author::default();
@@ -14,7 +14,7 @@ fn event(namespace: &str, number: usize) -> Event {
     Event { unix_ms: 0, kind: Kind::ConfigChanged, subject }
 }
 
-fn read_after(position: Position) -> EventsRequest {
+fn request_after(position: Position) -> EventsRequest {
     EventsRequest { after: Some(position), filter: EventFilter::default() }
 }
 
@@ -33,15 +33,15 @@ fn read(journal: &mut Journal, read: EventsRequest) -> Option<EventPage> {
 #[test]
 fn reader_gets_events_after_its_position() {
     let mut journal = Journal::new(1);
-    journal.write(event("a", 0));
+    journal.append(config_changed_event("a", 0));
     let begin = EventsRequest { after: None, filter: EventFilter::default() };
     let first = read(&mut journal, begin).expect("where the journal ends");
     assert_eq!((data_ids(&first).len(), first.is_lost), (0, false));
-    assert_eq!(read(&mut journal, read_after(first.next)), None, "the read is pending");
-    assert!(!journal.is_due());
-    journal.write(event("a", 1));
-    journal.write(event("b", 2));
-    assert!(journal.is_due());
+    assert_eq!(read(&mut journal, request_after(first.next)), None, "the read is pending");
+    assert!(!journal.may_have_replies());
+    journal.append(config_changed_event("a", 1));
+    journal.append(config_changed_event("b", 2));
+    assert!(journal.may_have_replies());
     let replies = journal.take_replies(0);
     let [(Core(0), READER, page)] = &replies[..] else { panic!("{replies:?}") };
     assert_eq!(data_ids(page), ["1", "2"]);
@@ -58,9 +58,9 @@ fn filtered_events_advance_the_position() {
     let start = journal.end_position();
     assert_eq!(read(&mut journal, EventsRequest { after: Some(start), filter: none }), None);
     for number in 0..2 * INSPECTION_VISITS_MAX {
-        journal.write(event("a", number));
+        journal.append(config_changed_event("a", number));
     }
-    while journal.is_due() {
+    while journal.may_have_replies() {
         assert_eq!(journal.take_replies(0), []);
     }
     let replies = journal.take_replies(JOURNAL_HOLD_MS);
@@ -72,16 +72,19 @@ fn filtered_events_advance_the_position() {
 fn slow_reader_detects_lost_events_and_resumes_at_end() {
     let mut journal = Journal::new(1);
     let start = journal.end_position();
-    (0..=JOURNAL_EVENTS_MAX).for_each(|number| journal.write(event("a", number)));
+    (0..=JOURNAL_EVENTS_MAX).for_each(|number| journal.append(config_changed_event("a", number)));
     assert_eq!(journal.events.len(), JOURNAL_EVENTS_MAX);
-    let page = read(&mut journal, read_after(start)).expect("an answer");
+    let page = read(&mut journal, request_after(start)).expect("an answer");
     assert_eq!((page.is_lost, page.next, data_ids(&page).len()), (true, journal.end_position(), 0));
     let second = Position { number: start.number + 1, ..start };
-    let page = read(&mut journal, read_after(second)).expect("an answer");
+    let page = read(&mut journal, request_after(second)).expect("an answer");
     assert_eq!((page.is_lost, page.events.len()), (false, INSPECTION_ROWS_MAX));
     // Positions from another process run or node, or that never existed, are invalid.
     for invalid in [Position { journal: 2, number: 1 }, Position { number: u64::MAX, ..start }] {
-        assert!(read(&mut journal, read_after(invalid)).expect("an answer").is_lost, "{invalid:?}");
+        assert!(
+            read(&mut journal, request_after(invalid)).expect("an answer").is_lost,
+            "{invalid:?}"
+        );
     }
 }
 
@@ -89,39 +92,39 @@ fn slow_reader_detects_lost_events_and_resumes_at_end() {
 fn journal_size_in_bytes_is_limited() {
     let mut journal = Journal::new(1);
     for number in 0..100 {
-        let mut large = event("a", number);
+        let mut large = config_changed_event("a", number);
         if let Subject::Config { gray, .. } = &mut large.subject {
             *gray = "x".repeat(JOURNAL_BYTES_MAX / 10).into();
         }
-        journal.write(large);
+        journal.append(large);
         assert!(journal.bytes <= JOURNAL_BYTES_MAX);
     }
     assert_eq!(journal.events.len(), 9);
 }
 
 #[test]
-fn readers_are_limited_and_cancel_frees_a_slot() {
+fn reader_count_is_limited_and_cancelling_a_reader_frees_its_slot() {
     let mut journal = Journal::new(1);
     let waiter = |ticket| Waiter::for_ticket(Home(Core(0)), ticket);
     let end = journal.end_position();
     for ticket in 0..JOURNAL_READERS_MAX as u32 {
-        assert_eq!(journal.read(0, (Core(0), waiter(ticket)), read_after(end)), Ok(None));
+        assert_eq!(journal.read(0, (Core(0), waiter(ticket)), request_after(end)), Ok(None));
     }
-    assert_eq!(journal.read(0, (Core(0), waiter(999)), read_after(end)), Err(ReaderLimitError));
-    journal.cancel(waiter(3));
+    assert_eq!(journal.read(0, (Core(0), waiter(999)), request_after(end)), Err(ReaderLimitError));
+    journal.cancel_read(waiter(3));
     let completed: Vec<_> =
         journal.take_replies(0).into_iter().map(|(_, waiter, _)| waiter).collect();
     assert_eq!(completed, [waiter(3)]);
-    assert_eq!(journal.read(0, (Core(0), waiter(999)), read_after(end)), Ok(None));
+    assert_eq!(journal.read(0, (Core(0), waiter(999)), request_after(end)), Ok(None));
 }
 
 #[test]
 fn journal_without_readers_expires() {
     let mut journal = Journal::new(1);
     let end = journal.end_position();
-    assert_eq!(read(&mut journal, read_after(end)), None);
-    assert!(journal.tick(10 * JOURNAL_RETENTION_MS), "a read is pending");
+    assert_eq!(read(&mut journal, request_after(end)), None);
+    assert!(journal.tick_and_check_in_use(10 * JOURNAL_RETENTION_MS), "a read is pending");
     assert_eq!(journal.take_replies(JOURNAL_HOLD_MS).len(), 1);
-    assert!(journal.tick(JOURNAL_RETENTION_MS - 1));
-    assert!(!journal.tick(JOURNAL_RETENTION_MS));
+    assert!(journal.tick_and_check_in_use(JOURNAL_RETENTION_MS - 1));
+    assert!(!journal.tick_and_check_in_use(JOURNAL_RETENTION_MS));
 }

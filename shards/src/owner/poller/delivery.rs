@@ -73,7 +73,9 @@ impl Pollers {
                 continue;
             }
             let is_denied = !may_read(tables, user, service);
-            if is_denied && !private::is_hidden(&tables.identities().load(), user, &service.key) {
+            if is_denied
+                && !private::is_service_hidden(&tables.identities().load(), user, &service.key)
+            {
                 continue;
             }
             let clusters = filter.clusters.as_deref().unwrap_or("");
@@ -91,7 +93,7 @@ impl Pollers {
                         false => view.grouped_body(filter),
                     };
                     let clusters = clusters.into();
-                    let number = self.next_number(cx.now.unix_ms);
+                    let number = self.next_datagram_number(cx.now.unix_ms);
                     last = Some(((id, is_denied), clusters, number, list.clone()));
                     (number, list)
                 }

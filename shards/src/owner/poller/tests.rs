@@ -40,7 +40,7 @@ impl Fixture {
     fn send_datagrams(&mut self) -> Vec<u64> {
         let mut numbers = Vec::new();
         while let Some(ReadyPoller { at, .. }) = self.pollers.next_ready() {
-            let number = self.pollers.next_number(0);
+            let number = self.pollers.next_datagram_number(0);
             self.pollers.record_sent(at, number, self.now_ms, &mut self.wheel);
             numbers.push(number);
         }
@@ -51,7 +51,7 @@ impl Fixture {
     fn advance_clock(&mut self, ms: u64) -> Vec<u64> {
         let (start, end) = (self.now_ms, self.now_ms + ms);
         let mut sent = Vec::new();
-        while let Some(next) = self.wheel.next_ms().filter(|next| *next <= end) {
+        while let Some(next) = self.wheel.next_due_ms().filter(|next| *next <= end) {
             self.now_ms = next.max(self.now_ms);
             while let Some((timer, tick)) = self.wheel.pop_due(next) {
                 let Timer::Poller(at) = timer else { panic!("{timer:?}") };
@@ -99,7 +99,7 @@ fn new_subscription_gets_udp_push_after_500_ms() {
 }
 
 #[test]
-fn early_change_cancels_the_delayed_first_push() {
+fn service_change_cancels_the_delayed_first_push() {
     let mut fixture = Fixture::new();
     let AddOutcome::New(at) = fixture.poll(CLIENT_A) else { panic!("new") };
     fixture.notify(at);
@@ -110,7 +110,7 @@ fn early_change_cancels_the_delayed_first_push() {
 }
 
 #[test]
-fn newer_state_waits_at_most_500_ms_for_the_ack() {
+fn next_push_waits_at_most_500_ms_for_ack_of_previous_push() {
     let mut fixture = Fixture::new();
     let at = fixture.add_ready_poller();
     let first = fixture.send_datagrams();
@@ -177,7 +177,7 @@ fn unacknowledged_datagrams_are_bounded_under_many_changes() {
 }
 
 #[test]
-fn ack_must_match_address_and_number() {
+fn datagram_ack_must_match_client_address_and_datagram_number() {
     let mut fixture = Fixture::new();
     fixture.add_ready_poller();
     let number = fixture.send_datagrams()[0];

@@ -9,7 +9,7 @@ use crate::message::effect::Effect;
 use crate::naming::fuzzy::MatchableName;
 use crate::naming::services::{Service, Services};
 use crate::naming::sources::SourceCopy;
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use crate::time::Now;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,27 +17,27 @@ use std::sync::Arc;
 const COPIES_PER_TURN: usize = 256;
 
 #[derive(Debug, Default)]
-pub(super) struct Exports {
+pub(super) struct ServiceExporter {
     /// The exported services whose copies are outdated. `queued` holds the same keys as a set.
     queue: VecDeque<ServiceKey>,
     queued: BTreeSet<ServiceKey>,
     unnotified: Vec<Core>,
 }
 
-pub(super) fn needs_copy(sharing: &Sharing, service: &Service) -> bool {
+pub(super) fn needs_export_copy(sharing: &Sharing, service: &Service) -> bool {
     sharing.rules.epoch() > 0
-        && service.is_published()
+        && service.has_instances()
         && sharing.rules.is_exported(Kind::Service, service.key.parts())
 }
 
-impl Exports {
-    pub fn queue(&mut self, key: &ServiceKey) {
+impl ServiceExporter {
+    pub fn queue_service(&mut self, key: &ServiceKey) {
         if self.queued.insert(key.clone()) {
             self.queue.push_back(key.clone());
         }
     }
 
-    pub fn has_pending(&self) -> bool {
+    pub fn has_pending_work(&self) -> bool {
         !self.queue.is_empty() || !self.unnotified.is_empty()
     }
 
@@ -45,7 +45,7 @@ impl Exports {
     pub fn update_copies(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         sharing: &Sharing,
         services: &mut Services,
     ) -> bool {
@@ -60,8 +60,8 @@ impl Exports {
             self.queued.remove(&key);
             let copy =
                 services.find(&key).and_then(|id| services.get_mut(id)).and_then(|service| {
-                    service.has_copy = needs_copy(sharing, service);
-                    service.has_copy.then(|| build_copy(now, service))
+                    service.has_copy = needs_export_copy(sharing, service);
+                    service.has_copy.then(|| build_export_copy(now, service))
                 });
             copies.push((key, copy));
         }
@@ -86,7 +86,7 @@ impl Exports {
     }
 }
 
-fn build_copy(now: Now, service: &Service) -> Arc<SourceCopy> {
+fn build_export_copy(now: Now, service: &Service) -> Arc<SourceCopy> {
     let hosts: Box<[_]> = service.hosts().map(|host| host.into_owned()).collect();
     let pause_ms = ((hosts.len() / CHANGE_PACE_INSTANCES) as u64).min(CHANGE_PACE_MS_MAX);
     Arc::new(SourceCopy {

@@ -6,14 +6,14 @@
 //! client uses has no state.
 
 use super::ServiceTable;
-use super::exports::needs_copy;
+use super::exports::needs_export_copy;
 use crate::config::sharing::Sharing;
 use crate::key::ServiceKey;
 use crate::message::effect::Effect;
 use crate::naming::linked::{ServiceSources, SourceSelection};
 use crate::naming::services::{LinkedState, ServiceId};
-use crate::owner::environment::Environment;
-use crate::owner::list_readers::ListReaders;
+use crate::owner::environment::OwnerEnv;
+use crate::owner::list_readers::ServiceListPolls;
 use crate::time::Now;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -52,7 +52,7 @@ impl LinkedServices {
         self.sweep.len()
     }
 
-    pub fn has_pending(&self) -> bool {
+    pub fn has_pending_work(&self) -> bool {
         self.names_changed || self.needs_rescan || !self.rescan.is_empty()
     }
 }
@@ -63,10 +63,10 @@ impl ServiceTable {
     }
 
     /// Finds a service that a client reads, and attaches its linked sources.
-    pub fn find_for_client(
+    pub fn find_with_sources(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         key: &ServiceKey,
     ) -> Option<ServiceId> {
         let found = self.services.find(key);
@@ -74,13 +74,13 @@ impl ServiceTable {
             return found;
         }
         let id = found.or_else(|| {
-            self.sharing().first_source(key)?;
+            self.sharing().active_source(key)?;
             Some(self.services.get_or_create(key, now.unix_ms).0)
         })?;
         self.attach_sources(now, id);
         // Extend the view's lifetime only if the memory budget allows; else a sweep frees it.
         if let Some(part) = &mut self.services.get_mut(id)?.linked
-            && part.selection.is_active()
+            && part.selection.uses_sources()
             && env.tables.budget().can_add_watches(0, 1)
         {
             part.used_until_ms = now.tick_ms + IDLE_TIMEOUT_MS;
@@ -92,14 +92,16 @@ impl ServiceTable {
     pub fn preview_sources(&self, now: Now, key: &ServiceKey) -> ServiceSources {
         let service = self.service(key);
         let own: Vec<_> = service.iter().flat_map(|it| it.hosts()).map(Cow::into_owned).collect();
-        let mut selection = self.sharing().source_selection(key).unwrap_or_default();
+        let mut selection = self.sharing().new_source_selection(key).unwrap_or_default();
         match service.and_then(|service| service.linked.as_ref()) {
             Some(part) if part.selection.has_same_definition(&selection) => {
                 selection = part.selection.clone();
             }
             _ => {
-                _ = selection
-                    .update(now.tick_ms, selection.sources_needed(own.iter().map(Cow::Borrowed)))
+                _ = selection.update_included_count(
+                    now.tick_ms,
+                    selection.sources_needed(own.iter().map(Cow::Borrowed)),
+                )
             }
         }
         ServiceSources { own, selection }
@@ -113,7 +115,7 @@ impl ServiceTable {
         if std::mem::replace(&mut service.rules_epoch, epoch) == epoch {
             return;
         }
-        let selection = sharing.source_selection(&service.key);
+        let selection = sharing.new_source_selection(&service.key);
         if selection.is_some() && service.linked.is_none() {
             service.linked = Some(Box::<LinkedState>::default());
             self.links.sweep.push_back(id);
@@ -137,14 +139,14 @@ impl ServiceTable {
         for source in &part.selection.sources {
             self.links.dependents.entry(source.key.clone()).or_default().insert(id);
         }
-        service.select_sources(now.tick_ms);
-        if old.is_active() || service.has_active_source() {
+        service.update_linked_sources(now.tick_ms);
+        if old.uses_sources() || service.has_active_source() {
             self.changes.bump_revision(now, id, service);
         }
     }
 
     /// Applies changed sharing rules and source copies. Costs one atomic load if nothing changed.
-    pub fn apply_sharing_changes(&mut self, now: Now, env: &Environment) {
+    pub fn apply_sharing_changes(&mut self, now: Now, env: &OwnerEnv) {
         let version = env.tables.sharing().version();
         if std::mem::replace(&mut self.links.version, version) == version {
             return;
@@ -155,7 +157,7 @@ impl ServiceTable {
             (self.links.needs_rescan, self.links.names_changed) = (true, true);
             self.links.rules_changed_ms = Some(now.tick_ms);
         }
-        for (key, is_new_or_gone) in new.copies.differences(&old.copies) {
+        for (key, is_new_or_gone) in new.copies.differing_services(&old.copies) {
             self.links.names_changed |= is_new_or_gone;
             // Cached lists of a namespace also depend on the revisions of its sources.
             self.changes.namespaces.increment(key.namespace());
@@ -173,7 +175,7 @@ impl ServiceTable {
                 };
                 selection.sources[at].copy = copy.cloned();
                 if at < selection.included_sources().len() {
-                    service.select_sources(now.tick_ms);
+                    service.update_linked_sources(now.tick_ms);
                     self.changes.bump_revision(now, id, service);
                 }
             }
@@ -181,15 +183,15 @@ impl ServiceTable {
     }
 
     /// Applies a batch of changes to sharing rules and exports. Returns true if work is blocked.
-    pub(super) fn drain_sharing(
+    pub(super) fn process_sharing_changes(
         &mut self,
         now: Now,
-        env: &Environment,
+        env: &OwnerEnv,
         credit: &mut [usize],
-        list_readers: &mut ListReaders,
+        list_readers: &mut ServiceListPolls,
         out: &mut Vec<Effect>,
     ) -> bool {
-        self.rescan_batch(now);
+        self.rescan_next_batch(now);
         let changes = &mut self.changes;
         let is_blocked =
             changes.exports.update_copies(now, env, &changes.sharing, &mut self.services)
@@ -201,15 +203,15 @@ impl ServiceTable {
         is_blocked
     }
 
-    fn rescan_batch(&mut self, now: Now) {
+    fn rescan_next_batch(&mut self, now: Now) {
         if self.links.rescan.is_empty() && std::mem::take(&mut self.links.needs_rescan) {
             self.links.rescan = 0..self.services.slot_count();
         }
         for _ in 0..SERVICES_PER_TURN {
             let Some(slot) = self.links.rescan.next() else { return };
-            let Some(service) = self.services.at(slot) else { continue };
-            if service.has_copy != needs_copy(&self.changes.sharing, service) {
-                self.changes.exports.queue(&service.key);
+            let Some(service) = self.services.at_slot(slot) else { continue };
+            if service.has_copy != needs_export_copy(&self.changes.sharing, service) {
+                self.changes.exports.queue_service(&service.key);
             }
             if service.is_watched() || service.linked.is_some() {
                 self.attach_sources(now, self.services.id_at(slot));
@@ -223,8 +225,8 @@ impl ServiceTable {
         for _ in 0..count.min(SERVICES_PER_TURN.max(count.div_ceil(SWEEP_TICKS_MAX))) {
             let Some(id) = self.links.sweep.pop_front() else { return };
             let Some(service) = self.services.get_mut(id) else { continue };
-            if service.linked.as_ref().is_some_and(|part| part.selection.is_recovering())
-                && service.select_sources(now.tick_ms)
+            if service.linked.as_ref().is_some_and(|part| part.selection.is_failback_pending())
+                && service.update_linked_sources(now.tick_ms)
             {
                 self.changes.bump_revision(now, id, service);
             }
@@ -234,7 +236,7 @@ impl ServiceTable {
                 && !part.selection.sources.is_empty();
             self.links.fallbacks -= usize::from(part.is_counted);
             part.is_counted =
-                is_used && part.selection.fallback.is_some() && part.selection.is_active();
+                is_used && part.selection.fallback.is_some() && part.selection.uses_sources();
             self.links.fallbacks += usize::from(part.is_counted);
             if is_used {
                 self.links.sweep.push_back(id);

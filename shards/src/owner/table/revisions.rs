@@ -2,14 +2,14 @@
 
 use super::ServiceTable;
 use crate::distro::limits::REVISION_LEAP_MS;
-use crate::distro::retention::Visibility;
+use crate::distro::retention::Reach;
 use crate::key::ClientKey;
 use crate::limits::{
     CHANGES_PER_TURN_MAX, DISTRO_COMPARE_MS, RECONNECT_GAP_MS, REPLACEMENT_SCAN_MAX,
 };
 use crate::naming::host::Publication;
 use crate::naming::services::{Service, ServiceId};
-use crate::owner::environment::Environment;
+use crate::owner::environment::OwnerEnv;
 use crate::time::Now;
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ const CLEANUP_MS: u64 = DISTRO_COMPARE_MS + 1_000;
 const PEER_LAG_MS: u64 = 3_000;
 
 #[derive(Debug, Default)]
-pub(super) struct Revisions {
+pub(super) struct RevisionState {
     /// Monotonic time up to which the revision floor has advanced.
     floor_tick_ms: Option<u64>,
     /// Services with a deferred revision bump, by slot. New subscribers keep their cached lists.
@@ -33,8 +33,8 @@ pub(super) struct Revisions {
     deferred_until_ms: u64,
 }
 
-fn is_isolated(env: &Environment) -> bool {
-    env.reachability.conditions.visibility == Visibility::Isolated
+fn is_isolated(env: &OwnerEnv) -> bool {
+    env.reachability.conditions.visibility == Reach::Isolated
 }
 
 /// Returns true if another client publishes identical instances, so that adding or removing this
@@ -42,7 +42,7 @@ fn is_isolated(env: &Environment) -> bool {
 /// the scan is costly. A node that loses its peers takes over HTTP clients and redirects providers;
 /// neither may make it push an unchanged list over a subscriber's newer one.
 pub(super) fn is_redundant_publication(
-    env: &Environment,
+    env: &OwnerEnv,
     service: &Service,
     publisher: ClientKey,
     publication: &Publication,
@@ -51,7 +51,7 @@ pub(super) fn is_redundant_publication(
         && service.publishers.len() <= REPLACEMENT_SCAN_MAX
         && service
             .publishers
-            .versions()
+            .versioned()
             .any(|(client, _, other)| client != publisher && other.hosts() == publication.hosts())
 }
 
@@ -73,14 +73,14 @@ impl ServiceTable {
     pub fn highest_revision(&self) -> u64 {
         self.changes
             .revision
-            .max(self.services.created_revision())
+            .max(self.services.max_creation_revision())
             .max(self.services.revision_floor() + 1)
     }
 
     /// Makes all further revisions higher than a peer's. If the peer's revision is far ahead of the
     /// clock, a starting node also bumps the services that it loaded from the log.
-    pub fn adopt_peer_revision(&mut self, now: Now, env: &Environment, revision: u64) {
-        self.advance_floor(now);
+    pub fn adopt_peer_revision(&mut self, now: Now, env: &OwnerEnv, revision: u64) {
+        self.advance_revision_floor(now);
         let is_leap = revision > self.changes.floor.max(now.unix_ms) + REVISION_LEAP_MS;
         self.set_revision_floor(revision);
         if is_leap && !env.reachability.has_started {
@@ -95,10 +95,10 @@ impl ServiceTable {
     /// Raises a service's revision above any that a subscriber (connected `age_ms` ago) may have
     /// received from another node, because clients ignore lower revisions. One bump suffices for
     /// all clients connected so far, so they can share one encoded instance list.
-    pub fn bump_for_subscriber(&mut self, now: Now, env: &Environment, id: ServiceId, age_ms: u32) {
-        let Some(until_ms) = self.may_differ_until_ms(now, env, id) else { return };
+    pub fn bump_for_subscriber(&mut self, now: Now, env: &OwnerEnv, id: ServiceId, age_ms: u32) {
+        let Some(until_ms) = self.divergent_until_ms(now, env, id) else { return };
         let age_ms = u64::from(age_ms).max(now.tick_ms.saturating_sub(until_ms));
-        self.advance_floor(now);
+        self.advance_revision_floor(now);
         // If the floor is ahead of the local clock, it estimates a peer's clock.
         let left_ms = match self.changes.floor {
             floor if floor > now.unix_ms => floor.saturating_sub(age_ms / FLOOR_SLOWDOWN),
@@ -111,11 +111,11 @@ impl ServiceTable {
     }
 
     /// The last monotonic time at which another node may have served a different instance list.
-    fn may_differ_until_ms(&self, now: Now, env: &Environment, id: ServiceId) -> Option<u64> {
+    fn divergent_until_ms(&self, now: Now, env: &OwnerEnv, id: ServiceId) -> Option<u64> {
         if env.reachability.peers_may_differ {
             return Some(now.tick_ms);
         }
-        let service = self.services.peek(id).filter(|_| self.exchange().is_some())?;
+        let service = self.services.get_ref(id).filter(|_| self.distro().is_some())?;
         // A node drops a linked source service only after a delay, and only if it has served it.
         let delay_ms = service.linked.as_ref().and_then(|part| part.selection.removal_delay_ms());
         let removed_ms = delay_ms.map(|delay_ms| last_change_ms(service) + delay_ms);
@@ -125,7 +125,7 @@ impl ServiceTable {
 
     /// Defers a service's revision bump if the node is isolated and the service has not changed
     /// recently, because no new subscriber can then have an older list. Returns true if deferred.
-    pub fn defer_revision(&mut self, now: Now, env: &Environment, id: ServiceId) -> bool {
+    pub fn defer_revision(&mut self, now: Now, env: &OwnerEnv, id: ServiceId) -> bool {
         let Some(service) = self.services.get_mut(id).filter(|_| is_isolated(env)) else {
             return false;
         };
@@ -137,8 +137,8 @@ impl ServiceTable {
     }
 
     /// Advances the revision floor, and performs the deferred revision bumps that are due.
-    pub fn tick_revisions(&mut self, now: Now, env: &Environment) {
-        self.advance_floor(now);
+    pub fn tick_revisions(&mut self, now: Now, env: &OwnerEnv) {
+        self.advance_revision_floor(now);
         if is_isolated(env) {
             self.revisions.deferred_until_ms = now.tick_ms + CLEANUP_MS;
         }
@@ -153,7 +153,7 @@ impl ServiceTable {
         }
     }
 
-    fn advance_floor(&mut self, now: Now) {
+    fn advance_revision_floor(&mut self, now: Now) {
         let last_ms = self.revisions.floor_tick_ms.get_or_insert(now.tick_ms);
         let step = now.tick_ms.saturating_sub(*last_ms) / FLOOR_SLOWDOWN;
         *last_ms += step * FLOOR_SLOWDOWN;

@@ -52,17 +52,17 @@ fn publish_and_remove_outcomes_map_to_typed_responses() {
 }
 
 #[test]
-fn batch_listen_response_echoes_the_requested_names() {
+fn batch_listen_response_echoes_the_requested_config_names() {
     let contexts = [
         ListenContext { tenant: Some("".into()), ..listen_context() },
         ListenContext { tenant: None, ..listen_context() },
         ListenContext { tenant: Some("public".into()), group: None, ..listen_context() },
     ];
     assert_eq!(
-        json(&changed_configs(contexts.iter()))["changedConfigs"].to_string(),
+        json(&listen_response(contexts.iter()))["changedConfigs"].to_string(),
         r#"[{"dataId":"d","group":"G","tenant":""},{"dataId":"d","group":"G"},{"dataId":"d","tenant":"public"}]"#
     );
-    let none: response::ConfigChangeBatchListenResponse = parse_body(&changed_configs([].iter()));
+    let none: response::ConfigChangeBatchListenResponse = parse_body(&listen_response([].iter()));
     assert_eq!(none, response::ConfigChangeBatchListenResponse::default());
 }
 
@@ -72,7 +72,7 @@ fn listen_context() -> ListenContext<'static> {
 }
 
 #[test]
-fn pushes_round_trip() {
+fn config_pushes_round_trip_through_json() {
     let notified: push::ConfigChangeNotifyRequest =
         parse_body(&change_notify_push(29, &key("dev"), true));
     assert_eq!(notified.request_id.as_deref(), Some("29"));

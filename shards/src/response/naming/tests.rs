@@ -9,7 +9,7 @@ fn json_of(body: &Body) -> Value {
     serde_json::from_str(&text(body)).unwrap()
 }
 
-fn key(name: &str) -> ServiceKey {
+fn service_key(name: &str) -> ServiceKey {
     ServiceKey::from_valid("public", "DEFAULT_GROUP", name)
 }
 
@@ -52,15 +52,15 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
         return Some(rejection_body(&error, kinds.unwrap()));
     }
     Some(match kind {
-        "HealthCheckResponse" => health(),
+        "HealthCheckResponse" => health_check_response(),
         "ServerCheckResponse" => server_check_response(sent["connectionId"].as_str().unwrap()),
         "InstanceResponse" if sent["type"] == "registerInstance" => register_response(),
         "InstanceResponse" => deregister_response(),
         "BatchInstanceResponse" => batch_register_response(),
-        "QueryServiceResponse" => query_response(info()),
+        "QueryServiceResponse" => query_service_response(info()),
         "SubscribeServiceResponse" => subscribe_response(info()),
         "NotifySubscriberRequest" => subscriber_push(id(), info()),
-        "NamingFuzzyWatchResponse" => fuzzy_watch_ok(),
+        "NamingFuzzyWatchResponse" => fuzzy_watch_ok_response(),
         "ClientDetectionRequest" => client_detection_push(id()),
         "ServiceListResponse" => {
             let names = sent["serviceNames"].as_array().unwrap();
@@ -97,7 +97,7 @@ fn rebuild_recorded_message(kind: &str, sent: &Value) -> Option<Body> {
 }
 
 #[test]
-fn reproduces_every_recorded_response_and_push() {
+fn encoder_reproduces_every_recorded_nacos_response_and_push() {
     let mut kinds = std::collections::BTreeSet::new();
     for (kind, sent) in recorded_messages() {
         let body =
@@ -114,7 +114,7 @@ fn reproduces_every_recorded_response_and_push() {
 }
 
 #[test]
-fn encodes_messages_without_recorded_sample() {
+fn messages_without_a_nacos_recording_encode_to_the_expected_json() {
     let redirect = Redirect { ip: "10.0.0.2", port: "8848" };
     let body = connect_reset_push(7, Some(redirect), Some("1_10.0.0.1_5"));
     let expected = json!({"headers": {}, "requestId": "7", "serverIp": "10.0.0.2",
@@ -124,9 +124,9 @@ fn encodes_messages_without_recorded_sample() {
     assert_eq!(json_of(&connect_reset_push(7, None, None)), expected);
 
     let failed = |code: i32, message: &str| json!({"resultCode": 500, "errorCode": code, "message": message, "success": false});
-    let over = fuzzy_pattern_limit();
+    let over = fuzzy_pattern_limit_error();
     assert_eq!(json_of(&over), failed(50310, "fuzzy watch pattern over limit"));
-    let over = fuzzy_match_limit();
+    let over = fuzzy_match_limit_error();
     assert_eq!(json_of(&over), failed(50311, "fuzzy watch pattern matched count over limit"));
     assert_eq!(json_of(&error(301, "a \"b\"")), failed(301, "a \"b\""));
     let busy = typed_error(Kind::Instance, 503, "busy");
@@ -136,14 +136,14 @@ fn encodes_messages_without_recorded_sample() {
 }
 
 #[test]
-fn longest_push_id_needs_no_allocation() {
+fn longest_push_request_id_needs_no_allocation() {
     let body = subscriber_push(u64::MAX, Bytes::from_static(b"{}"));
     assert_eq!(json_of(&body)["requestId"], u64::MAX.to_string());
     assert!(matches!(body.json, Json::Shared { .. }));
 }
 
 #[test]
-fn oversized_page_is_rejected() {
+fn oversized_service_list_page_is_rejected() {
     let long = "n".repeat(512);
     let body = service_list_response(30_000, std::iter::repeat_n(long.as_str(), 30_000));
     let json = json_of(&body);
@@ -153,7 +153,7 @@ fn oversized_page_is_rejected() {
         format!("The page exceeds {LIST_BYTES_MAX} bytes, use a smaller pageSize.")
     );
     assert_eq!(
-        json_of(&service_list_response(1, [key("a\"").service()].into_iter()))["serviceNames"],
+        json_of(&service_list_response(1, [service_key("a\"").service()].into_iter()))["serviceNames"],
         json!(["a\""])
     );
 }
@@ -163,7 +163,7 @@ fn legacy_all_ips_rewrite_shares_instances_and_keeps_user_data() {
     let hyperf = Quirks::new("Nacos-Hyperf-Client:v3.1");
     let info = Bytes::from(r#"{"hosts":[{"metadata":{"allIps":"x"}}],"allIps":false}"#.to_owned());
     for body in [
-        query_response(info.clone()),
+        query_service_response(info.clone()),
         subscribe_response(info.clone()),
         subscriber_push(1, info.clone()),
     ] {

@@ -2,7 +2,7 @@
 
 use crate::distro::assessment::{AssessmentInputs, ProbeResponse, Voter};
 use crate::limits::UNREACHABLE_RETENTION_MS;
-use crate::sim::cluster::node::Phase;
+use crate::sim::cluster::node::NodePhase;
 use crate::sim::cluster::world::World;
 
 impl World {
@@ -19,9 +19,12 @@ impl World {
                 .filter(|_| !is_cut && now_ms >= other_host.stalled_until_ms);
             Voter {
                 node: other_host.id,
-                inbound: node.peers.inbound(other_host.id, peer.map(|peer| peer.run.incarnation)),
+                inbound: node.peers.inbound_replication_state(
+                    other_host.id,
+                    peer.map(|peer| peer.run.incarnation),
+                ),
                 response: peer.map(|peer| ProbeResponse {
-                    is_serving: matches!(peer.phase, Phase::Serving | Phase::Stopping),
+                    is_serving: matches!(peer.phase, NodePhase::Serving | NodePhase::Stopping),
                     report: Some(&peer.assessment.report),
                 }),
             }
@@ -31,7 +34,7 @@ impl World {
         let responding = voters.iter().filter(|voter| voter.response.is_some()).count();
         let inputs = AssessmentInputs {
             node: node.run.node,
-            is_serving: matches!(node.phase, Phase::Serving | Phase::Stopping),
+            is_serving: matches!(node.phase, NodePhase::Serving | NodePhase::Stopping),
             is_running: node.is_serving(),
             has_stale_store: false,
             // Raft is not simulated: any node that reaches a majority could be the leader.

@@ -97,10 +97,10 @@ impl Client {
 
 impl World {
     pub(super) fn perform_next_action(&mut self, client: usize) {
-        let pause_ms = self.random.between(1, self.faults.pause_ms_max);
+        let pause_ms = self.random.in_range(1, self.faults.pause_ms_max);
         self.clock.push(self.clock.now_ms + pause_ms, Event::ClientStep(client));
         if !self.healed && self.clients[client].watched_host.is_none() {
-            self.change_desired_state(client);
+            self.change_client_randomly(client);
         }
         self.send_requests(client);
     }
@@ -111,7 +111,7 @@ impl World {
         }
     }
 
-    fn change_desired_state(&mut self, client: usize) {
+    fn change_client_randomly(&mut self, client: usize) {
         let service = self.random.pick(&self.services);
         match self.random.below(100) {
             0..14 => self.add_instance(client, &service),
@@ -124,7 +124,7 @@ impl World {
                     self.remove_instance(client, &service);
                 }
                 self.clients[client].subscriptions.clear();
-                self.disconnect(client);
+                self.disconnect_client(client);
                 self.clients[client].notified.clear();
                 self.clients[client].last_lists.clear();
             }
@@ -148,7 +148,7 @@ impl World {
     }
 
     /// Connects a disconnected client to a serving node, or retries later.
-    pub(super) fn connect(&mut self, client: usize) {
+    pub(super) fn connect_client(&mut self, client: usize) {
         if self.clients[client].online.is_some() || self.clients[client].is_switching {
             return;
         }
@@ -174,7 +174,7 @@ impl World {
         online.set_up = true;
         state.online = Some(online);
         if !state.confirmed.is_empty() && state.sdk != Sdk::FastReconnect {
-            state.redo_ms = state.sdk.redo_at_ms(client, now_ms);
+            state.redo_ms = state.sdk.reregistration_time_ms(client, now_ms);
             self.clock.push(state.redo_ms, Event::Redo(client));
         }
         let client_version = state.sdk.client_version();
@@ -198,7 +198,7 @@ impl World {
 
     /// Sends an input to the node. Messages on a connection keep their order.
     fn send_input(&mut self, client: usize, input: Input) {
-        let arrives_ms = self.clock.now_ms + self.random.between(0, self.faults.link_ms_max);
+        let arrives_ms = self.clock.now_ms + self.random.in_range(0, self.faults.link_ms_max);
         let state = &mut self.clients[client];
         let Some((online, at)) = state.online.as_mut().zip(state.node_run) else { return };
         online.to_server_ms = online.to_server_ms.max(arrives_ms);
@@ -206,7 +206,7 @@ impl World {
         self.clock.push(online.to_server_ms, Event::Input { at, core, input });
     }
 
-    pub(super) fn disconnect(&mut self, client: usize) {
+    pub(super) fn disconnect_client(&mut self, client: usize) {
         let conn = self.clients[client].online.as_ref().map(|online| online.conn);
         if let Some(conn) = conn {
             self.send_input(client, Input::Disconnected { conn });
@@ -221,7 +221,7 @@ impl World {
             state
                 .desired
                 .values()
-                .for_each(|instance| self.oracle.mark_lost(&instance.id(), now_ms));
+                .for_each(|instance| self.oracle.mark_client_lost(&instance.id(), now_ms));
             let at_ms = now_ms + self.reconnect_delay_ms(client);
             self.clock.push(at_ms, Event::Connect(client));
         }
@@ -247,7 +247,7 @@ impl World {
             ServerMessage::Push(read) => (read, None),
         };
         let conn = online.conn;
-        let reaction = online.handle(wire, &self.services);
+        let reaction = online.handle_message(wire, &self.services);
         let reaction = reaction.map_err(|text| format!("client {client}: {text}"))?;
         let list = read.instance_list().and_then(|list| {
             let service = state.subscriptions.iter().find(|name| name.grouped() == list.grouped)?;
@@ -259,7 +259,7 @@ impl World {
             state.on_list(&service, list);
         }
         if let Some(op) = op.filter(|_| read.is_success()) {
-            self.on_confirmed(client, &op);
+            self.on_request_confirmed(client, &op);
         }
         self.log(|_| format!("client {client} reads {}: {}", read.kind, read.json));
         let is_reset = read.kind == "ConnectResetRequest";
@@ -274,7 +274,7 @@ impl World {
         Ok(())
     }
 
-    fn on_confirmed(&mut self, client: usize, op: &Op) {
+    fn on_request_confirmed(&mut self, client: usize, op: &Op) {
         let (now_ms, lag_ms) = (self.clock.now_ms, self.replication_lag_ms());
         match op {
             Op::Register(service, instance) => {

@@ -6,9 +6,9 @@ use crate::distro::item::RunId;
 use crate::distro::link::{LinkReply, LinkRequest, SlotRange};
 use crate::key::Core;
 use crate::sim::cluster::events::{Event, NodeRun};
-use crate::sim::cluster::host::Host;
+use crate::sim::cluster::host::SimMachine;
 use crate::sim::cluster::links::PEER_TIMEOUT_MS;
-use crate::sim::cluster::node::Requester;
+use crate::sim::cluster::node::RequestSender;
 use crate::sim::cluster::world::World;
 use bytes::Bytes;
 
@@ -49,7 +49,7 @@ impl World {
         to: (&str, RunId),
         slots: SlotRange,
     ) {
-        let other = (0..self.hosts.len()).find(|other| Host::address(*other) == to.0);
+        let other = (0..self.hosts.len()).find(|other| SimMachine::nth_address(*other) == to.0);
         let Some((other, run)) = other.zip(self.node(host).map(|node| node.run)) else { return };
         self.connections += 1;
         let from = NodeRun { host, incarnation: run.incarnation };
@@ -58,7 +58,7 @@ impl World {
         self.transmit(connection, Packet::Request);
     }
 
-    pub(super) fn admit_link(&mut self, number: u64, is_admitted: bool) {
+    pub(super) fn accept_or_reject_link(&mut self, number: u64, is_admitted: bool) {
         if let Some(connection) = self.requested_links.remove(&number) {
             self.transmit(
                 connection,
@@ -74,7 +74,7 @@ impl World {
         let (source, target) = if packet.is_for_receiver() { (from, to) } else { (to, from) };
         let is_cut = self.control_links[source.host][target.host].is_cut(now_ms)
             || self.control_links[from.host][to.host].is_cut_for(slots, now_ms);
-        let delay_ms = self.random.between(0, self.faults.link_ms_max);
+        let delay_ms = self.random.in_range(0, self.faults.link_ms_max);
         if !is_cut && self.random.below(10_000) >= self.faults.losses_per_10k {
             return self.schedule_packet(now_ms + delay_ms, connection, packet);
         }
@@ -83,8 +83,8 @@ impl World {
         let is_setup = matches!(packet, Packet::Request | Packet::Accepted | Packet::Rejected);
         let failure = if is_setup { Packet::Rejected } else { Packet::Broken };
         self.schedule_packet(noticed_ms, connection, failure);
-        if matches!(packet, Packet::Message(_)) && !is_cut && self.random.percent(50) {
-            noticed_ms += self.random.between(1, PEER_TIMEOUT_MS);
+        if matches!(packet, Packet::Message(_)) && !is_cut && self.random.chance(50) {
+            noticed_ms += self.random.in_range(1, PEER_TIMEOUT_MS);
             self.schedule_packet(noticed_ms, connection, packet);
         }
         self.schedule_packet(noticed_ms + 1, connection, Packet::Ended);
@@ -148,7 +148,10 @@ impl World {
         connection: Connection,
         request: LinkRequest,
     ) {
-        self.request(host, Requester::Link { connection, core, request: Request::Link(request) });
+        self.send_request(
+            host,
+            RequestSender::Link { connection, core, request: Request::Link(request) },
+        );
     }
 
     pub(super) fn on_link_reply(&mut self, at: NodeRun, connection: Connection, reply: LinkReply) {

@@ -4,7 +4,7 @@ use crate::key::Core;
 use crate::message::call::Call;
 use crate::sim::client::ServerMessage;
 use crate::sim::cluster::core_links::{Connection, Packet};
-use crate::sim::cluster::node::Requester;
+use crate::sim::cluster::node::RequestSender;
 use crate::sim::server::Input;
 use bytes::Bytes;
 
@@ -30,7 +30,7 @@ pub enum Event {
     /// The node retries a request to a core that was busy.
     Retry {
         at: NodeRun,
-        requester: Requester,
+        requester: RequestSender,
     },
     End {
         at: NodeRun,

@@ -5,7 +5,7 @@ use crate::sim::random::Random;
 
 /// The parameters of a simulation run, drawn from its seed. Times are in milliseconds.
 #[derive(Debug, Clone)]
-pub struct Faults {
+pub struct FaultPlan {
     pub cores: Vec<u16>,
     pub clients: u64,
     /// HTTP clients, which send heartbeats to any node.
@@ -31,31 +31,44 @@ pub struct Faults {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fault {
-    Kill { down_ms: u64 },
+    Kill {
+        down_ms: u64,
+    },
     /// The node is stopped gracefully, and restarted.
     Stop,
     /// The node tells its clients to reconnect to another node.
     Redirect,
-    Stall { ms: u64 },
+    Stall {
+        ms: u64,
+    },
     /// For `ms`, the node's outgoing peer messages, its incoming ones, or both are dropped.
-    Partition { sends: bool, receives: bool, ms: u64 },
+    Partition {
+        sends: bool,
+        receives: bool,
+        ms: u64,
+    },
     /// The node's inter-node links for hash slot `slot` are cut for `ms`; all other links work.
-    CutLinks { slot: u16, ms: u64 },
-    ClockJump { ms: u64 },
+    CutLinks {
+        slot: u16,
+        ms: u64,
+    },
+    ClockJump {
+        ms: u64,
+    },
     KillAll,
 }
 
-impl Faults {
+impl FaultPlan {
     pub fn generate(random: &mut Random) -> Self {
         let nodes = random.pick(&[1, 2, 3, 3, 3, 3, 4, 5, 7]);
         let cores = (0..nodes).map(|_| random.pick(&[1, 1, 1, 2, 2, 3, 8])).collect();
-        let allows_reconnect_time = random.percent(70);
+        let allows_reconnect_time = random.chance(70);
         Self {
             cores,
-            clients: random.between(2, 12),
+            clients: random.in_range(2, 12),
             http_clients: random.below(4),
-            services: random.between(1, 6),
-            chaos_ms: random.between(8_000, 30_000),
+            services: random.in_range(1, 6),
+            chaos_ms: random.in_range(8_000, 30_000),
             pause_ms_max: random.pick(&[200, 1_000, 3_000]),
             fault_ms_max: if allows_reconnect_time {
                 20_000
@@ -64,16 +77,16 @@ impl Faults {
             },
             link_ms_max: random.pick(&[1, 10, 100]),
             losses_per_10k: random.pick(&[0, 0, 20, 200]),
-            clocks_agree: random.percent(50),
+            clocks_agree: random.chance(50),
             allows_reconnect_time,
-            links_from_ms: [0, 0, random.between(4_000, 25_000), u64::MAX]
+            links_from_ms: [0, 0, random.in_range(4_000, 25_000), u64::MAX]
                 [random.below(4) as usize],
         }
     }
 
-    pub fn generate_maintenance(random: &mut Random) -> Self {
+    pub fn generate_for_maintenance(random: &mut Random) -> Self {
         let nodes = random.pick(&[3, 3, 3, 5]);
-        let (clients, http_clients) = (random.between(6, 16), random.between(1, 4));
+        let (clients, http_clients) = (random.in_range(6, 16), random.in_range(1, 4));
         Self {
             cores: (0..nodes).map(|_| random.pick(&[1, 1, 2])).collect(),
             clients,
@@ -87,14 +100,14 @@ impl Faults {
         }
     }
 
-    pub fn next_pause_ms(&self, random: &mut Random) -> u64 {
+    pub fn next_fault_delay_ms(&self, random: &mut Random) -> u64 {
         // The minimum pause exceeds the time that clients need to reconnect to another node.
         let min_ms = if self.allows_reconnect_time { 18_000 } else { 100 };
-        random.between(min_ms, self.fault_ms_max.max(min_ms))
+        random.in_range(min_ms, self.fault_ms_max.max(min_ms))
     }
 
     pub fn next_fault(&self, random: &mut Random) -> Fault {
-        let ms = random.between(100, if self.allows_reconnect_time { 6_000 } else { 25_000 });
+        let ms = random.in_range(100, if self.allows_reconnect_time { 6_000 } else { 25_000 });
         match random.below(100) {
             0..7 => Fault::Redirect,
             7..35 => Fault::Kill { down_ms: random.pick(&[0, 50, ms]) },
@@ -105,12 +118,12 @@ impl Faults {
                 let (sends, receives) = random.pick(&[(true, true), (true, false), (false, true)]);
                 Fault::Partition { sends, receives, ms }
             }
-            85..93 if !self.clocks_agree => Fault::ClockJump { ms: random.between(1, 3_600_000) },
+            85..93 if !self.clocks_agree => Fault::ClockJump { ms: random.in_range(1, 3_600_000) },
             _ => Fault::KillAll,
         }
     }
 
-    pub fn heal(&mut self) {
+    pub fn stop_message_loss(&mut self) {
         self.losses_per_10k = 0;
     }
 }

@@ -8,7 +8,7 @@ use crate::sim::random::Random;
 /// The revisions that a node reserves on disk in advance, and therefore skips after a crash.
 const RESERVED_REVISIONS: u64 = 240_000;
 
-pub struct Host {
+pub struct SimMachine {
     pub id: u64,
     cores: u16,
     pub node: Option<Node>,
@@ -20,7 +20,7 @@ pub struct Host {
     pub stalled_until_ms: u64,
 }
 
-impl Host {
+impl SimMachine {
     pub fn new(number: usize, cores: u16, ahead_ms: u64) -> Self {
         Self {
             id: 100 + number as u64,
@@ -33,7 +33,7 @@ impl Host {
         }
     }
 
-    pub fn address(number: usize) -> String {
+    pub fn nth_address(number: usize) -> String {
         format!("host-{number}")
     }
 

@@ -100,7 +100,7 @@ impl World {
         let state = &mut self.http_clients[client];
         let before = state.instance.id();
         if !state.has_response {
-            self.oracle.mark_lost(&before, now_ms);
+            self.oracle.mark_client_lost(&before, now_ms);
             if !state.is_registered {
                 state.next_change_ms = now_ms + IN_FLIGHT_MS;
             }
@@ -135,7 +135,7 @@ impl World {
         let preferred = state.preferred_host.or(rotating).filter(|host| serving.contains(host));
         let host = preferred.unwrap_or_else(|| self.random.pick(&serving));
         let late_ms = self.random.pick(&[0, 0, 0, HEARTBEAT_DELAY_MS_MAX]);
-        let late_ms = if is_heartbeat { self.random.between(0, late_ms) } else { 0 };
+        let late_ms = if is_heartbeat { self.random.in_range(0, late_ms) } else { 0 };
         self.log(|_| format!("beater {client} asks node {host} in {late_ms} ms: {call:?}"));
         self.summary.heartbeats += 1;
         let state = &mut self.http_clients[client];
@@ -146,7 +146,7 @@ impl World {
     }
 
     /// Repeats a failed heartbeat on the next server, as SDKs do.
-    fn fail_over(&mut self, client: usize) {
+    fn retry_heartbeat_on_next_host(&mut self, client: usize) {
         let state = &mut self.http_clients[client];
         let Some(call @ Call::Heartbeat { .. }) = state.next_call() else { return };
         while state.attempt.1 + 1 < self.hosts.len() {
@@ -175,7 +175,7 @@ impl World {
             CallResult::UnknownInstance => state.is_registered = false,
             CallResult::Heartbeat { .. } => {}
             // A forwarded call may still be executed.
-            _ => return self.fail_over(client),
+            _ => return self.retry_heartbeat_on_next_host(client),
         }
         state.has_response = true;
         let text = state.instance.id();

@@ -22,9 +22,14 @@ pub struct ControlLink {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendOutcome {
-    Arrives { at_ms: u64 },
+    Arrives {
+        at_ms: u64,
+    },
     /// The sender detects the failure at `detected_ms`; the message arrives late, if at all.
-    Lost { detected_ms: u64, late_ms: Option<u64> },
+    Lost {
+        detected_ms: u64,
+        late_ms: Option<u64>,
+    },
 }
 
 impl ControlLink {
@@ -65,9 +70,9 @@ impl ControlLink {
         }
         self.connection = 0;
         let detected_ms = now_ms + if self.is_cut(now_ms) { PEER_TIMEOUT_MS } else { delay_ms };
-        let late_ms = self.cut_until_ms.max(now_ms) + random.between(1, 2 * PEER_TIMEOUT_MS);
+        let late_ms = self.cut_until_ms.max(now_ms) + random.in_range(1, 2 * PEER_TIMEOUT_MS);
         // A message delayed any longer is dropped, as the receiver has closed the connection.
-        let is_delivered = random.percent(50) && late_ms <= now_ms + 2 * PEER_TIMEOUT_MS;
+        let is_delivered = random.chance(50) && late_ms <= now_ms + 2 * PEER_TIMEOUT_MS;
         SendOutcome::Lost { detected_ms, late_ms: is_delivered.then_some(late_ms) }
     }
 }

@@ -28,7 +28,7 @@ impl World {
         self.oracle.is_strict = true;
         for _ in 0..DISRUPTIONS_PER_RUN {
             self.run_random_disruption()?;
-            let pause_ms = self.random.between(1_000, 20_000);
+            let pause_ms = self.random.in_range(1_000, 20_000);
             self.run_for(pause_ms)?;
         }
         // Wait until the instances retained for departed clients have expired.
@@ -62,7 +62,7 @@ impl World {
             self.http_clients[http_client] = HttpClient::new(service.clone(), http_client as u64);
             let host = self.random.below(self.hosts.len() as u64) as usize;
             self.http_clients[http_client].preferred_host = self.random.pick(&[None, Some(host)]);
-            self.clock.push(self.random.between(3_000, 5_000), Event::HttpCall(http_client));
+            self.clock.push(self.random.in_range(3_000, 5_000), Event::HttpCall(http_client));
         }
         for host in 0..self.hosts.len() {
             self.clock.push(self.random.below(500), Event::Start { host });
@@ -79,7 +79,7 @@ impl World {
         let host = self.random.below(hosts as u64) as usize;
         match self.random.below(100) {
             0..35 => {
-                for next in 0..self.random.between(3, 6) as usize {
+                for next in 0..self.random.in_range(3, 6) as usize {
                     self.inject_fault((host + next) % hosts, Fault::Stop);
                     self.run_for(RESTART_MS)?;
                 }
@@ -94,7 +94,7 @@ impl World {
             _ => self.partition_node(host)?,
         }
         // Deregister a provider, possibly before it has re-registered after the disruption.
-        if self.random.percent(50) {
+        if self.random.chance(50) {
             let delay_ms = self.random.below(5_000);
             self.run_for(delay_ms)?;
             let client = self.random.below(self.faults.clients) as usize;
@@ -106,7 +106,7 @@ impl World {
     /// Partitions a node. Meanwhile clients may be redirected, or a node may restart.
     fn partition_node(&mut self, host: usize) -> Result<(), String> {
         let ms = self.random.pick(&[20_000, 50_000, PARTITION_MS_MAX]);
-        let ms = self.random.between(ms / 2, ms);
+        let ms = self.random.in_range(ms / 2, ms);
         self.inject_fault(host, Fault::Partition { sends: true, receives: true, ms });
         self.run_for(ms / 2)?;
         let other = self.random.below(self.hosts.len() as u64) as usize;
@@ -122,7 +122,8 @@ impl World {
     fn cut_core_links(&mut self) -> Result<(), String> {
         let client = self.random.below(self.faults.clients) as usize;
         let Some(lost) = self.clients[client].node_run.map(|at| at.host) else { return Ok(()) };
-        let (slot, ms) = (self.services[client].slot() as u16, self.random.between(50_000, 70_000));
+        let (slot, ms) =
+            (self.services[client].slot() as u16, self.random.in_range(50_000, 70_000));
         for host in (0..self.hosts.len()).filter(|host| *host != lost) {
             self.inject_fault(host, Fault::CutLinks { slot, ms });
         }

@@ -3,7 +3,7 @@
 use crate::distro::assessment::Assessment;
 use crate::distro::item::{Items, RunId};
 use crate::distro::peers::Peers;
-use crate::distro::retention::Departure;
+use crate::distro::retention::PurgeTimer;
 use crate::distro::{PurgeScope, Reply, Request};
 use crate::key::{Core, CoreMap, PeerId};
 use crate::limits::UNREACHABLE_RETENTION_MS;
@@ -27,7 +27,7 @@ const TURN_PUSHES: usize = 64;
 const QUEUE_MS_MAX: u64 = 1;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Phase {
+pub enum NodePhase {
     Loading,
     Syncing {
         since_ms: u64,
@@ -39,12 +39,23 @@ pub enum Phase {
 }
 
 #[derive(Debug)]
-pub enum Requester {
+pub enum RequestSender {
     /// A job started by [`Peers`], which manages the node's Distro peers.
-    Job { job: u32, core: Core, request: Request },
-    Link { connection: Connection, core: Core, request: Request },
+    Job {
+        job: u32,
+        core: Core,
+        request: Request,
+    },
+    Link {
+        connection: Connection,
+        core: Core,
+        request: Request,
+    },
     /// A task that loads, saves or purges the node's `instances` file.
-    FileTask { core: Core, request: Request },
+    FileTask {
+        core: Core,
+        request: Request,
+    },
     /// An HTTP client's index, and the sequence number of its call.
     HttpClient(usize, u64),
     /// The task that redirects a core's clients to other nodes.
@@ -53,7 +64,7 @@ pub enum Requester {
 
 /// The core requests that load, save or purge the contents of the `instances` file.
 #[derive(Debug, Default)]
-pub struct FileTask {
+pub struct InstancesFileTask {
     pub steps: VecDeque<(Core, Request)>,
     /// The pages of publications that were read from the cores for the `instances` file.
     pub pages: Vec<Items>,
@@ -72,15 +83,15 @@ pub struct Node {
     pub peers: Peers,
     pub assessment: Assessment,
     pub uses_core_links: bool,
-    pub phase: Phase,
+    pub phase: NodePhase,
     /// The expiry state of the instances from the node's last run, while any are still listed.
-    pub last_run: Option<Departure>,
+    pub last_run: Option<PurgeTimer>,
     pub serving_since_ms: u64,
     /// The scope of the current or latest purge of the last run's instances.
     purge_scope: PurgeScope,
-    pub requesters: BTreeMap<u32, Requester>,
+    pub requesters: BTreeMap<u32, RequestSender>,
     last_ticket: u32,
-    pub file_task: Option<FileTask>,
+    pub file_task: Option<InstancesFileTask>,
     pub wakeups: Vec<(Core, u64)>,
 }
 
@@ -112,7 +123,7 @@ impl Node {
             peers,
             assessment: Assessment::default(),
             uses_core_links: false,
-            phase: Phase::Loading,
+            phase: NodePhase::Loading,
             last_run: None,
             serving_since_ms: 0,
             purge_scope: PurgeScope::All,
@@ -132,7 +143,7 @@ impl Node {
     }
 
     pub fn is_serving(&self) -> bool {
-        self.phase == Phase::Serving
+        self.phase == NodePhase::Serving
     }
 
     pub fn enqueue(&mut self, core: Core, input: Input, now_ms: u64) {
@@ -141,10 +152,10 @@ impl Node {
     }
 
     /// Sends a call as the server does: via the requesting link's core, or else the Raft core.
-    pub fn send_call(&mut self, requester: Requester, call: Call, now_ms: u64) {
+    pub fn send_call(&mut self, requester: RequestSender, call: Call, now_ms: u64) {
         self.last_ticket += 1;
         let ticket = self.last_ticket;
-        let core = if let Requester::Link { core, .. } = requester {
+        let core = if let RequestSender::Link { core, .. } = requester {
             core
         } else {
             self.map.raft_core().0
@@ -155,10 +166,10 @@ impl Node {
 
     /// Starts loading the instances of the last run. Returns false if there are none.
     pub fn load_last_run(&mut self, pages: Vec<Items>, now_ms: u64) -> bool {
-        let mut task = FileTask::default();
+        let mut task = InstancesFileTask::default();
         let peer = PeerId::PREVIOUS_RUN;
         if pages.iter().any(|items| !items.is_empty()) {
-            self.last_run = Some(Departure::LAST_RUN);
+            self.last_run = Some(PurgeTimer::LAST_RUN);
             for core in (0..self.map.cores).map(Core) {
                 task.steps.push_back((core, Request::Departed { peer, is_departed: true }));
             }
@@ -177,11 +188,12 @@ impl Node {
 
     pub fn redirect_clients(&mut self, core: Core, now_ms: u64) {
         let reset = Box::new(Redirect { clients: RedirectScope::Any(usize::MAX), to: None });
-        self.send_call(Requester::Redirect, Call::Reset { core, reset }, now_ms);
+        self.send_call(RequestSender::Redirect, Call::Reset { core, reset }, now_ms);
     }
 
     pub fn expire_last_run(&mut self, now_ms: u64) {
-        let (elapsed_ms, conditions) = (now_ms - self.serving_since_ms, self.peers.conditions());
+        let (elapsed_ms, conditions) =
+            (now_ms - self.serving_since_ms, self.peers.retention_conditions());
         if let Some(scope) =
             self.last_run.and_then(|departure| departure.due_sweep(elapsed_ms, conditions))
         {
@@ -193,7 +205,7 @@ impl Node {
         self.purge_scope = scope;
         let purge = Request::Purge { peer: PeerId::PREVIOUS_RUN, from: 0, scope };
         let steps = (0..self.map.cores).map(|core| (Core(core), purge.clone())).collect();
-        self.file_task = Some(FileTask { steps, ..FileTask::default() });
+        self.file_task = Some(InstancesFileTask { steps, ..InstancesFileTask::default() });
         self.last_run = self.last_run.filter(|_| scope != PurgeScope::All);
         self.advance_file_task(now_ms);
     }
@@ -201,7 +213,8 @@ impl Node {
     pub fn save_instances(&mut self, now_ms: u64) {
         let read = |core| (Core(core), Request::Published { from: 0 });
         let steps = (0..self.map.cores).map(read).collect();
-        self.file_task = Some(FileTask { steps, writes: true, ..FileTask::default() });
+        self.file_task =
+            Some(InstancesFileTask { steps, writes: true, ..InstancesFileTask::default() });
         self.advance_file_task(now_ms);
     }
 
@@ -209,7 +222,7 @@ impl Node {
         let step = self.file_task.as_mut().and_then(|task| task.steps.pop_front());
         if let Some((core, request)) = step {
             let call = Call::Distro { core, request: Box::new(request.clone()) };
-            self.send_call(Requester::FileTask { core, request }, call, now_ms);
+            self.send_call(RequestSender::FileTask { core, request }, call, now_ms);
         }
     }
 
@@ -219,7 +232,7 @@ impl Node {
         core: Core,
         reply: Reply,
         now_ms: u64,
-    ) -> Option<FileTask> {
+    ) -> Option<InstancesFileTask> {
         let task = self.file_task.as_mut()?;
         match reply {
             Reply::Slots { items, next } => {
@@ -272,12 +285,12 @@ impl Node {
             if let Some((from, message)) = self.net.receive_random(server.addr, now_ms, random) {
                 server.shard.handle(now, message.into_message(from.core), &mut effects);
             } else if let Some(input) = server.inbox.pop_front() {
-                if input.conn().is_some_and(|conn| server.client_of(conn).is_none()) {
+                if input.conn_key().is_some_and(|conn| server.client_of(conn).is_none()) {
                     continue;
                 }
                 server.shard.handle(now, input.to_message(), &mut effects);
                 if let Input::Disconnected { conn } = input {
-                    server.release(conn);
+                    server.release_slot(conn);
                 }
             } else {
                 break;
@@ -332,7 +345,7 @@ impl Node {
                 }
             };
             let addr = |core| ShardAddr { node: 0, core };
-            let arrives_ms = now_ms + random.between(0, QUEUE_MS_MAX);
+            let arrives_ms = now_ms + random.in_range(0, QUEUE_MS_MAX);
             let arrives_ms = self.net.send(addr(core), addr(to), message, arrives_ms)?;
             self.wakeups.push((to, arrives_ms));
         }

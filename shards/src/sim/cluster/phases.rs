@@ -7,7 +7,7 @@ use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::events::{Event, NodeRun};
 use crate::sim::cluster::faults::Fault;
 use crate::sim::cluster::links::PEER_TIMEOUT_MS;
-use crate::sim::cluster::node::Phase;
+use crate::sim::cluster::node::NodePhase;
 use crate::sim::cluster::world::World;
 use crate::sim::server::Input;
 use std::collections::BTreeSet;
@@ -54,7 +54,7 @@ impl World {
             let at_ms = self.random.below(5_000);
             self.clock.push(at_ms, Event::HttpCall(http_client));
         }
-        let first_ms = self.random.between(FIRST_FAULT_MS, 2 * FIRST_FAULT_MS);
+        let first_ms = self.random.in_range(FIRST_FAULT_MS, 2 * FIRST_FAULT_MS);
         self.clock.push(first_ms, Event::Fault);
         self.run_until(self.faults.chaos_ms)?;
         self.end_faults();
@@ -93,7 +93,7 @@ impl World {
             return;
         }
         let now_ms = self.clock.now_ms;
-        let next_ms = now_ms + self.faults.next_pause_ms(&mut self.random);
+        let next_ms = now_ms + self.faults.next_fault_delay_ms(&mut self.random);
         self.clock.push(next_ms, Event::Fault);
         let host = self.random.below(self.hosts.len() as u64) as usize;
         let fault = self.faults.next_fault(&mut self.random);
@@ -171,7 +171,7 @@ impl World {
         lost.for_each(|http_client| http_client.is_registered = false);
         let is_last = self.hosts.iter().all(|host| host.node.is_none());
         if is_last {
-            self.oracle.mark_all_lost(now_ms, UNSAVED_MS);
+            self.oracle.mark_cluster_crashed(now_ms, UNSAVED_MS);
         }
         for client in 0..self.clients.len() {
             let entry = &self.clients[client];
@@ -181,9 +181,9 @@ impl World {
             entry
                 .desired
                 .values()
-                .for_each(|instance| self.oracle.mark_lost(&instance.id(), now_ms));
+                .for_each(|instance| self.oracle.mark_client_lost(&instance.id(), now_ms));
             let after_ms = self.random.pick(&[0, 50, DETECTION_MS_MAX]);
-            let after_ms = self.random.between(0, after_ms);
+            let after_ms = self.random.in_range(0, after_ms);
             let (session, wire) = (entry.session, ServerMessage::Lost);
             self.clock.push(now_ms + after_ms, Event::Deliver { client, session, wire });
         }
@@ -208,7 +208,7 @@ impl World {
     fn stop_node(&mut self, host: usize) {
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host).filter(|node| node.is_serving()) else { return };
-        node.phase = Phase::Stopping;
+        node.phase = NodePhase::Stopping;
         node.peers.begin_shutdown();
         for core in (0..node.map.cores).map(Core) {
             node.enqueue(core, Input::Stopping, now_ms);
@@ -230,7 +230,7 @@ impl World {
         self.log(|_| "heals".to_owned());
         let now_ms = self.clock.now_ms;
         self.healed = true;
-        self.faults.heal();
+        self.faults.stop_message_loss();
         for link in self.control_links.iter_mut().flatten() {
             link.cut_until_ms = link.cut_until_ms.min(now_ms);
             link.cut_slots = None;
@@ -257,7 +257,7 @@ impl World {
         for (number, host) in self.hosts.iter().enumerate() {
             let node = host.node.as_ref().filter(|node| node.is_serving());
             let Some(node) = node else { return Err(format!("node {number} does not serve")) };
-            for (other, differ) in node.peers.mismatched_slots() {
+            for (other, differ) in node.peers.mismatch_counts() {
                 if differ != Some(0) {
                     return Err(format!("{differ:?} slots of node {number} differ on {other}"));
                 }

@@ -6,7 +6,7 @@ use crate::distro::message;
 use crate::distro::peers::{MessageSource, PeerIdentity};
 use crate::naming::host::Host;
 use crate::sim::cluster::events::{AwaitedResponse, Event, NodeRun, PeerRequest, Reply};
-use crate::sim::cluster::host::Host as SimHost;
+use crate::sim::cluster::host::SimMachine as SimHost;
 use crate::sim::cluster::links::{PEER_TIMEOUT_MS, SendOutcome};
 use crate::sim::cluster::world::{PendingCall, World};
 use bytes::Bytes;
@@ -28,7 +28,7 @@ impl World {
     ) {
         let now_ms = self.clock.now_ms;
         let Some(run) = self.node(host).map(|node| node.run) else { return };
-        let to = (0..self.hosts.len()).find(|other| SimHost::address(*other) == to);
+        let to = (0..self.hosts.len()).find(|other| SimHost::nth_address(*other) == to);
         let Some(to) = to else { return };
         let from = NodeRun { host, incarnation: run.incarnation };
         self.last_call += 1;
@@ -42,11 +42,11 @@ impl World {
         };
         let is_call = matches!(awaited_response, AwaitedResponse::Call { .. });
         self.fail_call(call, now_ms + if is_call { FORWARD_TIMEOUT_MS } else { TIMEOUT_MS });
-        let delay_ms = self.random.between(0, self.faults.link_ms_max);
+        let delay_ms = self.random.in_range(0, self.faults.link_ms_max);
         let is_lost = self.random.below(10_000) < self.faults.losses_per_10k;
         let link = &mut self.control_links[host][to];
         let connection = link.connect(incarnation, &mut self.connections);
-        let (at, address) = (NodeRun { host: to, incarnation }, SimHost::address(host));
+        let (at, address) = (NodeRun { host: to, incarnation }, SimHost::nth_address(host));
         let from = MessageSource { run, address, connection };
         match link.send(now_ms, delay_ms, is_lost, &mut self.random) {
             SendOutcome::Arrives { at_ms } => {
@@ -121,7 +121,7 @@ impl World {
             AwaitedResponse::Changes { .. } => Reply::Changes(response, identity.run.incarnation),
             AwaitedResponse::Call { .. } => Reply::Call(response),
         };
-        let at_ms = now_ms + self.random.between(0, self.faults.link_ms_max);
+        let at_ms = now_ms + self.random.in_range(0, self.faults.link_ms_max);
         self.clock.push(at_ms, Event::Response { at: from, call, response });
     }
 
@@ -157,17 +157,17 @@ pub(super) fn describe_message(message: &Bytes) -> String {
     };
     let item = |(_, bytes): &(u16, Bytes)| match Control::decode(bytes) {
         Some(Control::Retained { run, item, .. }) => {
-            format!("of {}: {}", run.node, describe_change(&item))
+            format!("of {}: {}", run.node, describe_replicated_change(&item))
         }
         Some(control) => format!("{control:?}"),
-        None => describe_change(bytes),
+        None => describe_replicated_change(bytes),
     };
     let mut parts: Vec<String> = items.iter().map(item).collect();
     parts.extend(digests.map(|range| format!("{} digests", range.digests.len())));
     parts.join("; ")
 }
 
-fn describe_change(item: &[u8]) -> String {
+fn describe_replicated_change(item: &[u8]) -> String {
     match item::decode(item) {
         Ok(ReplicatedChange::Put { service, publication, .. }) => {
             let address = |host: &Host| format!("{}:{}:{}", host.ip(), host.port(), host.cluster());

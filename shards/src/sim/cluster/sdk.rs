@@ -31,7 +31,7 @@ impl Sdk {
         }
     }
 
-    pub fn redo_at_ms(self, client: usize, now_ms: u64) -> u64 {
+    pub fn reregistration_time_ms(self, client: usize, now_ms: u64) -> u64 {
         let period_ms = match self {
             Self::FastReconnect => return now_ms,
             Self::Java => 3_000,
@@ -45,39 +45,39 @@ impl Sdk {
 impl World {
     pub(super) fn on_redirect(&mut self, client: usize) {
         match self.clients[client].sdk {
-            Sdk::FastReconnect => self.disconnect(client),
-            Sdk::Java => self.schedule_switch(client),
+            Sdk::FastReconnect => self.disconnect_client(client),
+            Sdk::Java => self.schedule_connection_switch(client),
             Sdk::Python => {}
         }
     }
 
-    pub(super) fn run_redo_task(&mut self, client: usize) {
+    pub(super) fn reregister_instances(&mut self, client: usize) {
         self.send_requests(client);
         let state = &self.clients[client];
-        if state.sdk == Sdk::Python && state.online.is_some() && self.random.percent(10) {
-            self.schedule_switch(client);
+        if state.sdk == Sdk::Python && state.online.is_some() && self.random.chance(10) {
+            self.schedule_connection_switch(client);
         }
     }
 
     pub(super) fn reconnect_delay_ms(&mut self, client: usize) -> u64 {
         let state = &self.clients[client];
         let longest_ms = if state.sdk == Sdk::Python { PYTHON_HEALTH_MS } else { 1_000 };
-        self.random.between(1, longest_ms)
+        self.random.in_range(1, longest_ms)
     }
 
-    pub(super) fn schedule_switch(&mut self, client: usize) {
+    pub(super) fn schedule_connection_switch(&mut self, client: usize) {
         self.clients[client].is_switching = true;
-        let at_ms = self.clock.now_ms + self.random.between(JAVA_CONNECT_MS.0, JAVA_CONNECT_MS.1);
+        let at_ms = self.clock.now_ms + self.random.in_range(JAVA_CONNECT_MS.0, JAVA_CONNECT_MS.1);
         self.clock.push(at_ms, Event::Switch(client));
     }
 
     pub(super) fn switch_connection(&mut self, client: usize) {
         self.clients[client].is_switching = false;
         let was_closed = self.clients[client].online.is_none();
-        self.disconnect(client);
-        self.connect(client);
+        self.disconnect_client(client);
+        self.connect_client(client);
         if was_closed && self.clients[client].sdk == Sdk::Java {
-            self.schedule_switch(client);
+            self.schedule_connection_switch(client);
         }
     }
 }

@@ -56,7 +56,7 @@ impl Oracle {
     }
 
     /// Records that the instance's client lost its node, so an unreplicated registration is lost.
-    pub fn mark_lost(&mut self, text: &str, now_ms: u64) {
+    pub fn mark_client_lost(&mut self, text: &str, now_ms: u64) {
         if let Some(history) = self.histories.get_mut(text) {
             history.lost_ms = history.lost_ms.or(Some(now_ms));
             history.since_ms = history.since_ms.filter(|since_ms| *since_ms <= now_ms);
@@ -64,7 +64,7 @@ impl Oracle {
     }
 
     /// Records a crash of all nodes, whose files may lack the changes of the last `unsaved_ms`.
-    pub fn mark_all_lost(&mut self, now_ms: u64, unsaved_ms: u64) {
+    pub fn mark_cluster_crashed(&mut self, now_ms: u64, unsaved_ms: u64) {
         for history in self.histories.values_mut() {
             history.since_ms = history.since_ms.filter(|since_ms| since_ms + unsaved_ms <= now_ms);
         }

@@ -1,6 +1,6 @@
 //! The event loop of a cluster simulation: runs the nodes' cores and applies their effects.
 
-use crate::distro::peers::{InstanceSync, PeerAction};
+use crate::distro::peers::{PeerAction, SyncStatus};
 use crate::distro::{PurgeScope, Reply};
 use crate::key::{ConnKey, Core, ServiceKey};
 use crate::message::call::Call;
@@ -9,15 +9,15 @@ use crate::message::result::{CallError, CallResult};
 use crate::settings::PlantedBug;
 use crate::sim::client::ServerMessage;
 use crate::sim::clock::Clock;
-use crate::sim::cluster::Summary;
+use crate::sim::cluster::RunCoverage;
 use crate::sim::cluster::clients::Client;
 use crate::sim::cluster::core_links::Connection;
 use crate::sim::cluster::events::{AwaitedResponse, Event, NodeRun, PeerRequest};
-use crate::sim::cluster::faults::Faults;
-use crate::sim::cluster::host::Host;
+use crate::sim::cluster::faults::FaultPlan;
+use crate::sim::cluster::host::SimMachine;
 use crate::sim::cluster::http_clients::HttpClient;
 use crate::sim::cluster::links::ControlLink;
-use crate::sim::cluster::node::{FileTask, Node, Phase, Requester};
+use crate::sim::cluster::node::{InstancesFileTask, Node, NodePhase, RequestSender};
 use crate::sim::cluster::truth::Oracle;
 use crate::sim::random::Random;
 use crate::sim::reading::DecodedMessage;
@@ -43,9 +43,9 @@ pub struct PendingCall {
 
 pub struct World {
     pub random: Random,
-    pub faults: Faults,
+    pub faults: FaultPlan,
     pub clock: Clock<Event>,
-    pub hosts: Vec<Host>,
+    pub hosts: Vec<SimMachine>,
     /// The control connections, indexed by sender and then by receiver.
     pub control_links: Vec<Vec<ControlLink>>,
     pub connections: u64,
@@ -58,7 +58,7 @@ pub struct World {
     pub services: Vec<ServiceKey>,
     pub oracle: Oracle,
     pub trace: Vec<String>,
-    pub summary: Summary,
+    pub summary: RunCoverage,
     pub(super) bug: Option<PlantedBug>,
     pub(super) healed: bool,
     pub(super) sessions: u64,
@@ -70,12 +70,18 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(mut random: Random, faults: Faults, bug: Option<PlantedBug>, verbose: bool) -> Self {
+    pub fn new(
+        mut random: Random,
+        faults: FaultPlan,
+        bug: Option<PlantedBug>,
+        verbose: bool,
+    ) -> Self {
         let services = workload::services(faults.services);
         let hosts = (0..).zip(&faults.cores);
         let ahead_ms: &[u64] = if faults.clocks_agree { &[0] } else { &[0, 0, 5_000, 3_600_000] };
-        let hosts: Vec<Host> =
-            hosts.map(|(number, cores)| Host::new(number, *cores, random.pick(ahead_ms))).collect();
+        let hosts: Vec<SimMachine> = hosts
+            .map(|(number, cores)| SimMachine::new(number, *cores, random.pick(ahead_ms)))
+            .collect();
         let http_numbers = 0..faults.http_clients;
         Self {
             control_links: vec![vec![ControlLink::default(); hosts.len()]; hosts.len()],
@@ -94,7 +100,7 @@ impl World {
             services,
             oracle: Oracle::default(),
             trace: Vec::new(),
-            summary: Summary::default(),
+            summary: RunCoverage::default(),
             bug,
             healed: false,
             sessions: 0,
@@ -149,20 +155,20 @@ impl World {
                 self.clock.push(now_ms + SAVE_MS, Event::Save { at });
                 let node = self.node(at.host).filter(|node| node.file_task.is_none());
                 if let Some(node) = node.filter(|node_state| {
-                    matches!(node_state.phase, Phase::Serving | Phase::Stopping)
+                    matches!(node_state.phase, NodePhase::Serving | NodePhase::Stopping)
                 }) {
                     node.save_instances(now_ms);
                 }
                 self.schedule_wakeups(at.host);
             }
             Event::Retry { at, requester } => {
-                self.request(at.host, requester);
+                self.send_request(at.host, requester);
                 self.schedule_wakeups(at.host);
             }
             Event::End { at } => self.exit_and_restart(at.host),
             Event::Call { at, client: client_index, number, call } => {
                 if let Some(node) = self.node(at.host) {
-                    node.send_call(Requester::HttpClient(client_index, number), call, now_ms);
+                    node.send_call(RequestSender::HttpClient(client_index, number), call, now_ms);
                 }
                 self.schedule_wakeups(at.host);
             }
@@ -181,9 +187,9 @@ impl World {
             Event::Start { host } => self.start_node(host),
             Event::Fault => self.inject_next_fault(),
             Event::ClientStep(client) => self.perform_next_action(client),
-            Event::Connect(client) => self.connect(client),
+            Event::Connect(client) => self.connect_client(client),
             Event::Switch(client) => self.switch_connection(client),
-            Event::Redo(client) => self.run_redo_task(client),
+            Event::Redo(client) => self.reregister_instances(client),
             Event::HttpCall(client_index) => self.send_http_call(client_index),
             Event::Deliver { client, session, wire } => {
                 return self.deliver_to_client(client, session, &wire);
@@ -234,12 +240,12 @@ impl World {
         match effect {
             Effect::Reply { conn, stream, body, .. } => {
                 let decoded = DecodedMessage::new(&body);
-                self.verify_list(at, conn, &decoded)?;
+                self.verify_instance_list(at, conn, &decoded)?;
                 self.send_to_client(at, conn, ServerMessage::Reply(stream, decoded));
             }
             Effect::Push { conn, body } => {
                 let decoded = DecodedMessage::new(&body);
-                self.verify_list(at, conn, &decoded)?;
+                self.verify_instance_list(at, conn, &decoded)?;
                 self.send_to_client(at, conn, ServerMessage::Push(decoded));
             }
             Effect::Close { conn, reason } => {
@@ -254,7 +260,7 @@ impl World {
         Ok(())
     }
 
-    fn verify_list(
+    fn verify_instance_list(
         &mut self,
         at: NodeRun,
         conn: ConnKey,
@@ -276,7 +282,7 @@ impl World {
     }
 
     fn send_to_client(&mut self, at: NodeRun, conn: ConnKey, wire: ServerMessage) {
-        let delay_ms = self.random.between(0, self.faults.link_ms_max);
+        let delay_ms = self.random.in_range(0, self.faults.link_ms_max);
         let Some(node) = &self.hosts[at.host].node else { return };
         let client = node.servers[usize::from(conn.home.0.0)].client_of(conn);
         let Some(client) = client else { return };
@@ -292,11 +298,11 @@ impl World {
         self.clock.push(online.to_client_ms, event);
     }
 
-    pub(super) fn request(&mut self, host: usize, requester: Requester) {
+    pub(super) fn send_request(&mut self, host: usize, requester: RequestSender) {
         let now_ms = self.clock.now_ms;
-        let (Requester::Job { core, request, .. }
-        | Requester::FileTask { core, request }
-        | Requester::Link { core, request, .. }) = &requester
+        let (RequestSender::Job { core, request, .. }
+        | RequestSender::FileTask { core, request }
+        | RequestSender::Link { core, request, .. }) = &requester
         else {
             return;
         };
@@ -311,7 +317,7 @@ impl World {
         let Some(node) = &mut self.hosts[at.host].node else { return };
         let tick_ms = node.tick_ms(now_ms);
         match (node.requesters.remove(&ticket), result) {
-            (Some(Requester::HttpClient(client, number)), CallResult::Heartbeat { .. })
+            (Some(RequestSender::HttpClient(client, number)), CallResult::Heartbeat { .. })
                 if node.assessment.quorum_may_miss_heartbeats() =>
             {
                 self.on_http_result(
@@ -320,24 +326,24 @@ impl World {
                     &CallResult::Rejected(CallError::busy("no quorum")),
                 );
             }
-            (Some(Requester::HttpClient(client, number)), result) => {
+            (Some(RequestSender::HttpClient(client, number)), result) => {
                 self.on_http_result(client, number, &result)
             }
-            (Some(Requester::Job { job, core, .. }), CallResult::Distro(reply)) => {
+            (Some(RequestSender::Job { job, core, .. }), CallResult::Distro(reply)) => {
                 node.peers.on_reply(tick_ms, job, core, *reply);
                 self.run_peer_actions(at.host);
             }
-            (Some(Requester::FileTask { core, .. }), CallResult::Distro(reply)) => {
+            (Some(RequestSender::FileTask { core, .. }), CallResult::Distro(reply)) => {
                 if let Some(task) = node.on_file_task_reply(core, *reply, now_ms) {
                     self.on_file_task_done(at.host, task);
                 }
             }
-            (Some(Requester::Link { connection, .. }), CallResult::Distro(reply)) => {
+            (Some(RequestSender::Link { connection, .. }), CallResult::Distro(reply)) => {
                 if let Reply::Link(reply) = *reply {
                     self.on_link_reply(at, connection, reply);
                 }
             }
-            (Some(Requester::Redirect), _) => {}
+            (Some(RequestSender::Redirect), _) => {}
             (Some(requester), _) => {
                 self.clock.push(now_ms + BUSY_RETRY_MS, Event::Retry { at, requester })
             }
@@ -349,7 +355,7 @@ impl World {
         while let Some(action) = self.node(host).and_then(|node| node.peers.next_action()) {
             match action {
                 PeerAction::Request { job, core, request } => {
-                    self.request(host, Requester::Job { job, core, request });
+                    self.send_request(host, RequestSender::Job { job, core, request });
                 }
                 PeerAction::Hello { feed, to } => {
                     self.send_to_peer(
@@ -380,7 +386,7 @@ impl World {
                     self.connect_link(host, link, (&to, run), slots);
                 }
                 PeerAction::Admit { connection, core } => {
-                    self.admit_link(connection, core.is_some())
+                    self.accept_or_reject_link(connection, core.is_some())
                 }
                 PeerAction::Overflowed { to } => {
                     self.log(|_| format!("node {host} overflows to {to}"))
@@ -416,19 +422,19 @@ impl World {
         let at = NodeRun { host, incarnation };
         self.clock.push(now_ms + SAVE_MS, Event::Save { at });
         if !loads {
-            self.start_sync(host);
+            self.start_initial_peer_sync(host);
         }
         self.schedule_wakeups(host);
     }
 
     /// Called once the instances saved by the node's previous run have been loaded.
-    fn start_sync(&mut self, host: usize) {
+    fn start_initial_peer_sync(&mut self, host: usize) {
         let others = (0..self.hosts.len()).filter(|other| *other != host);
-        let others: Vec<String> = others.map(Host::address).collect();
+        let others: Vec<String> = others.map(SimMachine::nth_address).collect();
         let now_ms = self.clock.now_ms;
         let Some(node) = self.node(host) else { return };
         let since_ms = node.tick_ms(now_ms);
-        node.phase = Phase::Syncing { since_ms };
+        node.phase = NodePhase::Syncing { since_ms };
         node.peers.start(node.run.node);
         node.peers.set_addresses(since_ms, &others);
         let at = NodeRun { host, incarnation: node.run.incarnation };
@@ -456,11 +462,11 @@ impl World {
         let Some(node) = self.node(at.host) else { return };
         let tick_ms = node.tick_ms(now_ms);
         node.peers.tick(tick_ms);
-        if let Phase::Syncing { since_ms } = node.phase
+        if let NodePhase::Syncing { since_ms } = node.phase
             && let Some(instances) = node.peers.initial_sync_status(tick_ms - since_ms)
         {
-            if instances == InstanceSync::Complete && node.last_run.is_some() {
-                node.phase = Phase::Clearing;
+            if instances == SyncStatus::Complete && node.last_run.is_some() {
+                node.phase = NodePhase::Clearing;
                 node.purge_last_run(PurgeScope::All, now_ms);
             } else {
                 self.start_serving(at.host, instances);
@@ -471,11 +477,11 @@ impl World {
         self.run_peer_actions(at.host);
     }
 
-    fn start_serving(&mut self, host: usize, instances: InstanceSync) {
+    fn start_serving(&mut self, host: usize, instances: SyncStatus) {
         let now_ms = self.clock.now_ms;
         self.log(|_| format!("node {host} serves"));
         let Some(node) = self.node(host) else { return };
-        node.phase = Phase::Serving;
+        node.phase = NodePhase::Serving;
         node.peers.finish_startup(instances);
         node.serving_since_ms = now_ms;
         for core in (0..node.map.cores).map(Core) {
@@ -483,11 +489,11 @@ impl World {
         }
     }
 
-    fn on_file_task_done(&mut self, host: usize, task: FileTask) {
+    fn on_file_task_done(&mut self, host: usize, task: InstancesFileTask) {
         let phase = self.node(host).map(|node| node.phase);
         match phase {
-            Some(Phase::Loading) => self.start_sync(host),
-            Some(Phase::Clearing) => self.start_serving(host, InstanceSync::Complete),
+            Some(NodePhase::Loading) => self.start_initial_peer_sync(host),
+            Some(NodePhase::Clearing) => self.start_serving(host, SyncStatus::Complete),
             _ if task.writes => self.hosts[host].file = task.pages,
             _ => {}
         }

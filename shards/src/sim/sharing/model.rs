@@ -15,7 +15,7 @@ pub fn name_parts(name: usize) -> Parts<'static> {
 }
 
 #[derive(Debug, Default)]
-pub struct Model {
+pub struct SharingModel {
     records: Vec<Edit>,
     /// For each registered port, whether its instance is healthy.
     pub instances: BTreeMap<usize, bool>,
@@ -30,9 +30,9 @@ fn covers(header: &Header, kind: Kind, [namespace, group, name]: Parts<'_>) -> b
         && ["*", name].contains(&&*header.pattern)
 }
 
-impl Model {
-    pub fn apply(&mut self, edit: Edit) {
-        self.records.retain(|other| other.target() != edit.target());
+impl SharingModel {
+    pub fn apply_edit(&mut self, edit: Edit) {
+        self.records.retain(|other| other.target_record() != edit.target_record());
         self.records.push(edit);
     }
 

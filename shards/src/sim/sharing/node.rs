@@ -21,7 +21,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-pub struct Node {
+pub struct SimNode {
     pub random: Random,
     pub now_ms: u64,
     pub shards: Vec<Shard>,
@@ -39,10 +39,10 @@ fn addr(core: Core) -> ShardAddr {
     ShardAddr { node: 0, core }
 }
 
-impl Node {
+impl SimNode {
     pub fn new(seed: u64) -> Self {
         let mut random = Random::new(seed);
-        let map = CoreMap { cores: random.between(1, 4) as u16 };
+        let map = CoreMap { cores: random.in_range(1, 4) as u16 };
         let changes_max = random.pick(&[2, 64]);
         let queues = Some(QueueLimits { changes_max, ..QueueLimits::for_cores(4) });
         let (tables, settings) =
@@ -119,7 +119,7 @@ impl Node {
             || self.shards.iter().any(Shard::has_work);
         self.now_ms += if is_busy { 1 } else { 20 };
         for at in 0..self.shards.len() {
-            if self.random.percent(30) {
+            if self.random.chance(30) {
                 continue;
             }
             let (core, now) = (Core(at as u16), self.now());

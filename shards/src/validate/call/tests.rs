@@ -24,7 +24,7 @@ fn validate_with(call: Call, rules: &NamingSettings) -> Result<CheckedCall, Call
     validate_call(call, &mut CallContext { rules, now, ids: &mut IdGenerator::new(Core(0)) })
 }
 
-fn register(name: RawName, instance: Instance<'static>) -> Call {
+fn register_call(name: RawName, instance: Instance<'static>) -> Call {
     Call::Register { name, instance }
 }
 
@@ -44,15 +44,15 @@ fn blank_namespace_and_group_get_defaults() {
 
 /// The generic parameter check returns plain-text errors; the handler's checks return error codes.
 #[test]
-fn registrations_are_checked_in_nacos_order() {
+fn registration_errors_are_reported_in_the_same_order_as_in_nacos() {
     let cluster =
         |cluster: &'static str| Instance { cluster_name: Some(cluster.into()), ..instance() };
     let weight = |weight: f64| Instance { weight, ..instance() };
     let port = |port: i64| Instance { port, ..instance() };
     let slow_heartbeat = pairs(&[("preserved.heart.beat.interval", "20000")]);
     let metadata = pairs(&[("k", "v")]);
-    type Case = (&'static str, Instance<'static>, Option<(ErrorKind, Code, bool)>);
-    let table: &[Case] = &[
+    type RegistrationCase = (&'static str, Instance<'static>, Option<(ErrorKind, Code, bool)>);
+    let table: &[RegistrationCase] = &[
         ("s", instance(), None),
         ("s", cluster("c-1"), None),
         ("s", cluster(" "), None),
@@ -77,7 +77,7 @@ fn registrations_are_checked_in_nacos_order() {
         ("s", Instance { ephemeral: false, metadata, ..instance() }, None),
     ];
     for (service, input, expected) in table {
-        let error = validate(register(name(service), input.clone())).err();
+        let error = validate(register_call(name(service), input.clone())).err();
         let seen = error.as_ref().map(|error| (error.reason, error.code, error.is_plain_text));
         assert_eq!(seen, *expected, "{service} {input:?} {error:?}");
     }
@@ -86,7 +86,8 @@ fn registrations_are_checked_in_nacos_order() {
 #[test]
 fn instance_gets_default_cluster_and_minimum_weight() {
     let input = Instance { weight: 0.001, ..instance() };
-    let Ok(CheckedCall::Register { host, timeouts, .. }) = validate(register(name("s"), input))
+    let Ok(CheckedCall::Register { host, timeouts, .. }) =
+        validate(register_call(name("s"), input))
     else {
         panic!("legal")
     };
@@ -97,13 +98,13 @@ fn instance_gets_default_cluster_and_minimum_weight() {
 }
 
 #[test]
-fn stored_fields_are_limited_without_param_check() {
+fn stored_field_sizes_are_limited_even_when_param_check_is_off() {
     let rules = NamingSettings { param_check: false, ..NamingSettings::default() };
     let long: String = "x".repeat(FIELD_BYTES_MAX + 1);
     for call in [
         Call::Delete { name: name(&long) },
-        register(name("s"), Instance { ip: Some(long.clone().into()), ..instance() }),
-        register(name("s"), Instance { port: i64::MAX, ..instance() }),
+        register_call(name("s"), Instance { ip: Some(long.clone().into()), ..instance() }),
+        register_call(name("s"), Instance { port: i64::MAX, ..instance() }),
         Call::Deregister { name: name("s"), address: address("1", i64::MAX), ephemeral: true },
         Call::List {
             name: name("s"),
@@ -175,6 +176,6 @@ fn udp_push_support_depends_on_user_agent() {
         ("curl/8.0", false),
         ("", false),
     ] {
-        assert_eq!(accepts_datagrams(agent), expected, "{agent}");
+        assert_eq!(accepts_udp_pushes(agent), expected, "{agent}");
     }
 }

@@ -132,7 +132,7 @@ fn publish_errors_match_nacos_messages() {
 }
 
 #[test]
-fn handler_checks_apply_without_param_check() {
+fn publish_handler_validates_data_ids_even_with_param_check_off() {
     let rules = ConfigSettings { param_check: false, ..ConfigSettings::default() };
     let json = |data_id: &str| format!(r#"{{"dataId":"{data_id}","group":"g","content":"c"}}"#);
     assert!(try_publish(&json("déjà"), &rules).is_ok(), "non-ASCII letters are allowed");
@@ -166,7 +166,7 @@ fn remove_request_is_converted_to_a_command() {
 }
 
 #[test]
-fn invalid_listen_tag_gives_untyped_error() {
+fn invalid_listen_tag_is_rejected_with_a_generic_error_response() {
     assert_eq!(validate_listen_tag(None), Ok(None));
     assert_eq!(validate_listen_tag(Some(" ")), Ok(None));
     assert_eq!(validate_listen_tag(Some("t1")), Ok(Some("t1")));

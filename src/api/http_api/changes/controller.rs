@@ -31,7 +31,7 @@ impl Api {
             loop {
                 sleep(INTERVAL).await;
                 let Some(term) = leader_term() else { continue };
-                let has_rollout = |it: &&Arc<StoredChange>| it.change.state.has_rollout();
+                let has_rollout = |it: &&Arc<StoredChange>| it.change.state.in_rollout();
                 let all: Vec<_> =
                     self.tables.changes().all().filter(has_rollout).cloned().collect();
                 let evaluations = all.iter().map(|stored| {

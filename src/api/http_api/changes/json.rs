@@ -133,7 +133,7 @@ pub fn clients_json(change: &Change, observed: &Observation) -> Value {
     let rows = observed.candidates().take(CLIENT_ROWS_MAX).map(|(_, ip, counts)| {
         json!({
             "ip": ip,
-            "selected": change.selects(ip),
+            "selected": change.selects_ip(ip),
             "listeners": counts.total,
             "updated": counts.updated,
         })

@@ -188,7 +188,7 @@ async fn persistent_instances_at(
 ) -> Result<Vec<PublisherRow>, CallError> {
     let mut rows = Vec::new();
     for_each_persistent_instance(api, |service, instance| {
-        if instance.host.is_at(&address.ip, address.port) {
+        if instance.host.has_addr(&address.ip, address.port) {
             rows.push(PublisherRow {
                 service: service.clone(),
                 client: Client::Persistent,
@@ -253,7 +253,7 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow
         };
         rows.extend(more);
         check_row_limit(api, rows.len())?;
-        from = next.map(|at| Some(at.slot()));
+        from = next.map(|at| Some(at.resume_slot()));
     }
     Ok(rows)
 }

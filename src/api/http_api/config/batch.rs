@@ -19,7 +19,7 @@ use nacre_shards::durable::baseline::BaselinesUnsupported;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::PUBLIC;
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{self, BatchAction, BatchItem, BatchRequest};
+use nacre_shards::message::config::{self, BatchAction, BatchItem, ConfigBatchRequest};
 use nacre_shards::message::result::{CallResult, ErrorKind};
 use nacre_shards::naming::check::Params;
 use nacre_shards::validate;
@@ -151,7 +151,7 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
         format!("namespace/{namespace}"),
         format!("items={}", items.len()),
     );
-    let mut batch = BatchRequest {
+    let mut batch = ConfigBatchRequest {
         namespace: namespace.to_owned(),
         source: input.string("source"),
         apply: apply.map(ApplyLogEntry::into_request).transpose()?,

@@ -41,7 +41,7 @@ fn quota_target<'a>(api: &Api, input: &'a Input<'_>) -> Result<(Scope, &'a str),
         return Err(CallError::invalid("the name is too long").into());
     }
     let parts = [Some("any"), group.or(Some("any")), namespace];
-    validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     Ok(subject)
 }
 
@@ -58,7 +58,7 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
     let capacity = load_capacity(api, scope, id).await?;
     let sizes = capacity.map(|capacity| capacity.limits).unwrap_or_default();
     check_ready(&api.tables)?;
-    let usage = [api.tables.names(), api.tables.internal_names()].map(|names| match scope {
+    let usage = [api.tables.config_names(), api.tables.internal_names()].map(|names| match scope {
         Scope::Namespace => names.namespace_range(id).len(),
         Scope::Group => names.group_range(PUBLIC, id).len(),
     });

@@ -92,7 +92,7 @@ impl Comparison {
     }
 
     fn compare_page(&self, from: Option<(String, String)>) -> Result<Value, CallError> {
-        let names = self.tables.names();
+        let names = self.tables.config_names();
         let [mut left, mut right] = [0, 1].map(|at| self.open_cursor(&names, at, from.as_ref()));
         let (mut rows, mut same, mut next) = (Vec::new(), 0, None);
         for compared in 0.. {

@@ -19,7 +19,7 @@ use nacre_shards::config::function_mode::Module;
 use nacre_shards::config::table::Tables;
 use nacre_shards::durable::query::{StateQuery, StateReply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
-use nacre_shards::message::call::{Call, Case, RawName};
+use nacre_shards::message::call::{Call, CaseSensitivity, RawName};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::validate::read::check_ready;
 use serde_json::{Value, json};
@@ -120,7 +120,7 @@ async fn find_services(
             service: text.to_owned(),
         };
         for page_no in 1.. {
-            let (name, case) = (name.clone(), Case::Insensitive);
+            let (name, case) = (name.clone(), CaseSensitivity::Insensitive);
             let search = Call::Search { name, case, page_no, page_size: SERVICES_PER_QUERY };
             let (count, services) = match api.call_shard(search).await? {
                 CallResult::Services { count, services } => (count, services),
@@ -143,7 +143,7 @@ async fn find_services(
 
 impl Search {
     fn search_page(&self, from: Option<SearchCursor>) -> Result<Value, CallError> {
-        let names = self.tables.names();
+        let names = self.tables.config_names();
         let all = match &self.namespace {
             _ if !self.tables.modules().local().serves(Module::Config) => 0..0,
             Some(namespace) => names.namespace_range(namespace),

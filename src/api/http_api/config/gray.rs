@@ -12,7 +12,7 @@ use nacre_proto::code::Code;
 use nacre_shards::config::entry::Entry;
 use nacre_shards::config::gray::{BETA, LABEL_RULE_TYPE, TAG_PREFIX};
 use nacre_shards::message::call::Call;
-use nacre_shards::message::config::{Call as ConfigCall, NamedGray};
+use nacre_shards::message::config::{Call as ConfigCall, RawGrayRelease};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::validate;
 use nacre_transport::http1::{StatusCode, reply};
@@ -27,7 +27,7 @@ const DATABASE_EXPRESSION_BYTES_MAX: usize = 65_000;
 
 fn requested_entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
-    Ok(validate::read::entry(&api.tables, &api.info.config, parts)?)
+    Ok(validate::read::lookup(&api.tables, &api.info.config, parts)?)
 }
 
 /// Returns a config's main (non-gray) variant. If it is missing, v1 gets an empty response, the
@@ -140,7 +140,7 @@ pub async fn publish_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     let priority = i32::try_from(input.integer("grayPriority", 0)?)
         .map_err(|_| CallError::invalid("invalid grayPriority: expected a 32-bit integer"))?;
-    let gray = Box::new(NamedGray {
+    let gray = Box::new(RawGrayRelease {
         name: name.into(),
         rule_type: input.get("grayType").unwrap_or(LABEL_RULE_TYPE).trim().into(),
         version: input.required("grayVersion")?.trim().into(),

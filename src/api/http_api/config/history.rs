@@ -181,7 +181,7 @@ fn row_response(input: &Input<'_>, state: StateReply, id: u64) -> HandlerResult 
 
 fn config_key_param(api: &Api, input: &Input<'_>) -> Result<ConfigKey, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
-    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     Ok(ConfigKey::new(name).map_err(CallError::from)?)
 }
 

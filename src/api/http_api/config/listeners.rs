@@ -20,7 +20,7 @@ use serde_json::{Map, Value};
 
 pub async fn list_config_listeners(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
-    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let name = [name.namespace, name.group, name.data_id].map(str::to_owned);
     let listeners = collect_listeners(api, input, ListenerQuery::To(name.into())).await?;
     listeners_response(input, "config", listeners)
@@ -29,7 +29,7 @@ pub async fn list_config_listeners(api: &Api, input: &Input<'_>) -> HandlerResul
 /// Lists the connections that listen to a config, and whether each has its newest content.
 pub async fn get_delivery_status(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
-    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
     let with_polls = input.flag("outdatedPolls")?.unwrap_or(false);
     Ok(query_delivery(api, WatchKind::Config, parts, with_polls).await?)

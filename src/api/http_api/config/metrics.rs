@@ -8,7 +8,7 @@ use crate::http_api::{Api, CallError, response, unexpected_result};
 use nacre_shards::key::{ConfigKey, Core, PUBLIC};
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::Call as ConfigCall;
-use nacre_shards::message::config::ClientQuery;
+use nacre_shards::message::config::MetricsQuery;
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::check::is_blank;
 use nacre_shards::response::config::group_key;
@@ -29,7 +29,7 @@ pub async fn collect_client_metrics(api: &Api, input: &Input<'_>) -> HandlerResu
         true => Some(client_config_key(api, input)?),
         false => None,
     };
-    let query = ClientQuery { client_ip, config };
+    let query = MetricsQuery { client_ip, config };
     let send = |core| {
         let call = ConfigCall::QueryClients { core: Core(core), query: query.clone() };
         api.call_shard(Call::Config(call))
@@ -55,7 +55,7 @@ pub async fn collect_client_metrics(api: &Api, input: &Input<'_>) -> HandlerResu
 /// The config's key as the client sends it. Clients up to 2.x omit the default namespace.
 fn client_config_key(api: &Api, input: &Input<'_>) -> Result<Box<str>, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
-    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let key = group_key(&ConfigKey::new(name).map_err(CallError::from)?);
     let is_blank = parts[2].is_none_or(is_blank) && input.version != Version::V3;
     let plain = key.strip_suffix(&format!("+{PUBLIC}")).filter(|_| is_blank);

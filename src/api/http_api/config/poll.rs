@@ -22,7 +22,7 @@ use nacre_shards::key::ConfigKey;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::config::{Call as ConfigCall, ChangedConfig, Poll, PollItem};
 use nacre_shards::message::result::CallResult;
-use nacre_shards::validate::poll::{hold_ms, parse_items};
+use nacre_shards::validate::poll::{parse_items, poll_hold_time_ms};
 use nacre_transport::http1::header::{self, HeaderName, HeaderValue};
 use nacre_transport::http1::{StatusCode, form, pause, reply};
 
@@ -53,7 +53,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
     let no_hangup = input.header("long-pulling-timeout-no-hangup")?;
     let no_hangup = no_hangup.is_some_and(|flag| flag.trim().eq_ignore_ascii_case("true"));
     let hold_ms = timeout
-        .map(|timeout| hold_ms(timeout, PollSwitches::load(&api.tables)))
+        .map(|timeout| poll_hold_time_ms(timeout, PollSwitches::load(&api.tables)))
         .filter(|_| !no_hangup);
     if let (Some(hold_ms), Some(deadline)) = (hold_ms, input.deadline) {
         let seconds = u16::try_from(hold_ms.div_ceil(1_000)).unwrap_or(u16::MAX);

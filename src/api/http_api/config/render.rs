@@ -366,7 +366,7 @@ fn row_ext_info(row: &HistoryRow) -> String {
     if let Some(gray) = &row.gray {
         let rule = json!({
             "type": gray.kind.name(),
-            "version": gray.version(),
+            "version": gray.rule_version(),
             "expr": gray.expression,
             "priority": gray.priority.to_string(),
         });

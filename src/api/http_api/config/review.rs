@@ -57,7 +57,7 @@ struct ReviewInput {
 /// gray release `grayName`.
 pub async fn review_publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let parts = NameParams::from_input(input)?.to_array();
-    let name = validate::config::http_name(parts, &api.info.config).map_err(CallError::from)?;
+    let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let content = input.form.get("content");
     let draft =
         check_size(content.map_or_else(|| required_param(input, "content", None), Ok)?, "content")?;

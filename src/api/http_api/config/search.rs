@@ -23,7 +23,7 @@ use nacre_runtime::executor::for_each;
 use nacre_shards::auth::resource::for_config;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::entry::Entry;
-use nacre_shards::config::search::{Filter, FullScan, NameRanges, NameScan, Pattern, ScanResult};
+use nacre_shards::config::search::{Filter, FullScan, NameScan, Pattern, RangeSearch, ScanResult};
 use nacre_shards::key::{ConfigKey, PUBLIC};
 use nacre_shards::validate;
 use nacre_shards::validate::read::{self, check_ready};
@@ -119,12 +119,12 @@ async fn search_by_name(
     from: usize,
     size: usize,
 ) -> Result<Option<(usize, ScanResult)>, CallError> {
-    if let Some(mut ranges) = NameRanges::new(filter, &api.tables) {
+    if let Some(mut ranges) = RangeSearch::new(filter, &api.tables) {
         let _searching = api.searches.acquire()?;
         while !ranges.search_groups(GROUPS_PER_STEP) {
             pause(STEP_PAUSE).await;
         }
-        let total = ranges.total();
+        let total = ranges.match_count();
         let results = match total > SORT_BY_ID_MAX {
             true => ScanResult::Page(ranges.page(from, size)),
             false => ScanResult::All(ranges.page(0, total)),
@@ -139,7 +139,7 @@ async fn search_by_name(
     while !scan.scan_names(NAMES_PER_STEP) {
         pause(STEP_PAUSE).await;
     }
-    Ok(Some((scan.total(), scan.into_result())))
+    Ok(Some((scan.total_matches(), scan.into_result())))
 }
 
 /// Returns one page of configs, with their contents in v1 and v2 but not in v3.
@@ -209,7 +209,7 @@ async fn find_gray_only(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>,
     };
     if input.get("dataId").is_some() {
         let entry =
-            read::entry(&api.tables, &api.info.config, NameParams::from_input(input)?.to_array())?;
+            read::lookup(&api.tables, &api.info.config, NameParams::from_input(input)?.to_array())?;
         return Ok(entry.into_iter().filter(|entry| is_listed(entry)).collect());
     }
     let mut all = scan_configs(api, is_listed).await?;
@@ -343,7 +343,7 @@ pub async fn remove_by_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(HandlerError::Response(Box::new(denied)));
     }
     for entry in &all {
-        validate::config::check_user_config(entry.key.name(), "", &api.tables)
+        validate::config::reject_ai_registry_config(entry.key.name(), "", &api.tables)
             .map_err(CallError::from)?;
     }
     for entry in all {

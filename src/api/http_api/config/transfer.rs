@@ -448,7 +448,7 @@ async fn publish_all(
             name.is_valid() && api.tables.get(name).is_some_and(|entry| entry.formal.is_some());
         let mut report_row = json!({ "dataId": data_id, "group": group });
         let tags = loaded.as_ref().map_or("", |(item, _)| &item.tags);
-        if let Err(error) = validate::config::check_user_config(name, tags, &api.tables) {
+        if let Err(error) = validate::config::reject_ai_registry_config(name, tags, &api.tables) {
             report_row["reason"] = error.text.into();
             skipped.push(report_row);
             continue;

@@ -14,7 +14,7 @@ use nacre_shards::durable::naming::EditMode;
 use nacre_shards::key::{ConfigKey, Core};
 use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::checked_call::InstanceAddr;
-use nacre_shards::message::inspection::clients::{AddressRole, AddressRow, PublisherRow};
+use nacre_shards::message::inspection::clients::{AddressRow, HttpClientRole, PublisherRow};
 use nacre_shards::message::inspection::{ClientRow, Inspection, InspectionReply, RowFilter};
 use nacre_shards::message::result::ErrorKind;
 use nacre_shards::naming::host::Edit;
@@ -269,10 +269,10 @@ async fn connectionless_client_json(id: &str, data: &ClientData) -> Result<Value
         }
         ClientData::Addresses(rows) => {
             let encode = |row: &AddressRow| match &row.role {
-                AddressRole::Publishes { cluster } => to_json(row, Some(cluster)),
-                AddressRole::Polls { .. } => to_json(row, None),
+                HttpClientRole::Publishes { cluster } => to_json(row, Some(cluster)),
+                HttpClientRole::Polls { .. } => to_json(row, None),
             };
-            let polls = |row: &&AddressRow| matches!(row.role, AddressRole::Polls { .. });
+            let polls = |row: &&AddressRow| matches!(row.role, HttpClientRole::Polls { .. });
             client["publishes"] =
                 encode_array(rows.iter().filter(|row| !polls(row)), encode).await?;
             client["subscribes"] = encode_array(rows.iter().filter(polls), encode).await?;
@@ -296,7 +296,7 @@ async fn get_listened_configs(
             return Err(unexpected_reply());
         };
         let to_json = |(key, client_md5): &(ConfigKey, Option<_>)| {
-            let entry = api.tables.for_default_client(key.name());
+            let entry = api.tables.config_for_default_client(key.name());
             let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
             let name = key.name();
             json!({

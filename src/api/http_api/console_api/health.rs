@@ -23,7 +23,7 @@ pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, Call
     let (clusters, name) = (input.string("clusterName"), input.service_name()?);
     let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
     let key = nacre_shards::validate::call::validated_key(&name, false)?;
-    let (start, items) = Page { page_no, page_size }.range();
+    let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (count, hosts, counts) = if input.flag("withInstances")? == Some(true) {
         let page = listing::get_instance_page(api, input, start, items).await?;
         (page.match_count, page.instances, Some(page.counts))

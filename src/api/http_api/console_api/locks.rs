@@ -25,7 +25,7 @@ pub async fn list_locks(api: &Api, input: &Input<'_>) -> Result<Value, CallError
     else {
         return Err(unavailable_error());
     };
-    let (start, count) = Page { page_no, page_size }.range();
+    let (start, count) = Page { page_no, page_size }.offset_and_count();
     let (mut total, mut keys) = (0_usize, Vec::new());
     for_each(all, |key| {
         if may_read(api, input, &for_lock(&key.name)) {

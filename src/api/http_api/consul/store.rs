@@ -92,7 +92,7 @@ async fn write_registration(
     api.call_write(Call::Register { name: instance::service_name(key), instance }).await?;
     let Some(entry) = api.tables.services().get(key) else { return Ok(()) };
     if !entry.cluster(&cluster).is_some_and(|cluster| has_same_check(cluster, registration)) {
-        let cluster = call::Cluster {
+        let cluster = call::RawCluster {
             name: cluster,
             check_port: registration.check_port.into(),
             use_instance_port: false,

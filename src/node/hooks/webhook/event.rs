@@ -50,12 +50,12 @@ pub fn is_internal_or_private(command: &[u8], tables: &Tables) -> bool {
     name.is_some_and(|it| {
         let (namespace, group, name) = (it.namespace, it.group, it.data_id);
         let config = Resource::Item { namespace, group, kind: ResourceKind::Config, name };
-        is_internal_group(group) || tables.identities().load().is_private(&config)
+        is_internal_group(group) || tables.identities().load().is_private_ai_resource(&config)
     })
 }
 
 pub fn from_write(write: &WriteResult<'_>, settings: &Settings) -> Vec<Event> {
-    let commands = Command::decode(write.command).map(Command::flatten).unwrap_or_default();
+    let commands = Command::decode(write.command).map(Command::unbatch).unwrap_or_default();
     let later = (0..commands.len() as u64).rev();
     commands.into_iter().zip(later).filter_map(|it| from_command(it, write, settings)).collect()
 }
@@ -126,7 +126,7 @@ fn from_command(
 /// Builds the webhook event for a step in a change's review. It includes no config contents.
 pub fn from_transition(review: &Review<'_>, event: &ChangeEvent, settings: &Settings) -> Event {
     let (change, kind) = (review.change, event.kind.name());
-    let configs = change.names().map(|it| json!({ "group": it.group, "dataId": it.data_id }));
+    let configs = change.configs().map(|it| json!({ "group": it.group, "dataId": it.data_id }));
     let payload = json!({
         "action": format!("change.{kind}"),
         "rs": true,

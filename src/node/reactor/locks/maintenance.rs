@@ -6,7 +6,7 @@ use crate::telemetry::counter::Counter;
 use nacre_runtime::executor::{now, sleep};
 use nacre_shards::durable::locks::Locks;
 use nacre_shards::durable::locks::change::{LockOperation, LockOutcome};
-use nacre_shards::durable::locks::claim::{LockKey, Session};
+use nacre_shards::durable::locks::claim::{LockKey, LockSession};
 use nacre_shards::message::lock::LockReply;
 use std::rc::Rc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const TICK: Duration = Duration::from_millis(50);
 
 /// A notification to a waiting Nacos client that a lock is reserved for it.
 pub(super) struct LockOffer {
-    pub session: Session,
+    pub session: LockSession,
     pub key: LockKey,
     pub owner: Box<str>,
     /// The version of the waiter's entry in the lock table.

@@ -5,7 +5,7 @@ use super::LockService;
 use nacre_runtime::executor::{now, sleep, with_timeout};
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::durable::locks::change::{LockOperation, LockOutcome};
-use nacre_shards::durable::locks::claim::Session;
+use nacre_shards::durable::locks::claim::LockSession;
 use nacre_shards::message::lock::LockError;
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ impl LockService {
         first: impl Future<Output = Result<LockOutcome, LockError>>,
     ) -> Result<LockOutcome, LockError> {
         let LockOperation::Renew { lease_ms, session, .. } = renewal else { return first.await };
-        let is_typed = session == Session::NONE;
+        let is_typed = session == LockSession::NONE;
         // Leave a typed API client enough of its lease to retry on another node.
         let deadline = match is_typed {
             true => now() + RETRY_TIMEOUT.min(Duration::from_millis(lease_ms.into()) / 3),

@@ -40,7 +40,8 @@ impl LockService {
         if self.blocked_seconds()?.is_none() {
             return Ok(false);
         }
-        self.propose(LockOperation::Acquire(Acquire::adopt_restored(self.cluster_id()?))).await?;
+        self.propose(LockOperation::Acquire(Acquire::for_restored_cluster(self.cluster_id()?)))
+            .await?;
         tracing::info!(target: "nacre::locks", "locks are unblocked; the wait has ended");
         Ok(true)
     }

@@ -32,7 +32,7 @@ impl LeaseTimers {
     /// Advances the time, and returns the versions of the lock claims that have expired.
     pub fn tick(&mut self, elapsed: Duration, locks: &LockTable) -> Vec<u64> {
         self.now += elapsed.min(TICK_MAX);
-        for (version, timeout_ms) in locks.timeouts_from(self.next_version) {
+        for (version, timeout_ms) in locks.claim_timeouts_from(self.next_version) {
             let deadline = self.now + Duration::from_millis(timeout_ms.into());
             self.deadlines.push(Reverse((deadline, version)));
             self.next_version = version + 1;
@@ -60,7 +60,7 @@ mod tests {
     use super::*;
     use nacre_shards::durable::command::Command;
     use nacre_shards::durable::locks::change::{Acquire, LockChange, LockOperation, LockTarget};
-    use nacre_shards::durable::locks::claim::{LockApi, LockType, Session};
+    use nacre_shards::durable::locks::claim::{LockApi, LockSession, LockType};
     use nacre_shards::durable::state::ReplicatedState;
     use std::sync::Arc;
 
@@ -69,7 +69,7 @@ mod tests {
             target: LockTarget { lock_type: LockType::Mutex, name: "k", owner: "a" },
             address: "",
             api: LockApi::Typed,
-            session: Session::NONE,
+            session: LockSession::NONE,
             lease_ms: 2_000,
             queue_ms: 0,
             is_retry: false,

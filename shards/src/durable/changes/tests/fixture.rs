@@ -44,7 +44,7 @@ pub fn policy(approvals: u32) -> Policy {
 
 pub const BAKE_SECONDS: u32 = 3;
 
-pub fn plan() -> Option<Plan> {
+pub fn rollout_plan() -> Option<Plan> {
     let stages =
         [(1, 0), (0, 50), (0, 100)].map(|it| Stage::new(it.0, it.1, BAKE_SECONDS).unwrap());
     Some(Plan { stages: stages.into(), services: Vec::new() })
@@ -158,11 +158,11 @@ impl Replicas {
     ) -> Result<Change, Code> {
         let mut builder = BatchBuilder::default();
         for (data_id, content) in items {
-            let base = self.formal_content(data_id).map(|content| Md5::digest(&content));
+            let base = self.non_gray_content(data_id).map(|content| Md5::digest(&content));
             builder.add_write(base, &self.encode(user, data_id, content, &[]));
         }
         let batch = builder.finish("n", "", None);
-        let digest = contents::digest(&batch, &plan);
+        let digest = contents::change_digest(&batch, &plan);
         let replaces = replaces.map(|it| ChangeRef { id: it.id, digest: it.digest });
         self.request(user, ChangeOperation::Save { replaces, digest, plan }, &batch)?;
         Ok(replaces.map_or_else(|| self.changes().pop().unwrap(), |it| self.change(it.id)))
@@ -193,7 +193,7 @@ impl Replicas {
         self.states[1].tables().changes().get("n", id).unwrap().change.clone()
     }
 
-    pub fn formal_content(&self, data_id: &str) -> Option<String> {
+    pub fn non_gray_content(&self, data_id: &str) -> Option<String> {
         Some(self.states[1].tables().get(name(data_id))?.formal.as_ref()?.content().into_owned())
     }
 

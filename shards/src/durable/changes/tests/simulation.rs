@@ -1,7 +1,7 @@
 //! Random users, clients and leader changes from a seed, checked against the invariants C1 to C8
 //! of `docs/changes.md`. `NACRE_CHANGE_SEEDS` sets the number of seeds.
 
-use super::fixture::{BAKE_SECONDS, Replicas, plan, policy};
+use super::fixture::{BAKE_SECONDS, Replicas, policy, rollout_plan};
 use crate::config::change::gate::{ListenerCounts, Observation, RolloutGate, Step};
 use crate::config::change::{Change, ChangeAction, ChangeState, EventKind, Reason};
 use crate::config::md5::Md5;
@@ -44,17 +44,17 @@ impl Simulation {
 
     fn pick_change(&mut self) -> Option<Change> {
         let all =
-            if self.random.percent(15) { self.outdated.clone() } else { self.replicas.changes() };
+            if self.random.chance(15) { self.outdated.clone() } else { self.replicas.changes() };
         let recent = &all[all.len().saturating_sub(3)..];
         (!recent.is_empty()).then(|| self.random.pick(recent))
     }
 
     fn save_random_draft(&mut self, user: &'static str) {
-        let replaces = self.pick_change().filter(|_| self.random.percent(40));
+        let replaces = self.pick_change().filter(|_| self.random.chance(40));
         let data_ids = BTreeSet::from([(); 2].map(|()| self.random.pick(&CONFIGS)));
         let contents = [self.random_content(), self.random_content()];
         let items: Vec<_> = data_ids.into_iter().zip(contents.iter().map(|it| &**it)).collect();
-        let plan = plan().filter(|_| self.random.percent(70));
+        let plan = rollout_plan().filter(|_| self.random.chance(70));
         if let Ok(change) = self.replicas.save_draft(user, replaces.as_ref(), &items, plan) {
             let expected = self.expected.entry(change.id).or_default();
             expected.editors.insert(user);
@@ -75,14 +75,14 @@ impl Simulation {
         }
     }
 
-    fn random_action(&mut self, user: &'static str) {
+    fn apply_random_action(&mut self, user: &'static str) {
         use ChangeAction::*;
         let Some(seen) = self.pick_change() else { return };
         let rare = [Bypass, Withdraw, Pause, Advance, Rollback, Revert];
-        let actions = if self.random.percent(20) { &rare[..] } else { &[Approve, Publish, Resume] };
+        let actions = if self.random.chance(20) { &rare[..] } else { &[Approve, Publish, Resume] };
         let (action, before) = (self.random.pick(actions), self.replicas.change(seen.id));
         if self.replicas.apply_action(user, &seen, action).is_err() {
-            let is_valid = before.state.has_rollout() && seen.digest == before.digest;
+            let is_valid = before.state.in_rollout() && seen.digest == before.digest;
             return assert!(action != Rollback || !is_valid || user.is_empty(), "C6");
         }
         assert_eq!((&seen.items, &seen.plan), (&before.items, &before.plan), "C1");
@@ -99,16 +99,16 @@ impl Simulation {
                 let restored = revert.items.iter().map(|item| item.md5);
                 assert!(restored.eq(before.items.iter().map(|item| item.base)), "C3");
                 self.expected.entry(revert.id).or_default().editors.insert(user);
-                self.expect_writes(revert.id);
+                self.record_completed_writes(revert.id);
             }
             _ => {}
         }
         if matches!(action, Publish | Bypass) {
-            self.expect_writes(seen.id);
+            self.record_completed_writes(seen.id);
         }
     }
 
-    fn expect_writes(&mut self, id: u64) {
+    fn record_completed_writes(&mut self, id: u64) {
         let change = self.replicas.change(id);
         for item in change.items.into_iter().filter(|_| change.state == ChangeState::Completed) {
             assert_eq!(self.formal.insert(item.data_id, item.md5), Some(item.base), "C4");
@@ -116,23 +116,23 @@ impl Simulation {
     }
 
     /// Simulates the leader's rollout health check. Clients exit on content starting with "crash".
-    fn check_gate(&mut self, change: &Change) {
+    fn simulate_rollout_gate(&mut self, change: &Change) {
         let mut observed = Observation { healthy: Some(BTreeMap::new()), ..Default::default() };
-        let (is_slow, mut has_crashed) = (self.random.percent(10), false);
+        let (is_slow, mut has_crashed) = (self.random.chance(10), false);
         for ip in CLIENTS {
             let staged = change.items.iter().filter(|item| item.is_staged());
             let mut contents =
                 staged.map(|item| self.replicas.served_content(&item.data_id, ip).unwrap());
-            if change.selects(ip) && contents.any(|content| content.starts_with("crash")) {
+            if change.selects_ip(ip) && contents.any(|content| content.starts_with("crash")) {
                 has_crashed = true;
                 continue;
             }
-            let updated = (change.selects(ip) && !is_slow).into();
+            let updated = (change.selects_ip(ip) && !is_slow).into();
             observed.add_listeners(change, ip.into(), ListenerCounts { total: 1, updated });
             observed.healthy.as_mut().unwrap().insert(ip.into(), 1);
         }
-        if self.random.percent(10) {
-            observed.listeners.retain(|_, _| self.random.percent(50));
+        if self.random.chance(10) {
+            observed.listeners.retain(|_, _| self.random.chance(50));
             observed.unreachable.push("node".into());
         }
         let expected = self.expected.get_mut(&change.id).unwrap();
@@ -149,12 +149,12 @@ impl Simulation {
         }
         assert!(step != Step::RollBack || has_crashed, "a good change was rolled back");
         self.replicas.apply_step(change, step.clone()).unwrap();
-        self.expect_writes(change.id);
+        self.record_completed_writes(change.id);
         assert!(self.replicas.apply_step(change, step).is_err(), "C8: a step applies once");
         self.outdated.push(change.clone());
     }
 
-    fn check_clients(&mut self) {
+    fn check_served_contents(&mut self) {
         let md5 = |content: Option<String>| content.map(|content| Md5::digest(&content));
         let mut rollouts = self.replicas.changes();
         for draft in rollouts.iter().filter(|change| change.state == ChangeState::Draft) {
@@ -162,21 +162,21 @@ impl Simulation {
             assert!(!is_stale || draft.approvals.is_empty(), "C1: a stale base voids approvals");
             self.expected.get_mut(&draft.id).unwrap().approvers.retain(|_| !is_stale);
         }
-        rollouts.retain(|change| change.state.has_rollout());
+        rollouts.retain(|change| change.state.in_rollout());
         for (data_id, formal) in &self.formal {
-            assert_eq!(md5(self.replicas.formal_content(data_id)), *formal, "C3, C4, C6");
+            assert_eq!(md5(self.replicas.non_gray_content(data_id)), *formal, "C3, C4, C6");
             let items = rollouts.iter().flat_map(|it| it.items.iter().map(move |item| (it, item)));
             let items: Vec<_> = items.filter(|(_, item)| item.data_id == *data_id).collect();
             assert!(items.len() <= 1 && items.iter().all(|it| it.1.base == *formal), "C7");
             for ip in CLIENTS {
-                let staged = items.iter().find(|(it, item)| item.is_staged() && it.selects(ip));
+                let staged = items.iter().find(|(it, item)| item.is_staged() && it.selects_ip(ip));
                 let expected = staged.map_or(*formal, |(_, item)| item.md5);
                 assert_eq!(md5(self.replicas.served_content(data_id, ip)), expected, "C5, C6");
             }
         }
         for change in rollouts {
             let selected: BTreeSet<_> =
-                CLIENTS.into_iter().filter(|ip| change.selects(ip)).collect();
+                CLIENTS.into_iter().filter(|ip| change.selects_ip(ip)).collect();
             let expected = self.expected.get_mut(&change.id).unwrap();
             assert!(selected.is_superset(&expected.selected), "C5");
             expected.selected = selected;
@@ -193,14 +193,16 @@ impl Simulation {
             }
             1..=3 => self.write_random_config(user),
             4..=9 => self.save_random_draft(user),
-            10..=59 => self.random_action(user),
+            10..=59 => self.apply_random_action(user),
             _ => {
                 self.now_ms += 1_000;
                 let all = self.replicas.changes();
-                all.iter().filter(|it| it.state.has_rollout()).for_each(|it| self.check_gate(it));
+                all.iter()
+                    .filter(|it| it.state.in_rollout())
+                    .for_each(|it| self.simulate_rollout_gate(it));
             }
         }
-        self.check_clients();
+        self.check_served_contents();
     }
 }
 

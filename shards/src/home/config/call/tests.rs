@@ -90,7 +90,7 @@ fn publish_response_waits_for_the_raft_core() {
 /// An early `ConfigQueryResponse` with error code 300 would make SDKs delete their cached copy.
 #[test]
 fn config_requests_are_rejected_until_log_is_replayed() {
-    let mut node = ConfigFixture::starting(Settings::default());
+    let mut node = ConfigFixture::before_replay(Settings::default());
     let conn = node.connect_client(1);
     for kind in [
         Kind::ConfigQuery,
@@ -111,7 +111,7 @@ fn config_requests_are_rejected_until_log_is_replayed() {
 }
 
 #[test]
-fn full_queue_rejects_publish_after_one_second() {
+fn publish_is_rejected_after_one_second_if_the_queue_stays_full() {
     let limits = QueueLimits { requests_max: 3, requests_reserved: 2, changes_max: 1 };
     let mut node = ConfigFixture::new(Settings { queues: Some(limits), ..Settings::default() });
     let conn = node.connect_client(1);

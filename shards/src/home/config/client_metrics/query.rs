@@ -1,6 +1,6 @@
 //! Sends metrics queries to clients, and collects the responses.
 
-use crate::home::config::client_metrics::{ClientQueries, PendingQuery};
+use crate::home::config::client_metrics::{PendingMetricsQueries, PendingQuery};
 use crate::home::conns::connection::{Connection, Stage};
 use crate::home::context::Context;
 use crate::home::push::id;
@@ -10,7 +10,7 @@ use crate::limits::{
     CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_TIMEOUT_MS, QUERIED_CLIENTS_MAX,
 };
 use crate::message::CoreReply;
-use crate::message::config::ClientQuery;
+use crate::message::config::MetricsQuery;
 use crate::message::effect::Effect;
 use crate::message::profile::Module;
 use crate::message::result::{CallError, CallResult};
@@ -19,7 +19,7 @@ use crate::response;
 use crate::wheel::Timer;
 use bytes::Bytes;
 
-impl ClientQueries {
+impl PendingMetricsQueries {
     /// Queries the config clients at an address. The result is sent as an `ApiReply` when all have
     /// responded, or on timeout. Scans all connections, which takes about 20 ns each.
     pub(crate) fn query_clients(
@@ -27,7 +27,7 @@ impl ClientQueries {
         cx: &mut Context,
         from: Core,
         waiter: Waiter,
-        query: &ClientQuery,
+        query: &MetricsQuery,
         turn: &mut Turn<'_>,
     ) {
         if self.0.len() >= CLIENT_QUERIES_MAX {
@@ -51,7 +51,7 @@ impl ClientQueries {
             let Some(connection) = cx.conns.get_mut(conn) else { continue };
             let number = connection.next_request_number();
             let body = response::config::client_metrics_push(
-                id::for_connection(number),
+                id::for_connection_push(number),
                 query.config.as_deref(),
             );
             turn.effects.push(Effect::Push { conn, body });
@@ -67,7 +67,7 @@ impl ClientQueries {
     }
 
     /// Only config clients support metrics queries. Congested connections are skipped.
-    fn is_query_target(&self, cx: &Context, connection: &Connection, query: &ClientQuery) -> bool {
+    fn is_query_target(&self, cx: &Context, connection: &Connection, query: &MetricsQuery) -> bool {
         connection.stage == Stage::Registered
             && !connection.congested
             && cx.conns.profile(connection).module == Module::Config

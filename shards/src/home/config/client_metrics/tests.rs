@@ -3,7 +3,7 @@ use crate::home::fixture::{Fixture, OWNER};
 use crate::key::Home;
 use crate::limits::{CLIENT_QUERIES_MAX, CLIENT_QUERY_BYTES_MAX, CLIENT_QUERY_TIMEOUT_MS};
 use crate::message::body::Body;
-use crate::message::config::ClientQuery;
+use crate::message::config::MetricsQuery;
 use crate::message::effect::Effect;
 use crate::message::result::{CallResult, ErrorKind};
 use crate::message::{CoreReply, Message};
@@ -21,7 +21,7 @@ fn fixture_with_clients(clients: u32) -> Fixture {
 }
 
 fn query_clients(core: &mut Fixture, client_ip: &str, config: Option<&str>) -> Vec<Effect> {
-    let query = ClientQuery { client_ip: client_ip.into(), config: config.map(Into::into) };
+    let query = MetricsQuery { client_ip: client_ip.into(), config: config.map(Into::into) };
     core.turn(|home, turn| {
         home.client_queries.query_clients(&mut home.cx, OWNER, CALLER, &query, turn)
     })

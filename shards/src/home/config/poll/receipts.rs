@@ -41,7 +41,7 @@ struct PollCounts {
 type ClientCounts = BTreeMap<(Box<str>, Box<str>), PollCounts>;
 
 #[derive(Debug)]
-struct RecentChange {
+struct RecentConfigChange {
     key: ConfigKey,
     unix_ms: u64,
     run_time_ms: u64,
@@ -51,7 +51,7 @@ struct RecentChange {
 /// Long-poll delivery counts for the recent config changes on one core, oldest first.
 #[derive(Debug)]
 pub struct PollReceipts {
-    changes: VecDeque<RecentChange>,
+    changes: VecDeque<RecentConfigChange>,
     /// The sequence number of `changes[0]`.
     first_sequence: usize,
     /// The sequence number of each config's latest change.
@@ -61,20 +61,24 @@ pub struct PollReceipts {
     pub evicted: u64,
 }
 
-struct ServedVariant {
+struct ServedConfigVersion {
     md5: Option<Md5>,
     /// The modification time of the served content. It is the same on all nodes.
     version: u64,
 }
 
-impl ServedVariant {
+impl ServedConfigVersion {
     fn new(tables: &Tables, key: &ConfigKey, client: Labels<'_>) -> Self {
-        let entry = tables.for_client(key.name(), client);
+        let entry = tables.served_config(key.name(), client);
         let variant: Option<&Variant> = entry.as_ref().and_then(|entry| entry.variant_for(client));
         Self { md5: variant.map(|it| it.md5), version: variant.map_or(0, |it| it.modified_ms) }
     }
 
-    fn counts<'a>(&self, clients: &'a mut ClientCounts, client: Labels<'_>) -> &'a mut PollCounts {
+    fn counts_for_client<'a>(
+        &self,
+        clients: &'a mut ClientCounts,
+        client: Labels<'_>,
+    ) -> &'a mut PollCounts {
         let id = (client.client_ip.into(), client.tag.unwrap_or_default().into());
         clients.entry(id).or_insert(PollCounts { version: self.version, ..PollCounts::default() })
     }
@@ -89,13 +93,13 @@ impl PollReceipts {
     pub(crate) fn start_tracking(&mut self, key: &ConfigKey, turn: &Turn<'_>) {
         self.expire(turn.run_time_ms);
         self.latest.insert(key.clone(), self.first_sequence + self.changes.len());
-        self.changes.push_back(RecentChange {
+        self.changes.push_back(RecentConfigChange {
             key: key.clone(),
             unix_ms: turn.now.unix_ms,
             run_time_ms: turn.run_time_ms,
             clients: ClientCounts::new(),
         });
-        self.enforce_limits();
+        self.evict_over_limits();
     }
 
     pub(super) fn expire(&mut self, run_time_ms: u64) {
@@ -107,7 +111,7 @@ impl PollReceipts {
 
     /// Evicts whole changes, oldest first, until the limits hold. Evicting single polls could drop
     /// a client's confirmation and make its notification look unconfirmed.
-    fn enforce_limits(&mut self) {
+    fn evict_over_limits(&mut self) {
         while self.changes.len() > POLL_RECEIPT_CHANGES_MAX || self.entries > POLL_RECEIPTS_MAX {
             self.evicted += self.remove_oldest() as u64;
         }
@@ -124,7 +128,7 @@ impl PollReceipts {
     }
 
     /// Counts a poll event of a client whose copy has `md5`, if the config changed recently.
-    pub(super) fn record(
+    pub(super) fn record_poll_event(
         &mut self,
         tables: &Tables,
         (key, md5): (&ConfigKey, Option<Md5>),
@@ -133,8 +137,8 @@ impl PollReceipts {
     ) {
         let Some(number) = self.latest.get(key) else { return };
         let clients = &mut self.changes[number - self.first_sequence].clients;
-        let (served, before) = (ServedVariant::new(tables, key, client), clients.len());
-        let counts = served.counts(clients, client);
+        let (served, before) = (ServedConfigVersion::new(tables, key, client), clients.len());
+        let counts = served.counts_for_client(clients, client);
         match (served.md5 == md5, event) {
             (true, PollEvent::Held | PollEvent::CompletedImmediately) => {
                 counts.returned = counts.returned.max(counts.held + 1);
@@ -149,27 +153,28 @@ impl PollReceipts {
             (false, _) => counts.has_outdated_poll = true,
         }
         self.entries += clients.len() - before;
-        self.enforce_limits();
+        self.evict_over_limits();
     }
 
     /// Returns the delivery counts for a config's recent changes. `held` lists its waiting polls,
     /// which may have arrived before this core learned of a change, or may not have completed yet.
-    pub(super) fn read<'a>(
+    pub(super) fn delivery_counts<'a>(
         &self,
         tables: &Tables,
         key: &ConfigKey,
         run_time_ms: u64,
         held: impl Iterator<Item = (Labels<'a>, Option<Md5>)>,
     ) -> Vec<PollReceipt> {
-        let is_valid =
-            |it: &&RecentChange| it.key == *key && run_time_ms < it.run_time_ms + POLL_RECEIPT_MS;
+        let is_valid = |it: &&RecentConfigChange| {
+            it.key == *key && run_time_ms < it.run_time_ms + POLL_RECEIPT_MS
+        };
         let changes = self.changes.iter().filter(is_valid);
         let mut changes: Vec<_> = changes.map(|it| (it.unix_ms, it.clients.clone())).collect();
         changes.iter_mut().flat_map(|(_, all)| all.values_mut()).for_each(|counts| counts.held = 0);
         let Some((_, latest)) = changes.last_mut() else { return Vec::new() };
         for (client, md5) in held {
-            let served = ServedVariant::new(tables, key, client);
-            let counts = served.counts(latest, client);
+            let served = ServedConfigVersion::new(tables, key, client);
+            let counts = served.counts_for_client(latest, client);
             if served.md5 == md5 {
                 counts.held += 1;
                 counts.returned = counts.returned.max(counts.held);

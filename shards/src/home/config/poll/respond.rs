@@ -4,9 +4,9 @@ use crate::config::gray::Labels;
 use crate::config::md5::Md5;
 use crate::config::table::Tables;
 use crate::home::config::ConfigListeners;
-use crate::home::config::poll::Polls;
+use crate::home::config::poll::PollTable;
 use crate::home::config::poll::receipts::PollEvent;
-use crate::home::config::verify::UnverifiedRecord;
+use crate::home::config::verify::UnverifiedWatcher;
 use crate::home::context::Context;
 use crate::home::turn::{Phase, Turn};
 use crate::limits::{POLLS_PER_TURN_MAX, VERIFY_WAIT_MS, VISITS_PER_TURN_MAX};
@@ -33,13 +33,13 @@ impl ConfigListeners {
         let labels = Labels::new(&poll.client_ip, tag);
         let differs = |item: &&PollItem| {
             let tables = &cx.env.tables;
-            let config = tables.resolve(item.key.name(), |it| it.gray_for(labels).is_some());
+            let config = tables.resolve(item.key.name(), |it| it.match_gray(labels).is_some());
             let served = config.as_ref().and_then(|config| config.entry().variant_for(labels));
             !served.map_or(item.md5.is_empty(), |served| served.md5.eq_hex(&item.md5))
         };
         let (mut changed, mut unverified) = (Vec::new(), Vec::new());
         for item in poll.items.iter().filter(differs) {
-            if self.may_be_newer(cx, Md5::parse(&item.md5)) {
+            if self.client_copy_may_be_newer(cx, Md5::parse(&item.md5)) {
                 unverified.push(item.key.clone());
             } else {
                 changed
@@ -56,7 +56,7 @@ impl ConfigListeners {
         };
         let hold_ms = hold_ms.or_else(|| awaits_round().then_some(VERIFY_WAIT_MS));
         let Some(hold_ms) = hold_ms.filter(|_| cx.env.phase == Phase::Serving) else {
-            self.record_poll(cx, &poll, PollEvent::CompletedImmediately, turn.run_time_ms);
+            self.record_poll_receipts(cx, &poll, PollEvent::CompletedImmediately, turn.run_time_ms);
             cx.env.counters.configs.withheld += u64::from(has_unverified);
             turn.reply(ticket, CallResult::Changed(changed));
             return Ok(());
@@ -68,28 +68,34 @@ impl ConfigListeners {
         let budget = cx.env.tables.budget();
         budget.admit_watches(count, count)?;
         budget.admit_namespace_watches(poll.items.iter().map(|item| item.key.name().namespace))?;
-        self.record_poll(cx, &poll, PollEvent::Held, turn.run_time_ms);
+        self.record_poll_receipts(cx, &poll, PollEvent::Held, turn.run_time_ms);
         let deadline = turn.run_time_ms + u64::from(hold_ms);
         let poll = self.polls.insert(ticket, poll, deadline);
         self.polls.arm_timer(poll, deadline, &mut cx.env.wheel);
         if has_unverified {
             self.polls.mark_unverified(poll, is_urgent, &cx.env.tables);
-            self.queue_for_verification(cx, UnverifiedRecord::Poll(poll), unverified);
+            self.queue_for_verification(cx, UnverifiedWatcher::Poll(poll), unverified);
         }
         Ok(())
     }
 
-    fn record_poll(&mut self, cx: &mut Context, poll: &Poll, event: PollEvent, run_time_ms: u64) {
+    fn record_poll_receipts(
+        &mut self,
+        cx: &mut Context,
+        poll: &Poll,
+        event: PollEvent,
+        run_time_ms: u64,
+    ) {
         let labels = Labels::new(&poll.client_ip, poll.tag.as_deref());
         self.polls.receipts.expire(run_time_ms);
         for item in &poll.items {
             let copy = (&item.key, Md5::parse(&item.md5));
-            self.polls.receipts.record(&cx.env.tables, copy, labels, event);
+            self.polls.receipts.record_poll_event(&cx.env.tables, copy, labels, event);
         }
     }
 }
 
-impl Polls {
+impl PollTable {
     fn arm_timer(&mut self, poll: u32, deadline: u64, wheel: &mut Wheel) {
         self.held[poll].timer = wheel.insert(deadline, Timer::Poll(poll));
     }
@@ -123,7 +129,7 @@ impl Polls {
         links
     }
 
-    fn current_change(&self, link: u32, tables: &Tables) -> Option<ChangedConfig> {
+    fn detect_current_change(&self, link: u32, tables: &Tables) -> Option<ChangedConfig> {
         let candidates =
             tables.candidate_configs(self.configs[self.entries[link].config].key.name());
         self.detect_change(link, &candidates)
@@ -132,7 +138,7 @@ impl Polls {
     fn changed_configs(&self, poll: u32, tables: &Tables) -> Vec<ChangedConfig> {
         self.entry_indexes(poll)
             .into_iter()
-            .filter_map(|link| self.current_change(link, tables))
+            .filter_map(|link| self.detect_current_change(link, tables))
             .collect()
     }
 
@@ -140,7 +146,7 @@ impl Polls {
     fn mark_unverified(&mut self, poll: u32, is_urgent: bool, tables: &Tables) {
         self.held[poll].is_urgent = is_urgent;
         for link in self.entry_indexes(poll) {
-            let is_current = self.current_change(link, tables).is_none();
+            let is_current = self.detect_current_change(link, tables).is_none();
             let link = &mut self.entries[link];
             (link.was_current, link.is_unverified) =
                 (is_current, link.md5.is_some() && !is_current);

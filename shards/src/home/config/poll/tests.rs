@@ -10,7 +10,7 @@ use crate::message::config::{Call as ConfigCall, ListenerFilter};
 use crate::message::effect::Effect;
 use crate::message::result::{CallResult, ErrorKind};
 use crate::settings::Settings;
-use crate::validate::poll::{hold_ms, parse_items};
+use crate::validate::poll::{parse_items, poll_hold_time_ms};
 
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
 
@@ -18,12 +18,12 @@ fn fixture() -> ConfigFixture {
     ConfigFixture::new(Settings::default())
 }
 
-fn key(data_id: &str) -> ConfigKey {
+fn config_key(data_id: &str) -> ConfigKey {
     ConfigKey::from_valid(ConfigName { data_id, group: "g", namespace: "public" })
 }
 
 fn item(data_id: &str, md5: &str) -> PollItem {
-    PollItem { key: key(data_id), md5: md5.into(), with_tenant: false }
+    PollItem { key: config_key(data_id), md5: md5.into(), with_tenant: false }
 }
 
 fn poll_request(items: Vec<PollItem>) -> Poll {
@@ -35,10 +35,10 @@ fn send_call(node: &mut ConfigFixture, ticket: u32, call: ConfigCall) -> Vec<Eff
 }
 
 fn poll(node: &mut ConfigFixture, ticket: u32, poll: Poll) -> Vec<(u32, Vec<String>)> {
-    completions(&send_call(node, ticket, ConfigCall::Poll(Box::new(poll))))
+    poll_results(&send_call(node, ticket, ConfigCall::Poll(Box::new(poll))))
 }
 
-fn completions(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
+fn poll_results(effects: &[Effect]) -> Vec<(u32, Vec<String>)> {
     let completion = |effect: &Effect| match effect {
         Effect::ApiReply { ticket, result: CallResult::Changed(changed) } => {
             let names = changed.iter().map(|changed| changed.name().data_id.to_owned());
@@ -71,21 +71,21 @@ fn stale_poll_completes_immediately_and_current_one_is_held() {
 }
 
 #[test]
-fn change_completes_poll_once_with_only_that_config() {
+fn config_change_completes_a_poll_once_and_reports_only_that_config() {
     let mut node = fixture();
     assert_eq!(poll(&mut node, 1, poll_request(vec![item("a", ""), item("b", "")])), []);
     assert_eq!(poll(&mut node, 2, poll_request(vec![item("b", ""), item("b", "")])), []);
-    assert_eq!(completions(&node.publish("other", "one")), []);
-    assert_eq!(completions(&node.publish("a", "one")), one_completion(1, "a"));
-    assert_eq!(completions(&node.publish("b", "one")), one_completion(2, "b"));
-    assert_eq!(completions(&node.publish("b", "two")), []);
+    assert_eq!(poll_results(&node.publish("other", "one")), []);
+    assert_eq!(poll_results(&node.publish("a", "one")), one_completion(1, "a"));
+    assert_eq!(poll_results(&node.publish("b", "one")), one_completion(2, "b"));
+    assert_eq!(poll_results(&node.publish("b", "two")), []);
     assert!(node.core.home.listeners.polls.is_empty());
     let polls = &node.core.home.listeners.polls;
     assert!(polls.by_key.is_empty() && polls.by_ticket.is_empty() && polls.entries.is_empty());
     // Removing a config also completes a poll.
     node.publish("a", "one");
     assert_eq!(poll(&mut node, 3, poll_request(vec![item("a", MD5_OF_ONE)])), []);
-    assert_eq!(completions(&node.remove("a")), one_completion(3, "a"));
+    assert_eq!(poll_results(&node.remove("a")), one_completion(3, "a"));
 }
 
 /// The poll arrives after the config tables are updated, but before this core is notified.
@@ -94,8 +94,8 @@ fn poll_stays_held_if_client_already_has_the_changed_content() {
     let mut node = fixture();
     node.publish("a", "one");
     assert_eq!(poll(&mut node, 1, poll_request(vec![item("a", MD5_OF_ONE)])), []);
-    node.core.home.listeners.polls.on_config_changed(&key("a"));
-    assert_eq!(completions(&node.core.drain()), []);
+    node.core.home.listeners.polls.on_config_changed(&config_key("a"));
+    assert_eq!(poll_results(&node.core.drain()), []);
     assert!(!node.core.home.has_work());
     assert_eq!(node.core.home.listeners.polls.len(), 1);
 }
@@ -103,21 +103,21 @@ fn poll_stays_held_if_client_already_has_the_changed_content() {
 #[test]
 fn poll_ends_500_ms_before_the_client_timeout() {
     for (client_ms, held) in [(30_000, 29_500), (1, 10_000), (-7, 10_000), (10_500, 10_000)] {
-        assert_eq!(hold_ms(client_ms, PollSwitches::default()), held, "{client_ms}");
+        assert_eq!(poll_hold_time_ms(client_ms, PollSwitches::default()), held, "{client_ms}");
     }
     let extremes =
-        [i64::MIN, i64::MAX].map(|client_ms| hold_ms(client_ms, PollSwitches::default()));
+        [i64::MIN, i64::MAX].map(|client_ms| poll_hold_time_ms(client_ms, PollSwitches::default()));
     assert_eq!(extremes, [10_000, POLL_MS_MAX]);
     let mut node = fixture();
     assert_eq!(poll(&mut node, 1, poll_request(vec![item("a", "")])), []);
     // This hold time exceeds the span of the timer wheel.
     let long = Poll { hold_ms: Some(100_000), ..poll_request(vec![item("a", "")]) };
     assert_eq!(poll(&mut node, 2, long), []);
-    assert_eq!(completions(&node.core.advance(29_499)), []);
-    assert_eq!(completions(&node.core.advance(48)), [(1, vec![])]);
-    assert_eq!(completions(&node.core.advance(70_400)), []);
-    assert_eq!(completions(&node.core.advance(64)), [(2, vec![])]);
-    assert_eq!(completions(&node.publish("a", "one")), []);
+    assert_eq!(poll_results(&node.core.advance(29_499)), []);
+    assert_eq!(poll_results(&node.core.advance(48)), [(1, vec![])]);
+    assert_eq!(poll_results(&node.core.advance(70_400)), []);
+    assert_eq!(poll_results(&node.core.advance(64)), [(2, vec![])]);
+    assert_eq!(poll_results(&node.publish("a", "one")), []);
 }
 
 #[test]
@@ -127,8 +127,8 @@ fn cancelled_long_poll_is_not_notified() {
     poll(&mut node, 2, poll_request(vec![item("a", "")]));
     assert_eq!(send_call(&mut node, 1, ConfigCall::CancelPoll), []);
     assert_eq!(send_call(&mut node, 1, ConfigCall::CancelPoll), []);
-    assert_eq!(completions(&node.publish("a", "one")), one_completion(2, "a"));
-    assert_eq!(completions(&node.core.advance(40_000)), [], "the cancelled timer is ignored");
+    assert_eq!(poll_results(&node.publish("a", "one")), one_completion(2, "a"));
+    assert_eq!(poll_results(&node.core.advance(40_000)), [], "the cancelled timer is ignored");
 }
 
 #[test]
@@ -141,9 +141,9 @@ fn poll_compares_md5_with_the_gray_variant_of_the_client() {
     assert_eq!(poll(&mut node, 2, tagged), []);
     assert_eq!(poll(&mut node, 3, listed), []);
     let effects = node.publish_with("a", "for one", r#""betaIps":"10.0.0.1""#);
-    assert_eq!(completions(&effects), one_completion(3, "a"));
+    assert_eq!(poll_results(&effects), one_completion(3, "a"));
     let effects = node.publish_with("a", "for a tag", r#""tag":"t1""#);
-    assert_eq!(completions(&effects), one_completion(2, "a"));
+    assert_eq!(poll_results(&effects), one_completion(2, "a"));
     let odd = Poll { tag: Some("a b".into()), ..poll_request(vec![item("a", MD5_OF_ONE)]) };
     let refused = send_call(&mut node, 4, ConfigCall::Poll(Box::new(odd)));
     assert!(
@@ -153,20 +153,20 @@ fn poll_compares_md5_with_the_gray_variant_of_the_client() {
 }
 
 #[test]
-fn poll_completions_are_limited_per_turn_and_none_is_missed() {
+fn poll_completions_are_limited_per_loop_iteration_and_none_is_missed() {
     let mut node = fixture();
     let count = 2 * POLLS_PER_TURN_MAX as u32 + 10;
     for ticket in 0..count {
         poll(&mut node, ticket, poll_request(vec![item("a", "")]));
     }
-    let mut seen = completions(&node.publish("a", "one"));
+    let mut seen = poll_results(&node.publish("a", "one"));
     assert_eq!(seen.len(), POLLS_PER_TURN_MAX);
     // A second change, a new poll and a cancellation arrive mid-check: no poll may be missed.
-    node.core.home.listeners.polls.on_config_changed(&key("a"));
+    node.core.home.listeners.polls.on_config_changed(&config_key("a"));
     poll(&mut node, count, poll_request(vec![item("a", MD5_OF_ONE)]));
     send_call(&mut node, 0, ConfigCall::CancelPoll);
     while node.core.home.has_work() {
-        let more = completions(&node.core.drain());
+        let more = poll_results(&node.core.drain());
         assert!(more.len() <= POLLS_PER_TURN_MAX);
         seen.extend(more);
     }
@@ -177,7 +177,7 @@ fn poll_completions_are_limited_per_turn_and_none_is_missed() {
 }
 
 #[test]
-fn polls_beyond_the_core_limit_are_rejected() {
+fn long_polls_beyond_the_per_core_limit_are_rejected() {
     let mut node = fixture();
     let status = |effects: &[Effect]| match effects {
         [Effect::ApiReply { result: CallResult::Rejected(refused), .. }] => refused.reason,
@@ -193,23 +193,23 @@ fn polls_beyond_the_core_limit_are_rejected() {
     assert_eq!(send_call(&mut node, u32::MAX, call()), [], "a slot was freed");
     let full = &node.core.home.listeners.polls;
     assert!(!full.has_capacity(0));
-    assert!(!Polls::new(RandomState::with_seed(7)).has_capacity(POLL_KEYS_PER_CORE_MAX + 1));
+    assert!(!PollTable::new(RandomState::with_seed(7)).has_capacity(POLL_KEYS_PER_CORE_MAX + 1));
 }
 
 #[test]
-fn shutdown_completes_all_polls() {
+fn shutdown_completes_all_held_long_polls() {
     let mut node = fixture();
     for ticket in 0..3 {
         poll(&mut node, ticket, poll_request(vec![item("a", ""), item("b", "")]));
     }
     let effects = node.core.handle(Message::Stopping);
-    assert_eq!(completions(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
+    assert_eq!(poll_results(&effects), [(0, vec![]), (1, vec![]), (2, vec![])]);
     assert_eq!(poll(&mut node, 9, poll_request(vec![item("a", "")])), [(9, vec![])], "not held");
 }
 
 #[test]
-fn poll_is_rejected_until_log_is_replayed() {
-    let mut node = ConfigFixture::starting(Settings::default());
+fn poll_is_rejected_until_the_raft_log_is_replayed() {
+    let mut node = ConfigFixture::before_replay(Settings::default());
     let call = ConfigCall::Poll(Box::new(poll_request(vec![item("a", "")])));
     let effects = send_call(&mut node, 1, call);
     assert!(
@@ -259,7 +259,7 @@ fn listener_queries_include_held_polls() {
     };
     let pair = |name: &str, md5: &str| (name.to_owned(), md5.to_owned());
     let all = [pair("192.0.2.2", MD5_OF_ONE), pair("192.0.2.3", MD5_OF_ONE)];
-    assert_eq!(found(&node, ListenerFilter::Config(key("a"))), all);
+    assert_eq!(found(&node, ListenerFilter::Config(config_key("a"))), all);
     let expected = [pair("a+g+public", MD5_OF_ONE), pair("b+g+public", "")];
     assert_eq!(found(&node, ListenerFilter::Client("192.0.2.2".into())), expected);
     let expected = [pair("a+g+public", MD5_OF_ONE)];
@@ -269,8 +269,8 @@ fn listener_queries_include_held_polls() {
 /// For each recent config change, returns (clients notified, clients that polled again).
 fn receipt_counts(node: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
     let home = &node.core.home;
-    let all = home.listeners.polls.read_receipts(
-        &key("a"),
+    let all = home.listeners.polls.count_receipts(
+        &config_key("a"),
         &home.cx.env.tables,
         node.core.now_ms + later_ms,
     );
@@ -278,7 +278,7 @@ fn receipt_counts(node: &ConfigFixture, later_ms: u64) -> Vec<(u32, u32)> {
 }
 
 #[test]
-fn receipts_count_repeated_polls_of_one_client_once() {
+fn delivery_receipts_count_repeated_polls_of_one_client_once() {
     let mut node = fixture();
     for ticket in [1, 2] {
         poll(&mut node, ticket, poll_request(vec![item("a", "")]));
@@ -294,7 +294,7 @@ fn receipts_count_repeated_polls_of_one_client_once() {
 }
 
 #[test]
-fn receipts_beyond_the_limit_are_evicted_and_counted() {
+fn delivery_receipts_beyond_the_limit_are_evicted_and_counted() {
     let mut node = fixture();
     node.publish("a", "one");
     for number in 0..=crate::limits::POLL_RECEIPTS_MAX {

@@ -1,6 +1,6 @@
 //! Checks in rounds that this node's configs are current, then sends the deferred listener output.
 
-use super::{DeferredResponse, Md5Mismatch, UnverifiedRecord};
+use super::{DeferredResponse, Md5Mismatch, UnverifiedWatcher};
 use crate::config::md5::Md5;
 use crate::durable::query::{StateQuery, StateReply};
 use crate::home::config::ConfigListeners;
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 
 impl ConfigListeners {
     /// Whether a client's differing copy of a config could be newer than this node's version.
-    pub(crate) fn may_be_newer(&self, cx: &Context, copy: Option<Md5>) -> bool {
+    pub(crate) fn client_copy_may_be_newer(&self, cx: &Context, copy: Option<Md5>) -> bool {
         cx.env.settings.configs_may_lag && copy.is_some()
     }
 
@@ -27,7 +27,7 @@ impl ConfigListeners {
     pub(crate) fn queue_for_verification(
         &mut self,
         cx: &mut Context,
-        record: UnverifiedRecord,
+        record: UnverifiedWatcher,
         keys: impl IntoIterator<Item = ConfigKey>,
     ) {
         let verifier = &mut self.verifier;
@@ -39,7 +39,7 @@ impl ConfigListeners {
     }
 
     /// Defers a listen response until the next verification round ends. Returns whether it did.
-    pub(crate) fn defer_response(
+    pub(crate) fn defer_listen_response(
         &mut self,
         cx: &mut Context,
         waiter: Waiter,
@@ -78,18 +78,18 @@ impl ConfigListeners {
         while *left > 0 {
             *left -= 1;
             match self.verifier.verified.pop_first() {
-                Some(UnverifiedRecord::Listener(index)) => {
+                Some(UnverifiedWatcher::Listener(index)) => {
                     self.listeners.finish_verification(cx, index)
                 }
-                Some(UnverifiedRecord::Poll(poll)) => {
+                Some(UnverifiedWatcher::Poll(poll)) => {
                     self.polls.mark_verified(poll, &cx.env.tables, turn)
                 }
-                Some(UnverifiedRecord::Watches(slot)) => return Some(slot),
+                Some(UnverifiedWatcher::Watches(slot)) => return Some(slot),
                 None => break,
             }
         }
         if self.verifier.is_round_due() {
-            self.start_round(cx, turn);
+            self.start_verification_round(cx, turn);
         }
         None
     }
@@ -112,22 +112,22 @@ impl ConfigListeners {
         differences.retain(|(_, key)| {
             let Some(key) = key else { return true };
             let Some(index) = self.listeners.find(waiter.conn.slot, key) else { return false };
-            if !self.verifier.verified.remove(&UnverifiedRecord::Listener(index)) {
+            if !self.verifier.verified.remove(&UnverifiedWatcher::Listener(index)) {
                 return false;
             }
             self.listeners.mark_verified(index);
             let client = cx.conns.client_labels(waiter, tag.as_deref());
-            let entry = cx.env.tables.for_client(key.name(), client.labels());
+            let entry = cx.env.tables.served_config(key.name(), client.labels());
             let served = entry.as_ref().and_then(|entry| entry.variant_for(client.labels()));
             served.map(|served| served.md5) != self.listeners.records()[index].client.md5
         });
         let body =
-            response::config::changed_configs(differences.iter().map(|(context, _)| context));
+            response::config::listen_response(differences.iter().map(|(context, _)| context));
         cx.conns.respond(waiter, body, turn);
         count
     }
 
-    fn start_round(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
+    fn start_verification_round(&mut self, cx: &mut Context, turn: &mut Turn<'_>) {
         let verifier = &mut self.verifier;
         verifier.started_round += 1;
         (verifier.is_in_flight, verifier.is_overdue) = (true, false);
@@ -144,11 +144,11 @@ impl ConfigListeners {
         cx.env.queues.send_mandatory(cx.env.map.raft_core(), request, turn);
     }
 
-    pub(crate) fn on_round_result(&mut self, cx: &mut Context, result: &CallResult) {
+    pub(crate) fn on_verification_result(&mut self, cx: &mut Context, result: &CallResult) {
         let verifier = &mut self.verifier;
         verifier.is_in_flight = false;
         if !matches!(result, CallResult::StateReply(reply) if **reply == StateReply::UpToDate) {
-            return self.mark_stalled(cx);
+            return self.mark_verification_stalled(cx);
         }
         (verifier.confirmed_round, verifier.is_stalled) = (verifier.started_round, false);
         move_all(&mut verifier.in_round, &mut verifier.verified);
@@ -156,16 +156,16 @@ impl ConfigListeners {
     }
 
     /// Marks the latest verification round as overdue, and as stalled if it is still in flight.
-    pub(crate) fn on_round_timer(&mut self, cx: &mut Context, round: u32) {
+    pub(crate) fn on_verification_timeout(&mut self, cx: &mut Context, round: u32) {
         if round == self.verifier.started_round as u32 {
             self.verifier.is_overdue = true;
             if self.verifier.is_in_flight {
-                self.mark_stalled(cx);
+                self.mark_verification_stalled(cx);
             }
         }
     }
 
-    fn mark_stalled(&mut self, cx: &mut Context) {
+    fn mark_verification_stalled(&mut self, cx: &mut Context) {
         let verifier = &mut self.verifier;
         if !std::mem::replace(&mut verifier.is_stalled, true) {
             cx.env.counters.configs.withheld +=
@@ -184,7 +184,7 @@ fn add_keys_up_to_limit(set: &mut BTreeSet<ConfigKey>, keys: impl IntoIterator<I
 }
 
 /// Moves all records from `from` to `to`. Unlike `BTreeSet::append`, it does not rebuild `to`.
-fn move_all(from: &mut BTreeSet<UnverifiedRecord>, to: &mut BTreeSet<UnverifiedRecord>) {
+fn move_all(from: &mut BTreeSet<UnverifiedWatcher>, to: &mut BTreeSet<UnverifiedWatcher>) {
     if to.is_empty() { std::mem::swap(from, to) } else { to.extend(std::mem::take(from)) }
 }
 

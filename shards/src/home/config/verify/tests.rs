@@ -39,7 +39,7 @@ fn drain_all(node: &mut ConfigFixture, mut effects: Vec<Effect>) -> Vec<Effect> 
     effects
 }
 
-fn advance(node: &mut ConfigFixture, ms: u64) -> Vec<Effect> {
+fn advance_time(node: &mut ConfigFixture, ms: u64) -> Vec<Effect> {
     let effects = node.core.advance(ms);
     drain_all(node, effects)
 }
@@ -137,7 +137,7 @@ fn verification_request_lists_each_config_until_it_is_confirmed() {
     poll(&mut node, Some(30_000), &[("b", "x"), ("a", "v1")]);
     assert_eq!(requested_ids(&end_round(&mut node, true)).unwrap(), "b");
     end_round(&mut node, false);
-    assert_eq!(requested_ids(&advance(&mut node, WAIT_MS)).unwrap(), "b");
+    assert_eq!(requested_ids(&advance_time(&mut node, WAIT_MS)).unwrap(), "b");
     for number in 0..CONFIGS_PER_ROUND_MAX + 10 {
         listen(&mut node, conn, &[(&number.to_string(), "x")]);
     }
@@ -160,14 +160,14 @@ fn notifications_are_withheld_until_the_quorum_returns() {
     let (mut node, conn) = cluster_node_with_client();
     node.publish("starts", "x");
     listen(&mut node, conn, &[("a", "v0"), ("new", "x"), ("starts", "")]);
-    assert_eq!(changed_ids(&advance(&mut node, WAIT_MS)), ["starts"]);
+    assert_eq!(changed_ids(&advance_time(&mut node, WAIT_MS)), ["starts"]);
     // Neither a query nor another listen request ends the wait for verification.
     node.request(conn, Kind::ConfigQuery, r#"{"dataId":"a","group":"g"}"#);
     assert_eq!(changed_ids(&listen(&mut node, conn, &[("new", "x"), ("deleted", "x")])), NO_IDS);
     assert_eq!(node.core.home.cx.env.counters.configs.withheld, 4);
     assert_eq!(requests(&end_round(&mut node, false)).len(), 1);
     assert_eq!(end_round(&mut node, false), [], "an immediate failure is retried later");
-    assert_eq!(requests(&advance(&mut node, WAIT_MS)).len(), 1);
+    assert_eq!(requests(&advance_time(&mut node, WAIT_MS)).len(), 1);
     assert_eq!(node.publish("new", "x"), []);
     assert_eq!(notified_ids(&end_round(&mut node, true)), ["a", "deleted"]);
     assert!(!node.core.home.listeners.verifier.is_in_flight);
@@ -180,7 +180,7 @@ fn unverified_gray_variant_is_not_notified() {
     node.publish_with("a", "gray", r#""betaIps":"192.0.2.2""#);
     listen(&mut node, conn, &[("a", "v1")]);
     assert_eq!(changed_ids(&end_round(&mut node, false)), NO_IDS);
-    advance(&mut node, WAIT_MS);
+    advance_time(&mut node, WAIT_MS);
     assert_eq!(notified_ids(&end_round(&mut node, true)), ["a"]);
 }
 
@@ -189,7 +189,7 @@ fn long_poll_is_held_until_its_md5s_are_verified() {
     let (mut node, _) = cluster_node_with_client();
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("a", "v3"), ("deleted", "x")])), None);
     assert_eq!(poll_result(&end_round(&mut node, false)), None);
-    assert_eq!(poll_result(&advance(&mut node, WAIT_MS)), None);
+    assert_eq!(poll_result(&advance_time(&mut node, WAIT_MS)), None);
     assert_eq!(poll_result(&node.publish("a", "v2")), None);
     node.publish("a", "v3");
     assert_eq!(poll_result(&end_round(&mut node, true)).unwrap(), ["deleted"]);
@@ -206,7 +206,7 @@ fn immediate_poll_waits_for_at_most_one_verification_round() {
     assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v0")])), None);
     assert_eq!(poll_result(&end_round(&mut node, true)).unwrap(), ["a"]);
     assert_eq!(poll_result(&poll(&mut node, Some(30_000), &[("new", "x"), ("a", "")])), None);
-    assert_eq!(poll_result(&advance(&mut node, WAIT_MS)).unwrap(), ["a"]);
+    assert_eq!(poll_result(&advance_time(&mut node, WAIT_MS)).unwrap(), ["a"]);
     assert_eq!(poll_result(&poll(&mut node, None, &[("a", "v2")])).unwrap(), NO_IDS);
 }
 
@@ -224,7 +224,7 @@ fn fuzzy_watch_reports_deletions_only_after_verification() {
     let known = ["a", "new", "deleted"].map(|name| format!("{name}+g+public"));
     assert_eq!(pushes(&fuzzy_watch(&mut node, conn, &known)), []);
     assert_eq!(pushes(&end_round(&mut node, false)), []);
-    advance(&mut node, WAIT_MS);
+    advance_time(&mut node, WAIT_MS);
     node.publish("new", "x");
     let [(_, _, push)] = &pushes(&end_round(&mut node, true))[..] else { panic!("one push") };
     assert_eq!(push["groupKey"], "deleted+g+public");

@@ -4,10 +4,10 @@ use crate::auth::ResourceKind;
 use crate::auth::resource::for_config;
 use crate::config::class::ConfigClass;
 use crate::home::config::ConfigListeners;
-use crate::home::config::verify::UnverifiedRecord;
+use crate::home::config::verify::UnverifiedWatcher;
 use crate::home::config::watch::{WatchScan, WatchScans, config_exists, parse_group_key};
 use crate::home::conns::connection::ConnectionResources;
-use crate::home::conns::{Close, Connections};
+use crate::home::conns::{Connections, MustClose};
 use crate::home::context::Context;
 use crate::home::env::Env;
 use crate::home::fuzzy::delivery::{ConnWatches, FuzzyTiming};
@@ -87,19 +87,19 @@ impl WatchScans {
     ) -> Result<Option<Body>, GrpcRejection> {
         let mut watch = match op {
             FuzzyOp::Cancel(pattern) => {
-                self.end_scans(cx, waiter, &pattern, turn);
+                self.end_scans_of_pattern(cx, waiter, &pattern, turn);
                 watches.unwatch(cx, waiter.conn, &pattern);
                 return Ok(Some(response::config::fuzzy_watch_ok()));
             }
             FuzzyOp::Watch(watch) => watch,
         };
         // The new watch replaces any unfinished scan of the same pattern.
-        let is_resync = self.end_scans(cx, waiter, &watch.pattern, turn);
+        let is_resync = self.end_scans_of_pattern(cx, waiter, &watch.pattern, turn);
         watch.initializing |= is_resync;
         let pattern = Pattern::parse(&watch.pattern).expect("parsed when it was accepted");
         if !self.has_pattern_capacity(cx, watches, &watch.pattern, pattern.namespace()) {
             cx.env.counters.configs.patterns_rejected += 1;
-            return Err(limit_error(Code::FuzzyWatchPatternOverLimit));
+            return Err(watch_limit_rejection(Code::FuzzyWatchPatternOverLimit));
         }
         watches.watch(cx, waiter.conn, &watch.pattern)?;
         let found = BTreeSet::new();
@@ -143,7 +143,7 @@ impl WatchScans {
     /// Ends unfinished scans for a pattern that is cancelled or watched again. Their responses are
     /// sent now, so that the client cannot mistake one for the response to a new watch. Returns
     /// true if any ended scan was for a watch's initial synchronization.
-    fn end_scans(
+    fn end_scans_of_pattern(
         &mut self,
         cx: &mut Context,
         waiter: Waiter,
@@ -167,14 +167,14 @@ impl WatchScans {
         watches: &mut FuzzyWatches<Configs>,
         listeners: &mut ConfigListeners,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let Some(mut scan) = self.queue.pop_front() else { return Ok(()) };
         if cx.conns.get(scan.waiter.conn).is_none() {
             return Ok(());
         }
         let max = cx.env.settings.config.fuzzy_matches_max;
         let slot = scan.waiter.conn.slot;
-        scan.step(&cx.env.tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
+        scan.advance(&cx.env.tables, max, |key| cx.conns.is_visible(&cx.env, slot, key));
         if scan.next_slot < SLOTS {
             self.queue.push_back(scan);
             return Ok(());
@@ -193,7 +193,7 @@ impl WatchScans {
         self.record_linked_names(cx, watches, &found);
         let body = if is_truncated {
             cx.env.counters.configs.match_overflows += 1;
-            limit_error(Code::FuzzyWatchMatchOverLimit)
+            watch_limit_rejection(Code::FuzzyWatchMatchOverLimit)
                 .body(nacre_proto::request::Kind::ConfigFuzzyWatch)
         } else {
             response::config::fuzzy_watch_ok()
@@ -240,8 +240,9 @@ impl WatchScans {
     ) {
         let watched: BTreeSet<_> = watches.patterns().namespaces().collect();
         self.linked.retain(|key| watched.contains(key.name().namespace));
-        self.linked
-            .extend(found.iter().filter(|key| !cx.env.tables.has_formal(key.name())).cloned());
+        self.linked.extend(
+            found.iter().filter(|key| !cx.env.tables.has_formal_content(key.name())).cloned(),
+        );
     }
 
     /// Defers deletion notices, because the client may know configs that this node still lacks.
@@ -256,7 +257,7 @@ impl WatchScans {
         let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return };
         let fits = fuzzy.withhold_deletions(pattern, names.clone());
         cx.env.counters.configs.verify_overflows += u64::from(!fits);
-        listeners.queue_for_verification(cx, UnverifiedRecord::Watches(slot), names);
+        listeners.queue_for_verification(cx, UnverifiedWatcher::Watches(slot), names);
     }
 }
 
@@ -275,17 +276,17 @@ impl Connections {
 
 impl FuzzyWatches<Configs> {
     /// Notifies a watcher of deferred config deletions, now that this node is known to be current.
-    pub(crate) fn release_deletions(
+    pub(crate) fn send_deferred_deletions(
         &mut self,
         cx: &mut Context,
         slot: u32,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Close> {
+    ) -> Result<(), MustClose> {
         let tables = cx.env.tables.clone();
         let Some(fuzzy) = watches_mut::<Configs>(&mut cx.conns, slot) else { return Ok(()) };
         fuzzy.release_deletions(|key| config_exists(&tables, key), turn.run_time_ms);
         self.close_on_overflow(cx, slot)?;
-        self.mark_ready(cx, slot);
+        self.queue_for_sending(cx, slot);
         Ok(())
     }
 }
@@ -295,7 +296,7 @@ fn client_reported_names(watch: &Watch, pattern: &Pattern) -> BTreeSet<ConfigKey
     keys.filter(|key| pattern.matches(key)).collect()
 }
 
-fn limit_error(code: Code) -> GrpcRejection {
+fn watch_limit_rejection(code: Code) -> GrpcRejection {
     let (error_code, message) = (code.number(), code.text().into());
     GrpcRejection { typed: true, result_code: RESULT_FAIL, error_code, message }
 }

@@ -1,5 +1,5 @@
 use crate::home::conns::connection::ExpectedResponse;
-use crate::home::fixture::{Fixture, pushes, requests, service, text};
+use crate::home::fixture::{Fixture, body_text, pushes, requests, service};
 use crate::key::ConnKey;
 use crate::limits::{OPTIONAL_REDIRECT_MS, TIMER_EFFECTS_MAX};
 use crate::message::effect::{CloseReason, Effect};
@@ -72,7 +72,7 @@ fn negative_detection_response_ejects_client() {
 }
 
 #[test]
-fn server_checks_and_rejected_calls_are_not_activity() {
+fn server_checks_and_rejected_calls_do_not_reset_the_idle_time() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     core.advance(15_000);
@@ -141,7 +141,7 @@ fn shutdown_redirects_all_clients() {
         panic!("{effects:?}")
     };
     assert_eq!((body.kind, *conn), ("ConnectResetRequest", third));
-    assert!(!text(body).contains("serverIp"));
+    assert!(!body_text(body).contains("serverIp"));
     let id = pushes(&effects)[0].0;
     let close = |conn| Effect::Close { conn, reason: CloseReason::Stopping };
     assert_eq!(core.ack(first, id, true), [close(first)]);
@@ -197,7 +197,7 @@ fn redirect(core: &mut Fixture, to: Option<ServerAddr>) -> Vec<Effect> {
 }
 
 #[test]
-fn lock_clients_are_redirected_only_when_the_reset_has_no_target() {
+fn lock_clients_are_redirected_only_if_no_target_server_is_given() {
     let mut core = Fixture::new(Settings::default());
     connect_lock_client(&mut core);
     let other = core.connect_client(2);
@@ -208,7 +208,7 @@ fn lock_clients_are_redirected_only_when_the_reset_has_no_target() {
 }
 
 #[test]
-fn a_client_may_ignore_an_optional_redirect() {
+fn client_that_ignores_an_optional_redirect_stays_connected() {
     let mut core = Fixture::new(Settings { has_peers: true, ..Settings::default() });
     let conn = core.connect_client(1);
     let mut reset = |scope| {
@@ -241,8 +241,8 @@ fn fuzzy_watchers_are_redirected_with_the_subscribers() {
 
 #[test]
 fn only_client_initiated_disconnect_releases_locks() {
-    type Cause = fn(&mut Fixture, ConnKey) -> Vec<Effect>;
-    let causes: [(Cause, bool); 5] = [
+    type DisconnectCause = fn(&mut Fixture, ConnKey) -> Vec<Effect>;
+    let causes: [(DisconnectCause, bool); 5] = [
         (|_, _| Vec::new(), true),
         (|core, conn| core.handle(Message::Aborted { conn }), false),
         (|core, _| core.handle(Message::Stopping), false),

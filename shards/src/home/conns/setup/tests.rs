@@ -1,4 +1,4 @@
-use crate::home::fixture::{Fixture, conn_key, only_reply, requests, service, setup, text};
+use crate::home::fixture::{Fixture, body_text, conn_key, requests, service, setup, single_reply};
 use crate::limits::WITHDRAWALS_PER_TURN_MAX;
 use crate::message::effect::{CloseReason, Effect};
 use crate::message::profile::Module;
@@ -8,13 +8,13 @@ use crate::settings::Settings;
 use nacre_proto::request::Request;
 
 #[test]
-fn setup_is_acknowledged_only_if_it_has_abilities() {
+fn connection_setup_is_acknowledged_only_if_the_client_sent_an_ability_table() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect(1);
     let effects = core.set_up(conn, "naming", true);
     let [Effect::Push { body, .. }] = &effects[..] else { panic!("{effects:?}") };
     assert_eq!(body.kind, "SetupAckRequest");
-    let text = text(body);
+    let text = body_text(body);
     let enabled = r#""supportPersistentInstanceByGrpc":true,"fuzzyWatch":true,"lock":true"#;
     let disabled = r#""mcp":false,"agent":false,"agentCardV1":false"#;
     let abilities = format!(r#""abilityTable":{{{enabled},{disabled}}}"#);
@@ -30,7 +30,7 @@ fn setup_is_acknowledged_only_if_it_has_abilities() {
 #[test]
 fn only_sdk_connections_are_closed_during_startup() {
     for (source, closed) in [("sdk", true), ("cluster", false), ("", false)] {
-        let mut core = Fixture::starting(Settings::default());
+        let mut core = Fixture::new_unstarted(Settings::default());
         let conn = core.connect(1);
         let setup = setup(source, "naming", false);
         let effects = core.handle(Message::Setup { conn, client_ip: "", setup });
@@ -40,20 +40,20 @@ fn only_sdk_connections_are_closed_during_startup() {
 }
 
 #[test]
-fn closing_connection_returns_error_301_until_disconnected() {
-    let mut core = Fixture::starting(Settings::default());
+fn requests_on_a_closing_connection_get_error_301() {
+    let mut core = Fixture::new_unstarted(Settings::default());
     let conn = core.connect(1);
     core.set_up(conn, "naming", false);
     core.handle(Message::Started);
     assert_eq!(core.set_up(conn, "naming", true), []);
-    let (_, text, _) = only_reply(&core.call(conn, 1, Request::HealthCheck));
+    let (_, text, _) = single_reply(&core.call(conn, 1, Request::HealthCheck));
     assert!(text.contains("301"), "{text}");
     assert_eq!(core.handle(Message::Disconnected { conn }), []);
     assert_eq!(core.home.cx.conns.table().len(), 0);
 }
 
 #[test]
-fn disconnect_withdraws_publications_and_subscriptions() {
+fn disconnect_removes_the_clients_instances_and_subscriptions() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     for n in 0..3 {
@@ -81,7 +81,7 @@ fn disconnect_withdraws_publications_and_subscriptions() {
 }
 
 #[test]
-fn many_publications_are_withdrawn_in_slices() {
+fn disconnect_deregisters_many_instances_over_several_iterations() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_client(1);
     for n in 0..2 * WITHDRAWALS_PER_TURN_MAX + 1 {
@@ -109,7 +109,7 @@ fn reused_connection_slot_inherits_no_state() {
 }
 
 #[test]
-fn disconnect_during_shutdown_withdraws_nothing() {
+fn disconnect_during_shutdown_does_not_deregister_instances() {
     let mut core = Fixture::new(Settings::default());
     let conn = core.connect_subscriber(1, &service(0));
     core.register(conn, &service(1), "registerInstance");

@@ -54,7 +54,7 @@ impl Connections {
     /// Whether a change of `resource` may be pushed. A new sharing link may need external
     /// authorization, which only runs on requests; then this schedules a reconnect and is false.
     pub(crate) fn authorize_push(&mut self, env: &Env, slot: u32, resource: &Resource<'_>) -> bool {
-        let (connection, tables) = (self.table.at(slot), &env.tables);
+        let (connection, tables) = (self.table.at_slot(slot), &env.tables);
         if let (Some(connection), Resource::Item { namespace, .. }) = (connection, resource)
             && tables.sharing().needs_reauthorization(namespace, connection.sharing_epoch)
         {
@@ -64,7 +64,7 @@ impl Connections {
         self.connection_users.may_read(connection, tables, resource)
     }
 
-    pub(crate) fn request_reauthorization(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
+    pub(crate) fn send_reconnect_requests(&mut self, env: &mut Env, turn: &mut Turn<'_>) {
         for conn in std::mem::take(&mut self.connection_users.to_reauthorize) {
             self.send_reset_to(env, conn, None, turn);
         }

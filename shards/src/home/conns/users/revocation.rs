@@ -7,7 +7,7 @@
 use super::ConnectionUsers;
 use crate::config::table::Tables;
 use crate::containers::slab::END;
-use crate::home::conns::{Close, Connections};
+use crate::home::conns::{Connections, MustClose};
 use crate::home::env::Env;
 use crate::home::turn::Turn;
 use crate::key::ConnKey;
@@ -51,10 +51,10 @@ impl Connections {
     }
 
     /// Closes a connection whose token was rejected, unless it has authenticated since.
-    pub(crate) fn on_rejection_timer(&mut self, slot: u32) -> Result<(), Close> {
-        let connection = self.table.at(slot).filter(|it| it.is_rejected && it.user == END);
+    pub(crate) fn on_rejection_timer(&mut self, slot: u32) -> Result<(), MustClose> {
+        let connection = self.table.at_slot(slot).filter(|it| it.is_rejected && it.user == END);
         if let Some(conn) = connection.map(|connection| self.table.key_of(slot, connection)) {
-            return Err(Close(conn, CloseReason::Revoked));
+            return Err(MustClose(conn, CloseReason::Revoked));
         }
         Ok(())
     }
@@ -68,7 +68,7 @@ impl Connections {
         let all = env.tables.identities().load_full();
         for slot in (0..self.connection_users.unchecked_slots).rev().take(VISITS_PER_TURN_MAX) {
             self.connection_users.unchecked_slots = slot;
-            let Some(connection) = self.table.at(slot) else { continue };
+            let Some(connection) = self.table.at_slot(slot) else { continue };
             let users = &self.connection_users.users;
             if connection.user == END || !all.is_revoked(users.get(connection.user)) {
                 continue;

@@ -128,7 +128,7 @@ fn subscriber_gets_latest_state_when_permission_returns() {
     ack_pushes(&mut node, &first);
     set_permission(&mut node, false);
     for revision in 2..5 {
-        node.core.notify_change(&service, revision);
+        node.core.notify_service_changed(&service, revision);
         assert_eq!(pushes(&node.core.drain()), []);
     }
     assert_eq!(pushes(&node.core.advance(15_000)), []);
@@ -179,7 +179,7 @@ fn config_and_naming_fuzzy_watches_end_without_permission() {
     let watch = r#"{"groupKeyPattern":"public>>*>>*","watchType":"WATCH","initializing":true}"#;
     let sent = node.call(naming, RequestKind::NamingFuzzyWatch, watch);
     let [CoreRequest::Watch { waiter, watch }] = requests(&sent)[..] else { panic!("{sent:?}") };
-    let body = crate::response::naming::health();
+    let body = crate::response::naming::health_check_response();
     let (waiter, watch, differences) = (*waiter, watch.clone(), Vec::new());
     node.core.deliver_reply(CoreReply::FuzzyWatched { waiter, watch, body, differences });
     let effects = node.core.advance(2_000);

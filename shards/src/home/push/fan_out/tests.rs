@@ -12,13 +12,13 @@ fn pushed_revisions(effects: &[crate::message::effect::Effect]) -> Vec<u64> {
 fn first_change_is_pushed_immediately_and_ids_increase() {
     let mut bench = Fixture::new(Settings::default());
     bench.connect_subscriber(1, &service(0));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     assert!(bench.home.has_work());
     let first = pushes(&bench.drain());
     assert_eq!(first.len(), 1);
     assert!(!bench.home.has_work());
     bench.ack(first[0].1, first[0].0, true);
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     let second = pushes(&bench.drain());
     assert!(second[0].0 > first[0].0);
 }
@@ -27,10 +27,10 @@ fn first_change_is_pushed_immediately_and_ids_increase() {
 fn changes_coalesce_until_the_ack() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect_subscriber(1, &service(0));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     for revision in 3..10 {
-        bench.notify_change(&service(0), revision);
+        bench.notify_service_changed(&service(0), revision);
         assert_eq!(bench.drain(), []);
     }
     assert_eq!(pushed_revisions(&bench.ack(conn, id, true)), [9]);
@@ -38,19 +38,19 @@ fn changes_coalesce_until_the_ack() {
 }
 
 #[test]
-fn late_ack_delays_change_by_at_most_500_ms() {
+fn a_missing_ack_delays_the_next_push_by_at_most_500_ms() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect_subscriber(1, &service(0));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     let early = pushes(&bench.drain())[0].0;
     bench.advance(200);
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     assert_eq!(bench.drain(), []);
     assert_eq!(bench.advance(490), []);
     let pushed = bench.advance(42);
     assert_eq!(pushed_revisions(&pushed), [3]);
     assert_eq!(bench.ack(conn, early, true), [], "the ack is for a superseded push");
-    bench.notify_change(&service(0), 4);
+    bench.notify_service_changed(&service(0), 4);
     assert_eq!(bench.drain(), [], "the ack of 3 is awaited");
     assert_eq!(pushed_revisions(&bench.ack(conn, pushes(&pushed)[0].0, true)), [4]);
 }
@@ -59,7 +59,7 @@ fn late_ack_delays_change_by_at_most_500_ms() {
 fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect_subscriber(1, &service(0));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     assert_eq!(pushed_revisions(&bench.drain()), [2]);
     for _ in 0..3 {
         bench.home.cx.conns.get_mut(conn).unwrap().last_active_ms = bench.now_ms;
@@ -73,14 +73,14 @@ fn unacknowledged_push_times_out_and_is_retried_indefinitely() {
 fn negative_ack_triggers_retry_with_latest_state() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect_subscriber(1, &service(0));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     let id = pushes(&bench.drain())[0].0;
     assert_eq!(bench.ack(conn, id, false), []);
     assert_eq!(bench.advance(960), []);
     let again = bench.advance(80);
     assert_eq!(pushed_revisions(&again), [2]);
     bench.ack(conn, pushes(&again)[0].0, false);
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     assert_eq!(pushed_revisions(&bench.drain()), [3], "a change does not wait for a repetition");
 }
 
@@ -94,17 +94,17 @@ fn configured_delay_applies_to_all_pushes_and_ignores_acks() {
     assert_eq!(bench.advance(480), []);
     let first = bench.advance(40);
     assert_eq!(pushed_revisions(&first), [1]);
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     assert_eq!(bench.advance(100), []);
     assert_eq!(bench.ack(conn, pushes(&first)[0].0, true), [], "an ack does not end the delay");
     assert_eq!(bench.advance(200), []);
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     assert_eq!(bench.advance(180), [], "the first change set the time");
     assert_eq!(pushed_revisions(&bench.advance(40)), [3]);
 }
 
 #[test]
-fn backlog_count_stops_above_the_threshold() {
+fn counting_pending_pushes_stops_early_once_above_the_given_threshold() {
     let mut bench = Fixture::new(Settings::default());
     assert_eq!(bench.home.pending_push_count(0), 0);
     for at in 0..3 {
@@ -114,18 +114,18 @@ fn backlog_count_stops_above_the_threshold() {
         bench.drain();
     }
     for at in 0..3 {
-        bench.notify_change(&service(at), 2);
+        bench.notify_service_changed(&service(at), 2);
     }
     assert_eq!(bench.home.pending_push_count(100), 12);
     assert_eq!(bench.home.pending_push_count(4), 8, "counting stops above the threshold");
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     assert_eq!(bench.home.pending_push_count(100), 16, "another round follows");
     bench.drain();
     assert_eq!(bench.home.pending_push_count(100), 0);
 }
 
 /// Simulates an endless reconnect storm and adds a subscriber, whose first push is delayed.
-fn storm_fixture() -> (Fixture, ConnKey) {
+fn reconnect_storm_fixture() -> (Fixture, ConnKey) {
     let mut bench = Fixture::new(Settings { storm_arrivals: 0, ..Settings::default() });
     let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
@@ -135,34 +135,34 @@ fn storm_fixture() -> (Fixture, ConnKey) {
 
 #[test]
 fn reconnect_storm_coalesces_pushes() {
-    let (mut bench, conn) = storm_fixture();
+    let (mut bench, conn) = reconnect_storm_fixture();
     for revision in 2..6 {
         assert_eq!(bench.advance(640), []);
-        bench.notify_change(&service(0), revision);
+        bench.notify_service_changed(&service(0), revision);
     }
     let pushed = bench.advance(600);
     assert_eq!(pushed_revisions(&pushed), [5], "one push covers all changes");
     assert_eq!(bench.ack(conn, pushes(&pushed)[0].0, true), []);
-    bench.notify_change(&service(0), 6);
+    bench.notify_service_changed(&service(0), 6);
     assert_eq!(bench.advance(2_960), []);
     assert_eq!(pushed_revisions(&bench.advance(80)), [6], "3 s at most");
     assert_eq!(bench.home.cx.env.counters.storm_delays, 3);
 }
 
 #[test]
-fn storm_does_not_delay_recovered_services() {
-    let (mut bench, conn) = storm_fixture();
+fn reconnect_storm_does_not_delay_pushes_of_services_that_have_recovered() {
+    let (mut bench, conn) = reconnect_storm_fixture();
     let first = pushes(&bench.advance(u64::from(STORM_SERVICE_PERIOD_MS)));
     bench.ack(conn, first[0].0, true);
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     assert_eq!(pushed_revisions(&bench.drain()), [2]);
 }
 
 #[test]
 fn ack_does_not_shorten_storm_delay() {
-    let (mut bench, conn) = storm_fixture();
+    let (mut bench, conn) = reconnect_storm_fixture();
     let first = pushes(&bench.advance(3_040));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     assert_eq!(bench.ack(conn, first[0].0, true), []);
     assert_eq!(pushed_revisions(&bench.advance(3_040)), [2]);
 }
@@ -171,10 +171,10 @@ fn ack_does_not_shorten_storm_delay() {
 fn stale_and_duplicate_revisions_are_not_pushed() {
     let mut bench = Fixture::new(Settings::default());
     bench.connect_subscriber(1, &service(0));
-    bench.notify_change(&service(0), 5);
+    bench.notify_service_changed(&service(0), 5);
     assert_eq!(pushed_revisions(&bench.drain()), [5]);
     for revision in [5, 4, 1] {
-        bench.notify_change(&service(0), revision);
+        bench.notify_service_changed(&service(0), revision);
         assert_eq!(bench.advance(600), []);
     }
 }
@@ -186,7 +186,7 @@ fn congested_client_gets_only_the_latest_state_on_recovery() {
     bench.connect_subscriber(2, &service(0));
     bench.handle(Message::Congested { conn, congested: true });
     for revision in 2..50 {
-        bench.notify_change(&service(0), revision);
+        bench.notify_service_changed(&service(0), revision);
         let pushed = pushes(&bench.drain());
         assert!(pushed.iter().all(|(_, to, _)| *to != conn));
         for (id, to, _) in pushed {
@@ -203,7 +203,7 @@ fn congested_client_gets_only_the_latest_state_on_recovery() {
 fn the_ack_timeout_starts_when_the_push_is_written() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect_subscriber(1, &service(0));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     bench.drain();
     bench.handle(Message::Congested { conn, congested: true });
     assert_eq!(bench.advance(8_000), []);
@@ -220,15 +220,15 @@ fn the_ack_timeout_starts_when_the_push_is_written() {
 }
 
 #[test]
-fn fan_out_is_bounded_per_turn_and_round_robin() {
+fn fan_out_limits_pushes_per_iteration_and_alternates_between_services() {
     let mut bench = Fixture::new(Settings::default());
     let many = 3 * FAN_OUT_SLICE as u32;
     for slot in 0..many {
         bench.connect_subscriber(slot, &service(0));
     }
     let small = bench.connect_subscriber(many, &service(1));
-    bench.notify_change(&service(0), 2);
-    bench.notify_change(&service(1), 2);
+    bench.notify_service_changed(&service(0), 2);
+    bench.notify_service_changed(&service(1), 2);
     let turn = bench.turn(|home, turn| home.drain(FAN_OUT_SLICE + 1, turn));
     let pushed = pushes(&turn);
     assert_eq!(pushed.len(), FAN_OUT_SLICE + 1);
@@ -245,10 +245,10 @@ fn fan_out_is_bounded_per_turn_and_round_robin() {
 }
 
 #[test]
-fn churn_during_fan_out_skips_no_subscriber() {
+fn subscriber_churn_during_fan_out_causes_no_missed_push() {
     let mut bench = Fixture::new(Settings::default());
     let conns: Vec<_> = (0..100).map(|slot| bench.connect_subscriber(slot, &service(0))).collect();
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     let mut last = vec![1u64; 100];
     let mut record = |effects: &[crate::message::effect::Effect]| {
         for (_, conn, revision) in pushes(effects) {
@@ -260,7 +260,7 @@ fn churn_during_fan_out_skips_no_subscriber() {
     for slot in [0, 99, 50, 71, 70, 69, 1, 98] {
         bench.handle(Message::Disconnected { conn: conns[slot] });
     }
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     record(&bench.turn(|home, turn| home.drain(30, turn)));
     while bench.home.has_work() {
         record(&bench.turn(|home, turn| home.drain(30, turn)));
@@ -277,9 +277,9 @@ fn ack_for_another_connections_push_is_ignored() {
     let mut bench = Fixture::new(Settings::default());
     let first = bench.connect_subscriber(1, &service(0));
     let second = bench.connect_subscriber(2, &service(0));
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     let pushed = pushes(&bench.drain());
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     bench.drain();
     let of_first = pushed.iter().find(|push| push.1 == first).unwrap().0;
     assert_eq!(bench.ack(second, of_first, true), []);

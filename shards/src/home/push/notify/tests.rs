@@ -105,7 +105,7 @@ fn an_ignored_notification_is_repeated_up_to_the_limit() {
 }
 
 #[test]
-fn query_or_listen_prevents_a_repeated_notification() {
+fn query_or_listen_by_the_client_prevents_a_repeated_notification() {
     let listen = |centre: &mut ConfigFixture, conn| _ = centre.listen(conn, "a", "null", "");
     for follow_up in [query_config as fn(&mut ConfigFixture, ConnKey), listen] {
         let mut centre = fixture();
@@ -123,7 +123,7 @@ fn query_or_listen_prevents_a_repeated_notification() {
 }
 
 #[test]
-fn notification_is_repeated_despite_a_listen_for_another_config() {
+fn listen_request_for_another_config_does_not_stop_notification_retries() {
     let mut centre = fixture();
     let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
@@ -159,7 +159,7 @@ fn connection_is_closed_after_retries_are_exhausted() {
 
 /// A second notification is needed, as the client may have queried before the second change.
 #[test]
-fn second_change_is_notified_after_the_ack() {
+fn change_during_a_pending_notification_is_notified_after_the_ack() {
     let mut centre = fixture();
     let conn = add_listener(&mut centre, 1);
     let first = ids(&centre.publish("a", "1"))[0];
@@ -202,7 +202,7 @@ fn congested_client_is_notified_when_it_recovers() {
 }
 
 #[test]
-fn sliced_fan_out_reaches_every_listener() {
+fn fan_out_split_over_several_steps_reaches_every_listener() {
     let mut centre = fixture();
     let conns: Vec<_> = (0..300).map(|slot| add_listener(&mut centre, slot)).collect();
     let changes = {

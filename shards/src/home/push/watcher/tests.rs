@@ -21,7 +21,7 @@ fn watch(bench: &mut Fixture, ticket: u32, after: u64) -> Vec<Effect> {
     bench.handle(Message::ApiCall { ticket, call: Call::Watch { name, after } })
 }
 
-fn send_first_state(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
+fn deliver_subscribed_reply(bench: &mut Fixture, revision: u64) -> Vec<Effect> {
     let waiter = Waiter::for_ticket(crate::key::Home(Core(0)), 0);
     let (service, filter) = (remote_service(), Box::new(Filter::all()));
     let view = view(&service, revision);
@@ -61,36 +61,36 @@ fn watcher_receives_only_newer_revisions() {
     let mut bench = Fixture::new(Settings::default());
     assert_eq!(core_request_kinds(&watch(&mut bench, 1, 0)), ["subscribe"]);
     assert!(watch(&mut bench, 2, 5).is_empty(), "the owner is asked once");
-    assert_eq!(view_replies(&send_first_state(&mut bench, 3)), [(1, 3)]);
+    assert_eq!(view_replies(&deliver_subscribed_reply(&mut bench, 3)), [(1, 3)]);
     assert_eq!(view_replies(&watch(&mut bench, 3, 0)), [(3, 3)], "known already");
     assert!(watch(&mut bench, 4, 3).is_empty());
-    let mut completed = view_replies(&bench.notify_change(&remote_service(), 6));
+    let mut completed = view_replies(&bench.notify_service_changed(&remote_service(), 6));
     completed.sort_unstable();
     assert_eq!(completed, [(2, 6), (4, 6)]);
-    assert!(bench.notify_change(&remote_service(), 7).is_empty(), "no call is waiting");
+    assert!(bench.notify_service_changed(&remote_service(), 7).is_empty(), "no call is waiting");
 }
 
 #[test]
-fn cancelled_watch_and_idle_service_are_removed() {
+fn cancelled_watch_is_removed_and_its_service_is_unsubscribed_once_idle() {
     let mut bench = Fixture::new(Settings::default());
     watch(&mut bench, 1, 0);
-    send_first_state(&mut bench, 3);
+    deliver_subscribed_reply(&mut bench, 3);
     watch(&mut bench, 2, 3);
     assert!(bench.advance(2 * IDLE_MS).is_empty(), "a call is waiting");
     assert!(bench.handle(Message::ApiCall { ticket: 2, call: Call::CancelWatch }).is_empty());
     assert!(bench.home.watchers.by_ticket.is_empty());
-    assert!(bench.notify_change(&remote_service(), 4).is_empty());
+    assert!(bench.notify_service_changed(&remote_service(), 4).is_empty());
     assert_eq!(core_request_kinds(&bench.advance(2 * IDLE_MS)), ["uninterested"]);
     assert!(bench.home.watchers.services.is_empty());
     assert_eq!(core_request_kinds(&watch(&mut bench, 3, 0)), ["subscribe"], "from the beginning");
 }
 
 #[test]
-fn unsubscribe_keeps_the_interest_while_a_watcher_remains() {
+fn unsubscribe_keeps_the_cores_subscription_while_an_api_watcher_remains() {
     let mut bench = Fixture::new(Settings::default());
     let conn = bench.connect_subscriber(1, &remote_service());
     watch(&mut bench, 7, 0);
-    send_first_state(&mut bench, 1);
+    deliver_subscribed_reply(&mut bench, 1);
     let left = bench.subscribe(conn, &remote_service(), false);
     assert!(!left.iter().any(|effect| matches!(
         effect,

@@ -26,7 +26,7 @@ impl Watchers {
     ) -> Result<(), CallError> {
         let index = match self.find(&key) {
             Some(index) => index,
-            None => self.start_watch(cx, key, turn)?,
+            None => self.start_service_watch(cx, key, turn)?,
         };
         let service = &mut self.services[index];
         if let Some(view) = service.view.as_ref().filter(|view| view.revision > after) {
@@ -40,7 +40,7 @@ impl Watchers {
         Ok(())
     }
 
-    fn start_watch(
+    fn start_service_watch(
         &mut self,
         cx: &mut Context,
         key: ServiceKey,
@@ -88,14 +88,14 @@ impl Watchers {
 }
 
 impl Watchers {
-    pub(crate) fn cancel(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
-        if let Some(index) = self.remove(ticket) {
+    pub(crate) fn cancel_watch(&mut self, ticket: u32, wheel: &mut Wheel, turn: &Turn<'_>) {
+        if let Some(index) = self.remove_waiting_call(ticket) {
             self.arm_idle_timer(index, wheel, turn);
         }
     }
 
     /// Caches a service's state from its owner core, and completes the watch calls waiting for it.
-    pub(crate) fn notify(
+    pub(crate) fn on_view_received(
         &mut self,
         key: &ServiceKey,
         view: &Arc<View>,

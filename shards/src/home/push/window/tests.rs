@@ -6,7 +6,7 @@ use crate::message::Message;
 use crate::settings::Settings;
 
 /// Creates a fixture in which every instance list is large, and the window holds `count` of them.
-fn fixture(count: usize) -> Fixture {
+fn fixture_with_window_for(count: usize) -> Fixture {
     let in_flight_bytes = count * view(&service(0), 1).json_len() - count;
     let push_window = PushWindowLimits { large_bytes: 0, in_flight_bytes, ..PUSH_WINDOW };
     Fixture::new(Settings { push_window, idle_ms: u32::MAX, ..Settings::default() })
@@ -22,16 +22,16 @@ fn add_subscriber(bench: &mut Fixture, slot: u32, service_number: usize) -> Conn
 }
 
 #[test]
-fn acks_open_the_window_and_later_subscribers_get_the_latest_state() {
-    let mut bench = fixture(2);
+fn acks_open_the_push_window_and_waiting_subscribers_get_the_latest_state() {
+    let mut bench = fixture_with_window_for(2);
     for slot in 0..4 {
         add_subscriber(&mut bench, slot, 0);
     }
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     let first = pushes(&bench.drain());
     assert_eq!(first.len(), 2, "the first change leaves immediately");
     assert!(!bench.home.has_work(), "a full window lets the core sleep");
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     let mut received = Vec::new();
     let mut in_flight = first;
     while !in_flight.is_empty() {
@@ -45,15 +45,15 @@ fn acks_open_the_window_and_later_subscribers_get_the_latest_state() {
 }
 
 #[test]
-fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
-    let mut bench = fixture(1);
+fn unresponsive_subscribers_occupy_the_push_window_only_until_a_timeout() {
+    let mut bench = fixture_with_window_for(1);
     add_subscriber(&mut bench, 0, 0);
     add_subscriber(&mut bench, 1, 0);
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     assert_eq!(pushes(&bench.drain()).len(), 1);
     assert_eq!(bench.advance(480), []);
     assert_eq!(pushes(&bench.advance(40)).len(), 1);
-    bench.notify_change(&service(0), 3);
+    bench.notify_service_changed(&service(0), 3);
     assert_eq!(bench.advance(4_000), [], "an unacknowledged large push is not superseded");
     let retries = pushes(&bench.advance(3_000));
     assert_eq!(retries.iter().map(|push| push.2).collect::<Vec<_>>(), [3, 3]);
@@ -61,12 +61,12 @@ fn unresponsive_subscribers_delay_others_until_their_charge_expires() {
 
 /// The shared link delivers one instance list per second, half the push window's minimum rate.
 #[test]
-fn window_adapts_to_a_slow_link_without_retries() {
-    let mut bench = fixture(1);
+fn push_window_adapts_to_a_slow_link_without_retries() {
+    let mut bench = fixture_with_window_for(1);
     for slot in 0..30 {
         add_subscriber(&mut bench, slot, 0);
     }
-    bench.notify_change(&service(0), 2);
+    bench.notify_service_changed(&service(0), 2);
     let mut link = pushes(&bench.drain());
     for _ in 0..30 {
         link.extend(pushes(&bench.advance(1_000)));
@@ -78,21 +78,21 @@ fn window_adapts_to_a_slow_link_without_retries() {
 }
 
 #[test]
-fn large_services_share_the_window() {
-    let mut bench = fixture(1);
+fn large_services_take_turns_in_the_push_window() {
+    let mut bench = fixture_with_window_for(1);
     for slot in 0..5 {
         add_subscriber(&mut bench, slot, 0);
     }
     let other = add_subscriber(&mut bench, 5, 1);
-    bench.notify_change(&service(0), 2);
-    bench.notify_change(&service(1), 2);
+    bench.notify_service_changed(&service(0), 2);
+    bench.notify_service_changed(&service(1), 2);
     let (id, conn, _) = pushes(&bench.drain())[0];
     bench.ack(conn, id, true);
     assert_eq!(pushes(&bench.drain())[0].1, other);
 }
 
 #[test]
-fn only_notifications_of_large_configs_are_paced() {
+fn only_notifications_of_large_configs_are_limited_by_the_push_window() {
     let push_window = PushWindowLimits { large_bytes: 10, in_flight_bytes: 1, ..PUSH_WINDOW };
     let mut node = ConfigFixture::new(Settings { push_window, ..Settings::default() });
     for slot in 0..3 {
@@ -123,7 +123,7 @@ fn fixture_with_listeners() -> ConfigFixture {
 }
 
 #[test]
-fn listeners_that_never_query_are_charged_only_once() {
+fn listeners_that_never_query_occupy_the_push_window_only_once() {
     let mut node = fixture_with_listeners();
     let mut effects = node.publish("large", "more than ten bytes");
     // Advance far enough for two retries.
@@ -138,12 +138,12 @@ fn listeners_that_never_query_are_charged_only_once() {
 }
 
 #[test]
-fn a_listener_whose_copy_is_current_releases_its_charge() {
+fn listener_that_reports_a_current_md5_frees_its_share_of_the_push_window() {
     let mut node = fixture_with_listeners();
     let notified = config::pushes(&node.publish_with("large", "for other clients", r#""tag":"t""#));
     assert_eq!(notified.len(), 1);
     node.listen(notified[0].0, "large", "null", "outdated");
-    assert!(node.core.home.listeners.subscriptions().window().has_charges());
+    assert!(node.core.home.listeners.subscriptions().window().has_unconfirmed());
     node.listen(notified[0].0, "large", "null", "");
     node.core.drain();
     assert_eq!(node.core.home.cx.env.counters.configs.notifications.sent, 2);

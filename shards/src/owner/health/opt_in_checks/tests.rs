@@ -91,7 +91,7 @@ impl Fixture {
     }
 }
 
-fn instances(all: &[(&str, bool)]) -> Vec<(String, bool)> {
+fn expected_instances(all: &[(&str, bool)]) -> Vec<(String, bool)> {
     all.iter().map(|(ip, healthy)| ((*ip).to_owned(), *healthy)).collect()
 }
 
@@ -106,7 +106,7 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     assert_eq!(to.to_string(), "10.0.0.1:90");
     assert_eq!(*probe, Probe::Grpc("shop.Orders".into()));
     fixture.owner.on_probe_done(fixture.now, *id, ProbeOutcome::Passed);
-    assert_eq!(fixture.visible(), instances(&[("1", true), ("2", true)]));
+    assert_eq!(fixture.visible(), expected_instances(&[("1", true), ("2", true)]));
     for (outcome, expected) in [
         (ProbeOutcome::BadStatus, &[("1", false), ("2", true)][..]),
         (ProbeOutcome::TimedOut, &[("1", false), ("2", true)]),
@@ -118,7 +118,7 @@ fn instance_is_unhealthy_after_one_failure_and_hidden_after_three() {
     ] {
         let after_ms = fixture.complete_next_check(outcome);
         assert!((17_900..=22_100).contains(&after_ms), "{after_ms} ms");
-        assert_eq!(fixture.visible(), instances(expected), "{outcome:?}");
+        assert_eq!(fixture.visible(), expected_instances(expected), "{outcome:?}");
     }
 }
 
@@ -129,12 +129,12 @@ fn instance_without_grpc_health_service_stays_healthy() {
     for _ in 0..5 {
         fixture.complete_next_check(ProbeOutcome::Unimplemented);
         fixture.complete_next_check(ProbeOutcome::NotSent);
-        assert_eq!(fixture.visible(), instances(&[("1", true)]));
+        assert_eq!(fixture.visible(), expected_instances(&[("1", true)]));
     }
     // The health service disappears after a failed check.
     fixture.complete_next_check(ProbeOutcome::BadStatus);
     fixture.complete_next_check(ProbeOutcome::Unimplemented);
-    assert_eq!(fixture.visible(), instances(&[("1", true)]));
+    assert_eq!(fixture.visible(), expected_instances(&[("1", true)]));
 }
 
 #[test]
@@ -149,11 +149,11 @@ fn checks_require_opt_in_and_an_allowed_address() {
     ];
     fixture.publish(client(1), &hosts);
     assert_eq!(fixture.wait_for_checks(100_000), []);
-    assert_eq!(fixture.owner.check_counters().unchecked, [2, 1, 0]);
+    assert_eq!(fixture.owner.health_check_counters().unchecked, [2, 1, 0]);
 }
 
 #[test]
-fn checks_stop_when_no_client_opts_in() {
+fn health_checks_stop_when_no_client_opts_in() {
     let mut fixture = Fixture::new();
     let opted_in = [host("10.0.0.1", &[GRPC])];
     fixture.publish(client(1), &opted_in);
@@ -161,16 +161,24 @@ fn checks_stop_when_no_client_opts_in() {
     assert_eq!(fixture.visible(), []);
     // The client restarts, and connects before its old connection is known to be dead.
     fixture.publish(client(2), &opted_in);
-    assert_eq!(fixture.visible(), instances(&[("1", true)]), "registering restores health");
+    assert_eq!(
+        fixture.visible(),
+        expected_instances(&[("1", true)]),
+        "registering restores health"
+    );
     fixture.withdraw(client(1));
     fixture.complete_next_check(ProbeOutcome::Refused);
-    assert_eq!(fixture.visible(), instances(&[("1", false)]), "the failure count was reset");
+    assert_eq!(
+        fixture.visible(),
+        expected_instances(&[("1", false)]),
+        "the failure count was reset"
+    );
     fixture.publish(client(2), &[host("10.0.0.1", &[])]);
     assert_eq!(fixture.wait_for_checks(100_000), [], "the client has opted out");
     fixture.publish(client(2), &opted_in);
     fixture.withdraw(client(2));
     assert_eq!(fixture.wait_for_checks(100_000), []);
-    assert!(!fixture.owner.checks().has_ephemeral());
+    assert!(!fixture.owner.check_scheduler().checks_ephemeral_instances());
 }
 
 #[test]
@@ -185,7 +193,7 @@ fn remote_clients_are_not_checked_locally() {
             .put_publication(&key(), remote, publication, weight)
             .unwrap();
     }
-    assert_eq!(fixture.owner.check_counters().checked, 1);
+    assert_eq!(fixture.owner.health_check_counters().checked, 1);
 }
 
 #[test]
@@ -199,5 +207,5 @@ fn grpc_checks_leave_capacity_for_other_checks() {
         started += fixture.wait_for_checks(100).len();
     }
     assert_eq!(started, GRPC_CHECKS_IN_FLIGHT_MAX, "no check has completed");
-    assert!(fixture.owner.check_counters().postponed > 0);
+    assert!(fixture.owner.health_check_counters().postponed > 0);
 }

@@ -1,7 +1,7 @@
 use super::*;
 use crate::distro::item::{self, Items, Origin};
 use crate::distro::limits::HANDOVER_MS;
-use crate::distro::{Members, Reply, Request};
+use crate::distro::{LiveNodes, Reply, Request};
 use crate::key::{Core, CoreMap, Home};
 use crate::message::CoreReply;
 use crate::message::checked_call::CheckedCall;
@@ -25,10 +25,10 @@ fn service() -> ServiceKey {
 }
 
 /// A single-core node that knows no peers, and so owns all clients.
-fn node(id: u64) -> OwnerState {
+fn new_node(id: u64) -> OwnerState {
     let mut owner = OwnerState::new(Core(0), CoreMap { cores: 1 }, id, NamingSettings::default());
     owner.enable_replication();
-    send_distro_request(&mut owner, 0, Request::Members(Members { local: id, nodes: vec![id] }));
+    send_distro_request(&mut owner, 0, Request::Members(LiveNodes { local: id, nodes: vec![id] }));
     owner
 }
 
@@ -52,17 +52,18 @@ fn register(owner: &mut OwnerState, at_ms: u64, label: &str) {
     assert_eq!(owner.execute(now(at_ms), call), CallResult::Done);
 }
 
-fn address() -> InstanceAddr {
+fn sample_address() -> InstanceAddr {
     InstanceAddr { ip: IP.into(), port: 80, cluster: "".into() }
 }
 
 fn send_heartbeat(owner: &mut OwnerState, at_ms: u64) {
-    let call = CheckedCall::Heartbeat { service: service(), address: address(), register: None };
+    let call =
+        CheckedCall::Heartbeat { service: service(), address: sample_address(), register: None };
     assert!(matches!(owner.execute(now(at_ms), call), CallResult::Heartbeat { .. }));
 }
 
 fn deregister(owner: &mut OwnerState, at_ms: u64) {
-    let call = CheckedCall::Deregister { service: service(), address: address() };
+    let call = CheckedCall::Deregister { service: service(), address: sample_address() };
     assert_eq!(owner.execute(now(at_ms), call), CallResult::Done);
 }
 
@@ -94,7 +95,7 @@ fn instance_labels(owner: &OwnerState) -> Vec<String> {
 
 /// Creates three nodes, registers the client on the first, and replicates that to the others.
 fn three_nodes() -> [OwnerState; 3] {
-    let mut nodes = [node(1), node(2), node(3)];
+    let mut nodes = [new_node(1), new_node(2), new_node(3)];
     register(&mut nodes[0], 0, "first");
     let first = take_changes(&mut nodes[0], 0);
     nodes[1..].iter_mut().for_each(|node| apply_peer_changes(node, 1, 1, &first));
@@ -152,7 +153,7 @@ fn late_heartbeat_does_not_restore_stale_data() {
 /// Node 1's clock is an hour ahead. Node 3 has received that clock, but not node 1's registration.
 #[test]
 fn latest_registration_wins_despite_clock_skew() {
-    let mut nodes = [node(1), node(2), node(3)];
+    let mut nodes = [new_node(1), new_node(2), new_node(3)];
     register(&mut nodes[0], 3_600_000, "first");
     let items = take_changes(&mut nodes[0], 3_600_001);
     let broadcasts: Items =
@@ -166,7 +167,7 @@ fn latest_registration_wins_despite_clock_skew() {
 }
 
 #[test]
-fn unchanged_reregistration_wins_if_latest() {
+fn latest_registration_wins_even_if_it_repeats_the_old_values() {
     let mut nodes = three_nodes();
     register(&mut nodes[1], 1_000, "second");
     register(&mut nodes[0], 2_000, "first");
@@ -223,13 +224,13 @@ fn expired_instance_is_removed_on_all_nodes() {
 #[test]
 fn older_release_registration_wins_only_if_its_node_is_responsible() {
     let client = Origin { core: ClientKey::HEARTBEAT_FLAG, slot: 7, generation: 9 };
-    let item = item::put(&service(), client, 3, &Publication::One(host("older")));
+    let item = item::encode_put(&service(), client, 3, &Publication::One(host("older")));
     let items = vec![(service().slot() as u16, item.into())];
     for is_remote in [false, true] {
-        let members = |other| Members { local: 1, nodes: vec![1, other] };
+        let members = |other| LiveNodes { local: 1, nodes: vec![1, other] };
         let mut all = (2..).map(members);
         let members = all.find(|members| members.remote_owner(IP, 80).is_some() == is_remote);
-        let mut local = node(1);
+        let mut local = new_node(1);
         send_distro_request(&mut local, 0, Request::Members(members.expect("one of many")));
         register(&mut local, 0, "here");
         apply_peer_changes(&mut local, 1, 1, &items);

@@ -7,7 +7,7 @@ use nacre_node::jobs;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::detail::ServiceDetail;
-use nacre_shards::naming::host::{GroupedName, Host};
+use nacre_shards::naming::host::{EscapedName, Host};
 use serde::Serialize;
 use serde_json::Value;
 use std::net::IpAddr;
@@ -114,7 +114,7 @@ fn build_listing(
         drained: count(|host| host.healthy() && host.enabled() && !host.is_available()),
     };
     let matches: Vec<&Host> = hosts().filter(|host| filter.matches(host)).collect();
-    let grouped = GroupedName::new(&service.key);
+    let grouped = EscapedName::new(&service.key);
     let as_json = |host: &&Host| {
         let mut out = Vec::new();
         host.write_json(&grouped, &mut out);

@@ -10,7 +10,7 @@ use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::{
     DEFAULT_STABLE_SECONDS, Edit, Export, Header, Kind, Link, LinkSource, Mode, Side,
 };
-use nacre_shards::config::sharing::rules::Rules;
+use nacre_shards::config::sharing::rules::RuleSet;
 use nacre_shards::durable::answer::CommandReply;
 use nacre_shards::durable::sharing;
 use nacre_shards::message::call::Call;
@@ -118,14 +118,14 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     };
     // Only links are checked with the external policy service, because they change what a namespace
     // serves. Exports need no check: each read is also authorized against the source namespace.
-    if edit.target().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) {
+    if edit.target_record().0 == Side::Link && !input.namespace_access.allows(Action::Write, &all) {
         return Err(identity::denial_to_error(Denial::PolicyDenied));
     }
     edit.validate().map_err(CallError::invalid)?;
     let revision = input.get("revision").map(str::parse).transpose();
     let revision =
         revision.map_err(|_| CallError::invalid("invalid revision: expected a number"))?;
-    match api.call_shard(Call::Propose(sharing::command(revision, edit))).await? {
+    match api.call_shard(Call::Propose(sharing::edit_command(revision, edit))).await? {
         CallResult::Proposed(Ok(CommandReply::Done { .. })) => Ok(true.into()),
         CallResult::Proposed(Ok(CommandReply::Rejected(rejection))) => {
             let kind = match rejection.code {
@@ -169,7 +169,7 @@ fn header_json(header: &Header) -> Value {
     })
 }
 
-fn export_json(rules: &Rules, export: &Export) -> Value {
+fn export_json(rules: &RuleSet, export: &Export) -> Value {
     let dependents = rules.dependent_links(export).map(|link| {
         let Header { namespace, name, group, pattern, .. } = &link.header;
         json!({ "namespaceId": namespace, "name": name, "groupName": group, "pattern": pattern })
@@ -180,7 +180,7 @@ fn export_json(rules: &Rules, export: &Export) -> Value {
     json
 }
 
-fn link_json(rules: &Rules, link: &Link) -> Value {
+fn link_json(rules: &RuleSet, link: &Link) -> Value {
     let sources = link.sources.iter().map(|source| {
         let exported = rules.is_exported_for_link(link, source);
         json!({ "namespaceId": source.namespace, "groupName": source.group, "exported": exported })

@@ -7,14 +7,14 @@ use nacre_node::hooks::encryption;
 use nacre_node::jobs;
 use nacre_shards::auth::{Action, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
-use nacre_shards::config::sharing::rules::{Parts, Rules};
+use nacre_shards::config::sharing::rules::{Parts, RuleSet};
 use nacre_shards::config::table::Tables;
 use nacre_shards::config::table::linked::config_name;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, Case, Page, RawName};
+use nacre_shards::message::call::{Call, CaseSensitivity, Page, RawName};
 use nacre_shards::message::result::CallResult;
 use nacre_shards::naming::fuzzy::MatchableName as _;
-use nacre_shards::naming::host::{GroupedName, Host};
+use nacre_shards::naming::host::{EscapedName, Host};
 use nacre_shards::naming::linked::ServiceSources;
 use nacre_shards::validate;
 use serde_json::{Value, json};
@@ -47,7 +47,7 @@ fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3
     let mut names: Vec<_> = match kind {
         Kind::Service => {
             let keys = sharing.linked_services(namespace, &|_| true).into_iter();
-            keys.filter_map(|key| Some(owned([key.parts(), sharing.first_source(&key)?.parts()])))
+            keys.filter_map(|key| Some(owned([key.parts(), sharing.active_source(&key)?.parts()])))
                 .collect()
         }
         Kind::Config => {
@@ -67,7 +67,7 @@ fn linked_names(tables: &Tables, kind: Kind, namespace: &str) -> Vec<[[String; 3
 pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> JsonResult {
     validate::read::check_ready(&api.tables)?;
     let (page_no, page_size) = input.paging(100, PAGE_SIZE_MAX)?;
-    let (start, items) = Page { page_no, page_size }.range();
+    let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (tables, access) = (api.tables.clone(), input.namespace_access.clone());
     let granted =
         input.claims.as_ref().map(|it| tables.identities().load().permissions_of(&it.user));
@@ -77,7 +77,7 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
         let kind = if kind == Kind::Service { ResourceKind::Naming } else { ResourceKind::Config };
         names.retain(|[[namespace, group, name], [source, ..]]| {
             let resource = Resource::Item { namespace, group, kind, name };
-            [group, name].iter().any(|part| Case::Insensitive.contains(part, &search))
+            [group, name].iter().any(|part| CaseSensitivity::Insensitive.contains(part, &search))
                 && [namespace, source].iter().all(|it| access.may_read_in(it))
                 && granted.as_ref().is_none_or(|it| it.authorize(Action::Read, &resource).is_ok())
         });
@@ -88,7 +88,7 @@ pub async fn list_linked_names(api: &Api, input: &Input<'_>, kind: Kind) -> Json
     for names in &page {
         let [name, source] = names.each_ref().map(|name| name.each_ref().map(String::as_str));
         let active = match kind {
-            Kind::Service => service_sources(api, name).await?.selection.is_active(),
+            Kind::Service => service_sources(api, name).await?.selection.uses_sources(),
             Kind::Config => !has_config(&api.tables, name),
         };
         rows.push(json!({
@@ -103,13 +103,12 @@ pub async fn get_service_sources(api: &Api, input: &Input<'_>) -> JsonResult {
     let key = validate::call::validated_key(&input.service_name()?, api.info.config.param_check)?;
     let (found, rules) = (service_sources(api, key.parts()).await?, api.tables.sharing().rules());
     let hosts = found.selection.included_sources().iter().flat_map(|source| source.hosts());
-    let bytes: usize =
-        found.own.iter().chain(hosts).take(INSTANCES_MAX).map(Host::text_bytes).sum();
+    let bytes: usize = found.own.iter().chain(hosts).take(INSTANCES_MAX).map(Host::text_len).sum();
     let _reservation = memory::reserve(4 * bytes)?;
     Ok(jobs::run("search", move || service_json(&rules, &key, &found)).await?)
 }
 
-fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Value {
+fn service_json(rules: &RuleSet, key: &ServiceKey, found: &ServiceSources) -> Value {
     let ServiceSources { own, selection } = found;
     let available = |hosts: &[Host]| hosts.iter().filter(|host| host.is_available()).count();
     let (link, included) =
@@ -123,7 +122,7 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
     });
     let without_own = &selection.sources[..selection.sources_needed(std::iter::empty())];
     let activated = without_own.iter().skip(included).find(|source| source.copy.is_some());
-    let (hosts, grouped) = (selection.merge(own), GroupedName::new(key));
+    let (hosts, grouped) = (selection.merge(own), EscapedName::new(key));
     let instances = hosts.iter().take(INSTANCES_MAX).map(|(source, host)| {
         let mut text = Vec::new();
         host.write_json(&grouped, &mut text);
@@ -146,7 +145,7 @@ fn service_json(rules: &Rules, key: &ServiceKey, found: &ServiceSources) -> Valu
 
 pub fn get_config_sources(api: &Api, input: &Input<'_>) -> JsonResult {
     let parts = [input.required("dataId")?, input.required("groupName")?, namespace_param(input)?];
-    let name = validate::config::http_name(parts.map(Some), &api.info.config)?;
+    let name = validate::config::check_name(parts.map(Some), &api.info.config)?;
     validate::read::check_ready(&api.tables)?;
     let (parts, rules) = ([name.namespace, name.group, name.data_id], api.tables.sharing().rules());
     let formal = |name: Parts<'_>| api.tables.get(config_name(name))?.formal.clone();
