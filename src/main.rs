@@ -17,12 +17,12 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 fn main() -> ExitCode {
     nacre_runtime::panic::install_abort_hook();
     if cfg!(target_feature = "crt-static") {
-        names::use_built_in_name_services();
+        names::use_built_in_name_resolution();
     }
     match run_command() {
         Ok(code) => code,
         Err(failure) => {
-            eprintln!("nacre: {}", nacre_runtime::escape::output(&failure.text));
+            eprintln!("nacre: {}", nacre_runtime::escape::multiline(&failure.text));
             ExitCode::from(failure.exit)
         }
     }

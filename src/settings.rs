@@ -6,7 +6,7 @@ use keys::{Key, ValueType};
 use nacre_node::hooks::PluginSettings;
 use nacre_node::kms::Kms;
 use nacre_proto::list;
-use nacre_runtime::engine::Kind;
+use nacre_runtime::engine::IoApi;
 use nacre_shards::config::function_mode::{FunctionMode, Module};
 use nacre_shards::health::policy::Network;
 use std::net::{IpAddr, SocketAddr};
@@ -124,9 +124,9 @@ pub struct Settings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EngineSettings {
     /// The configured I/O engine; `None` means `auto`.
-    pub configured: Option<Kind>,
+    pub configured: Option<IoApi>,
     /// The I/O engine in use, chosen by the host checks at startup.
-    pub kind: Kind,
+    pub kind: IoApi,
     /// The reason why the `auto` I/O engine setting did not choose io_uring.
     pub fallback_reason: Option<String>,
 }
@@ -230,7 +230,7 @@ impl Settings {
         self.grpc.iter().chain(&self.xds.addresses).copied().collect()
     }
 
-    pub fn has_ai(&self) -> bool {
+    pub fn is_ai_enabled(&self) -> bool {
         #[cfg(feature = "ai")]
         if self.ai.is_some() {
             return true;
@@ -293,13 +293,17 @@ impl Settings {
         settings.inventory.ignored.extend(sources.unread_files.iter().cloned());
         let unused_lists = cluster::unused_member_lists(&mut reader, sources, &settings);
         settings.inventory.ignored.extend(unused_lists);
-        settings.warnings = ignored::warnings(&mut reader, sources, &settings);
+        settings.warnings = ignored::collect_warnings(&mut reader, sources, &settings);
         #[cfg(feature = "dns")]
         settings.warnings.extend(dns::exposure_warning(&mut reader, &settings));
-        settings.warnings.extend(function_mode::warnings(&mut reader, settings.function_mode));
+        settings
+            .warnings
+            .extend(function_mode::ignored_setting_warnings(&mut reader, settings.function_mode));
         settings.warnings.extend(auth::auth_disabled_warning(&settings));
-        settings.warnings.extend(oidc::warnings(&settings));
-        settings.warnings.extend(database::warnings(&mut reader, settings.database.as_ref()));
+        settings.warnings.extend(oidc::collect_warnings(&settings));
+        settings
+            .warnings
+            .extend(database::unused_key_warnings(&mut reader, settings.database.as_ref()));
         let database = settings.database.as_ref();
         settings.warnings.extend(database::environment_warning(&sources.environment, database));
         settings.warnings.append(&mut reader.warnings);
@@ -341,11 +345,11 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn read_engine(&mut self) -> EngineSettings {
         let text = self.text(&keys::ENGINE).0;
-        let named = |kind: &Kind| kind.name().eq_ignore_ascii_case(&text);
-        let configured = [Kind::IoUring, Kind::Epoll].into_iter().find(named);
+        let named = |kind: &IoApi| kind.name().eq_ignore_ascii_case(&text);
+        let configured = [IoApi::IoUring, IoApi::Epoll].into_iter().find(named);
         EngineSettings {
             configured,
-            kind: configured.unwrap_or(Kind::IoUring),
+            kind: configured.unwrap_or(IoApi::IoUring),
             fallback_reason: None,
         }
     }
@@ -371,7 +375,7 @@ impl Reader<'_> {
         let grpc = self.read_addresses(&keys::GRPC_ADDRESS, grpc_port);
         let as_http = || http.iter().map(|at| SocketAddr::new(at.ip(), grpc_port)).collect();
         Settings {
-            function_mode: function_mode::read(self),
+            function_mode: function_mode::read_function_mode(self),
             grpc: grpc.unwrap_or_else(as_http),
             console: self.read_console(&http, [port, grpc_port]),
             http,
@@ -439,7 +443,7 @@ impl Reader<'_> {
             fuzzy_matches_max: self.integer(&keys::FUZZY_MATCHES) as u32,
             expire_instance: self.flag(&keys::EXPIRE_INSTANCE),
             client_expired_ms: self.integer(&keys::CLIENT_EXPIRED) as u32,
-            sudden_loss_percent: self.percent(&keys::SUDDEN_LOSS),
+            sudden_loss_percent: self.ratio_as_percent(&keys::SUDDEN_LOSS),
             redirect_grace_ms: self.integer(&keys::REDIRECT_GRACE) as u32,
             probe_targets: self.read_probe_targets(),
         }
@@ -454,13 +458,13 @@ impl Reader<'_> {
             consul: self.flag(&keys::CONSUL),
             consul_remove_after_s: self.integer(&keys::CONSUL_REMOVE_AFTER),
             pages: self.flag(&keys::CONSOLE_PAGES),
-            hosts: self.read_hosts(),
+            hosts: self.read_allowed_hosts(),
             trusted_proxies: self.read_trusted_proxies(),
             connections_max: self.integer(&keys::HTTP_CONNECTIONS) as u32,
         }
     }
 
-    fn read_hosts(&mut self) -> Vec<String> {
+    fn read_allowed_hosts(&mut self) -> Vec<String> {
         let (key, (value, _)) = (keys::HTTP_HOSTS.name, self.text(&keys::HTTP_HOSTS));
         for entry in list::words(&value).filter(|entry| entry.contains([':', '/', '*'])) {
             self.warnings.push(format!("{key}: {entry:?} is ignored; expected only a host name"));
@@ -476,7 +480,7 @@ impl Reader<'_> {
             Err(error) => {
                 let error: std::net::AddrParseError = error;
                 let reason =
-                    format!("{error}; allowed: {}", keys::TRUSTED_PROXIES.value_type.allowed());
+                    format!("{error}; allowed: {}", keys::TRUSTED_PROXIES.value_type.describe());
                 self.reject(&keys::TRUSTED_PROXIES, &value, origin, reason);
                 Vec::new()
             }
@@ -489,7 +493,7 @@ impl Reader<'_> {
         match parts.map(|part| Network::parse(part).ok_or(part)).collect() {
             Ok(targets) => targets,
             Err(part) => {
-                let allowed = keys::PROBE_TARGETS.value_type.allowed();
+                let allowed = keys::PROBE_TARGETS.value_type.describe();
                 let reason = format!("invalid network '{part}'; allowed: {allowed}");
                 self.reject(&keys::PROBE_TARGETS, &value, origin, reason);
                 Vec::new()
@@ -502,7 +506,7 @@ impl Reader<'_> {
         let quotas = quota_keys.map(|key| self.integer(key) as u32);
         let is_enforced = self.flag(&keys::CAPACITY_CHECK);
         if !is_enforced {
-            self.layers.deactivate(&quota_keys);
+            self.layers.mark_keys_unused(&quota_keys);
         }
         ConfigSettings {
             content_chars_max: self.integer(&keys::CONTENT) as usize,
@@ -553,7 +557,7 @@ impl Reader<'_> {
         self.text(key).0.parse().unwrap_or_default()
     }
 
-    fn percent(&mut self, key: &Key) -> u32 {
+    fn ratio_as_percent(&mut self, key: &Key) -> u32 {
         (self.text(key).0.parse::<f32>().unwrap_or_default() * 100.0).round() as u32
     }
 

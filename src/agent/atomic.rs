@@ -53,14 +53,14 @@ pub fn sibling_path(target: &Path, prefix: &str) -> PathBuf {
 }
 
 /// Resolves symbolic links, even dangling ones, so that the file is replaced and not the link.
-pub fn resolve(path: &Path) -> io::Result<PathBuf> {
+pub fn realpath(path: &Path) -> io::Result<PathBuf> {
     match fs::canonicalize(path) {
         // A symlink loop yields an error other than `NotFound`, so the recursion ends.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let path = std::path::absolute(path)?;
             match (fs::read_link(&path), path.file_name()) {
-                (Ok(target), _) => resolve(&parent_dir(&path).join(target)),
-                (_, Some(name)) => Ok(resolve(parent_dir(&path))?.join(name)),
+                (Ok(target), _) => realpath(&parent_dir(&path).join(target)),
+                (_, Some(name)) => Ok(realpath(parent_dir(&path))?.join(name)),
                 _ => Ok(path),
             }
         }
@@ -79,7 +79,7 @@ impl FileReplacement {
         content: Vec<u8>,
         requested: FileAttributes,
     ) -> io::Result<Option<Self>> {
-        let target = resolve(target)?;
+        let target = realpath(target)?;
         let metadata = fs::metadata(&target).ok();
         if metadata.as_ref().is_some_and(|old| !old.is_file()) {
             return Err(io::Error::other("the path is not a regular file"));
@@ -189,7 +189,7 @@ impl Drop for TempPath {
 
 /// Removes the temporary files for `target` that a killed agent has left.
 pub fn remove_stale_temp_files(target: &Path) {
-    let Ok(target) = resolve(target) else { return };
+    let Ok(target) = realpath(target) else { return };
     let name = target.file_name().unwrap_or_default().as_encoded_bytes();
     for entry in fs::read_dir(parent_dir(&target)).into_iter().flatten().flatten() {
         let other = entry.file_name();

@@ -6,7 +6,7 @@ use crate::backoff::Backoff;
 use crate::context::Context;
 use crate::report::Component;
 use crate::settings::connection::{ConnectionSettings, Login};
-use crate::store::{Config, Entry, Instance, Key, Slot, Source, Values};
+use crate::store::{Config, Instance, Key, Origin, Slot, SourcedValue, WatchedValues};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -37,7 +37,7 @@ enum LoadError {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Snapshot<C, S> {
+struct CacheSnapshot<C, S> {
     origin: CacheOrigin,
     current_at_unix_ms: Option<u64>,
     configs: BTreeMap<String, C>,
@@ -80,21 +80,25 @@ pub fn is_unrelated_file(path: &Path) -> bool {
 }
 
 /// Loads the disk cache into the agent's store. An unusable cache is reported and ignored.
-pub fn load(context: &Context) {
+pub fn load_cache(context: &Context) {
     let Some(path) = &context.settings.cache else { return };
     let (store, subject) = (&context.store, path.display().to_string());
     match read_snapshot(path, &CacheOrigin::new(&context.settings.connection)) {
         Ok(snapshot) => {
             restore_slots(&store.configs, snapshot.configs);
             restore_slots(&store.services, snapshot.services);
-            store.accepted.replace(store.values(store.configs.keys(), store.services.keys()));
-            store.set_current_at_unix_ms(snapshot.current_at_unix_ms);
+            store.accepted.replace(store.snapshot(store.configs.keys(), store.services.keys()));
+            store.set_last_known_current(snapshot.current_at_unix_ms);
             let age_seconds = store.age_seconds();
             tracing::info!(target: LOG, subject, age_seconds, "loaded the cache");
         }
         Err(LoadError::Io(error)) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => {
-            context.report.fail(Component::Cache, &subject, format!("ignoring the cache: {error}"));
+            context.report.failure(
+                Component::Cache,
+                &subject,
+                format!("ignoring the cache: {error}"),
+            );
         }
     }
 }
@@ -102,7 +106,7 @@ pub fn load(context: &Context) {
 fn read_snapshot(
     path: &Path,
     origin: &CacheOrigin,
-) -> Result<Snapshot<Option<Config>, Vec<Instance>>, LoadError> {
+) -> Result<CacheSnapshot<Option<Config>, Vec<Instance>>, LoadError> {
     let (mut file, mut bytes) = (File::open(path)?, Vec::new());
     let metadata = file.metadata()?;
     if metadata.uid() != rustix::process::geteuid().as_raw() || metadata.mode() & 0o022 != 0 {
@@ -111,7 +115,7 @@ fn read_snapshot(
     file.read_to_end(&mut bytes)?;
     let parts = bytes.split_at_checked(encode_header(b"").len());
     let parts = parts.filter(|(head, body)| *head == encode_header(body).as_bytes());
-    let snapshot: Snapshot<_, _> =
+    let snapshot: CacheSnapshot<_, _> =
         parts.and_then(|(_, body)| serde_json::from_slice(body).ok()).ok_or(LoadError::Corrupt)?;
     if snapshot.origin.matches(origin) { Ok(snapshot) } else { Err(LoadError::OtherSettings) }
 }
@@ -120,7 +124,7 @@ fn restore_slots<T>(slots: &BTreeMap<Key, Slot<T>>, mut values: BTreeMap<String,
     for (key, slot) in slots {
         let value = values.remove(&key.to_string());
         slot.send_replace(
-            value.map(|value| Entry { value: Rc::new(value), source: Source::Cache }),
+            value.map(|value| SourcedValue { value: Rc::new(value), source: Origin::Cache }),
         );
     }
 }
@@ -130,7 +134,7 @@ pub async fn save_on_change(context: Rc<Context>) {
     // Do not overwrite the file until a server has responded.
     let _ = changes.changed().await;
     loop {
-        if save(&context).await {
+        if save_cache(&context).await {
             backoff = Backoff::long();
             sleep(WRITE_INTERVAL).await;
             let _ = timeout(REFRESH_INTERVAL, changes.changed()).await;
@@ -141,7 +145,7 @@ pub async fn save_on_change(context: Rc<Context>) {
 }
 
 /// Writes the disk cache, if one is configured. On failure, reports the error and returns false.
-pub async fn save(context: &Context) -> bool {
+pub async fn save_cache(context: &Context) -> bool {
     let Some(path) = context.settings.cache.clone() else { return true };
     // Hold the lock while writing, so that an older snapshot cannot overwrite a newer one.
     let _permit = context.cache_lock.lock().await;
@@ -156,8 +160,8 @@ pub async fn save(context: &Context) -> bool {
     };
     let result = atomic::run_blocking(write).await;
     match &result {
-        Ok(()) => context.report.clear(Component::Cache, &subject),
-        Err(error) => context.report.fail(Component::Cache, &subject, error),
+        Ok(()) => context.report.mark_recovered(Component::Cache, &subject),
+        Err(error) => context.report.failure(Component::Cache, &subject, error),
     }
     result.is_ok()
 }
@@ -166,8 +170,9 @@ pub async fn save(context: &Context) -> bool {
 /// that the application can start even if the current data is invalid or deleted.
 fn encode_snapshot(context: &Context) -> serde_json::Result<Vec<u8>> {
     let (settings, store) = (&context.settings, &context.store);
-    let (config_inputs, service_inputs) = (settings.config_inputs(), settings.service_inputs());
-    let Values { mut configs, mut services } = store.values(
+    let (config_inputs, service_inputs) =
+        (settings.config_dependencies(), settings.service_dependencies());
+    let WatchedValues { mut configs, mut services } = store.snapshot(
         store.configs.keys().filter(|key| !config_inputs.contains(key)),
         store.services.keys().filter(|key| !service_inputs.contains(key)),
     );
@@ -178,9 +183,9 @@ fn encode_snapshot(context: &Context) -> serde_json::Result<Vec<u8>> {
     for (key, value) in &accepted.services {
         services.entry(key.clone()).or_insert_with(|| value.clone());
     }
-    serde_json::to_vec(&Snapshot {
+    serde_json::to_vec(&CacheSnapshot {
         origin: CacheOrigin::new(&context.settings.connection),
-        current_at_unix_ms: context.store.current_at_unix_ms(),
+        current_at_unix_ms: context.store.last_known_current_unix_ms(),
         configs: configs.iter().map(|(key, value)| (key.to_string(), &**value)).collect(),
         services: services.iter().map(|(key, value)| (key.to_string(), &**value)).collect(),
     })

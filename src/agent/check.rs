@@ -1,11 +1,11 @@
 //! Health checks and their thresholds.
 
 use crate::client::HEALTH_CHECK;
-use crate::context::{Context, set_if_changed, until};
+use crate::context::{Context, set_if_changed, wait_for};
 use crate::limits::RESPONSE_BYTES_MAX;
 use crate::process::CommandError;
 use crate::report::Component;
-use crate::settings::service::{Check, Service};
+use crate::settings::service::{HealthCheckMethod, RegistrationSettings};
 use crate::settings::value::Probe;
 use crate::{USER_AGENT_NAME, http_client};
 use http::StatusCode;
@@ -64,10 +64,10 @@ enum CheckError {
 /// Runs an instance's health checks while the application is active, and sets its desired state.
 pub async fn run_checks(context: Rc<Context>, index: usize) {
     loop {
-        until(&context.is_active, |is_active| *is_active).await;
+        wait_for(&context.is_active, |is_active| *is_active).await;
         tokio::select! {
             biased;
-            () = until(&context.is_active, |is_active| !is_active) => {}
+            () = wait_for(&context.is_active, |is_active| !is_active) => {}
             () = monitor_health(&context, index) => {}
         }
     }
@@ -77,14 +77,14 @@ async fn monitor_health(context: &Context, index: usize) {
     let service = &context.settings.services[index];
     let (mut successes, mut failures, mut is_healthy) = (0_u32, 0_u32, None);
     loop {
-        match check(context, service).await {
+        match run_one_check(context, service).await {
             Ok(()) => {
                 (successes, failures) = (successes.saturating_add(1), 0);
-                context.report.clear(Component::Check, &service.label());
+                context.report.mark_recovered(Component::Check, &service.label());
             }
             Err(error) => {
                 (successes, failures) = (0, failures.saturating_add(1));
-                context.report.fail(Component::Check, &service.label(), error);
+                context.report.failure(Component::Check, &service.label(), error);
             }
         }
         if successes >= service.success_threshold || failures >= service.failure_threshold {
@@ -98,11 +98,14 @@ async fn monitor_health(context: &Context, index: usize) {
     }
 }
 
-async fn check(context: &Context, service: &Service) -> Result<(), CheckError> {
+async fn run_one_check(
+    context: &Context,
+    service: &RegistrationSettings,
+) -> Result<(), CheckError> {
     let probe = match &service.check {
-        Check::Probe(probe) => probe,
-        Check::Command(line) => {
-            let mut command = line.command();
+        HealthCheckMethod::Probe(probe) => probe,
+        HealthCheckMethod::Command(line) => {
+            let mut command = line.to_command();
             command.stdout(Stdio::null()).stderr(Stdio::null());
             return Ok(context
                 .processes

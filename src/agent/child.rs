@@ -2,14 +2,14 @@
 
 mod environment;
 
-use crate::context::{Context, FileState, set_if_changed, until};
+use crate::context::{Context, FileState, set_if_changed, wait_for};
 use crate::error::Error;
 use crate::process::{self, Process};
 use crate::report::{Component, Event, Limit};
 use crate::settings::ChildSettings;
-use crate::settings::value::OnChange;
+use crate::settings::value::OnChangeAction;
 use crate::signals::Signals;
-use crate::store::{self, Key, Source, Values};
+use crate::store::{self, Key, Origin, WatchedValues};
 use crate::{LOG, registration};
 use environment::{Environment, EnvironmentError};
 use rustix::process::Signal;
@@ -30,8 +30,8 @@ pub async fn supervise(
     signals: &Signals,
 ) -> Result<u8, Error> {
     let mut environment = tokio::select! {
-        environment = wait_for_inputs(context, child) => environment,
-        () = signals.wait_for_stop(1) => return Ok(0),
+        environment = wait_for_files_and_env(context, child) => environment,
+        () = signals.wait_for_stop_signals(1) => return Ok(0),
     };
     loop {
         // Keep the last good environment if its config was deleted or is invalid.
@@ -40,19 +40,19 @@ pub async fn supervise(
         let status = tokio::select! {
             biased;
             status = process.wait() => Some(status),
-            () = signals.wait_for_stop(1) => None,
+            () = signals.wait_for_stop_signals(1) => None,
             () = signals.forward_to(&process) => None,
             () = wait_for_restart(context, child, &process, &environment) => None,
         };
         let leave = async {
             tokio::select! {
-                () = registration::drain(context), if status.is_none() => {}
+                () = registration::drain_instances(context), if status.is_none() => {}
                 _ = process.wait() => drop(registration::deregister_all(context).await),
             }
         };
         tokio::select! {
             () = leave => {}
-            () = signals.wait_for_stop(2) => {}
+            () = signals.wait_for_stop_signals(2) => {}
         }
         let stopped = stop_child(child, &process).await;
         if status.is_some() || signals.is_stopping() {
@@ -65,18 +65,19 @@ pub async fn supervise(
     }
 }
 
-async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environment {
-    until(&context.files, |states| !states.contains(&FileState::Pending)).await;
+async fn wait_for_files_and_env(context: &Context, child: &ChildSettings) -> Environment {
+    wait_for(&context.files, |states| !states.contains(&FileState::Pending)).await;
     let mut changes = context.store.changes.subscribe();
     if let Some(slot) = child.env.as_ref().map(|key| &context.store.configs[key]) {
         tokio::select! {
-            () = until(slot, |it| it.as_ref().is_some_and(|it| it.source != Source::Cache)) => {}
-            () = until(&context.may_fall_back, |may| *may) => {}
+            () = wait_for(slot, |it| it.as_ref().is_some_and(|it| it.source != Origin::Cache)) => {}
+            () = wait_for(&context.may_fall_back, |may| *may) => {}
         }
     }
     // If the config is deleted or invalid, use the last accepted one, as when the server is down.
-    let accepted =
-        || environment_from(&context.store.accepted.borrow(), child.env.as_ref()?, child).ok();
+    let accepted = || {
+        environment_from_config(&context.store.accepted.borrow(), child.env.as_ref()?, child).ok()
+    };
     loop {
         if let Some(environment) = current_environment(context, child).or_else(accepted) {
             return environment;
@@ -88,33 +89,33 @@ async fn wait_for_inputs(context: &Context, child: &ChildSettings) -> Environmen
 /// Builds the child's environment from the current config. Reports failures and returns `None`.
 fn current_environment(context: &Context, child: &ChildSettings) -> Option<Environment> {
     let Some(key) = &child.env else { return Some(Environment::new()) };
-    let values = context.store.values([key], []);
-    let result = environment_from(&values, key, child);
+    let values = context.store.snapshot([key], []);
+    let result = environment_from_config(&values, key, child);
     match &result {
         Ok(_) => {
-            context.report.clear(Component::Environment, &key.to_string());
-            if store::source(&context.store.configs[key]) != Some(Source::Cache) {
-                context.store.accept(values);
+            context.report.mark_recovered(Component::Environment, &key.to_string());
+            if store::value_source(&context.store.configs[key]) != Some(Origin::Cache) {
+                context.store.accept_values(values);
             }
         }
         Err(error) => {
             if matches!(error, EnvironmentError::TooLarge) {
                 context.report.count_limit(Limit::EnvironmentBytes);
             }
-            context.report.fail(Component::Environment, &key.to_string(), error);
+            context.report.failure(Component::Environment, &key.to_string(), error);
         }
     }
     result.ok()
 }
 
-fn environment_from(
-    values: &Values,
+fn environment_from_config(
+    values: &WatchedValues,
     key: &Key,
     child: &ChildSettings,
 ) -> Result<Environment, EnvironmentError> {
     let config = values.configs.get(key).ok_or(EnvironmentError::Unknown)?;
     let config = config.as_ref().as_ref().ok_or(EnvironmentError::Deleted)?;
-    environment::variables(&key.name, config, &child.env_prefix)
+    environment::config_to_variables(&key.name, config, &child.env_prefix)
 }
 
 fn spawn_child(
@@ -122,7 +123,7 @@ fn spawn_child(
     child: &ChildSettings,
     environment: &Environment,
 ) -> Result<Process, Error> {
-    let (program, mut command) = (&child.command[0], process::command(&child.command));
+    let (program, mut command) = (&child.command[0], process::build_command(&child.command));
     // A background process group that reads from the terminal would be stopped.
     if !io::stdin().is_terminal() {
         command.stdin(Stdio::inherit());
@@ -157,10 +158,10 @@ fn wait_for_restart(
                 () = environment_changed => false,
             };
             match child.on_change {
-                OnChange::Restart => {
+                OnChangeAction::Restart => {
                     return sleep(child.restart_jitter.mul_f64(rand::random())).await;
                 }
-                OnChange::Signal(signal) if is_file => {
+                OnChangeAction::Signal(signal) if is_file => {
                     // The signal would end a child that has not installed its handler yet.
                     let handler = async {
                         while !process.handles_signal(signal) {

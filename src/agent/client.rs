@@ -5,7 +5,7 @@ mod login;
 
 use crate::backoff::Backoff;
 use crate::report::{Component, Event, Limit, Report};
-use crate::settings::connection::{ConnectionSettings as Settings, Server};
+use crate::settings::connection::{ConnectionSettings as Settings, ServerEndpoint};
 use grpc::{CallError, NOT_FOUND, Responses, UNAUTHENTICATED, UNAVAILABLE};
 use http::HeaderValue;
 use login::LoginError;
@@ -88,11 +88,11 @@ impl Client {
         }
     }
 
-    fn servers(&self) -> &[Server] {
+    fn servers(&self) -> &[ServerEndpoint] {
         &self.settings.servers
     }
 
-    pub fn server(&self) -> Option<String> {
+    pub fn address(&self) -> Option<String> {
         self.current
             .borrow()
             .as_ref()
@@ -113,7 +113,7 @@ impl Client {
         }
     }
 
-    pub async fn wait_replaced(&self, connection: &Rc<Connection>) {
+    pub async fn wait_until_replaced(&self, connection: &Rc<Connection>) {
         let mut current = self.current.subscribe();
         let _ =
             current.wait_for(|it| it.as_ref().is_none_or(|it| !Rc::ptr_eq(it, connection))).await;
@@ -131,7 +131,7 @@ impl Client {
             let was_connected = self.current.send_replace(None).is_some();
             let server = &self.servers()[index];
             let error = format!("gRPC port {}: {error}", server.grpc_port);
-            self.report.fail(Component::Server, &server.endpoint.authority(), error);
+            self.report.failure(Component::Server, &server.endpoint.authority(), error);
             if was_connected && started.elapsed() >= KEEPALIVE_INTERVAL {
                 (failures, backoff) = (0, Backoff::short());
             }
@@ -177,7 +177,7 @@ impl Client {
         self.current.send_replace(Some(connection.clone()));
         self.is_offline.send_replace(false);
         self.report.record_event(Event::Connected, &authority);
-        self.report.clear_all(Component::Server);
+        self.report.clear_component(Component::Server);
         let (mut next_probe, mut backoff) = (Instant::now(), Backoff::long());
         loop {
             sleep(KEEPALIVE_INTERVAL).await;
@@ -187,14 +187,14 @@ impl Client {
                 return Err(CallError::NotServing);
             }
             if health == Health::NoQuorum {
-                self.report.fail(Component::Server, &authority, CallError::NoQuorum);
+                self.report.failure(Component::Server, &authority, CallError::NoQuorum);
                 if Instant::now() >= next_probe {
                     self.fail_if_other_has_quorum(&connection).await?;
                     next_probe = Instant::now() + backoff.next_delay();
                 }
             } else {
                 backoff = Backoff::long();
-                self.report.clear(Component::Server, &authority);
+                self.report.mark_recovered(Component::Server, &authority);
             }
         }
     }
@@ -226,7 +226,7 @@ impl Client {
         let request = HealthCheckRequest { service: service.to_owned() };
         let channel = &connection.channel;
         let mut call =
-            pin!(async { connection.open(HEALTH_CHECK, &request, None).await?.single().await });
+            pin!(async { connection.open(HEALTH_CHECK, &request, None).await?.unary().await });
         let response: HealthCheckResponse = loop {
             let before = channel.received_bytes();
             match self.with_timeout(call.as_mut()).await {
@@ -262,8 +262,7 @@ impl Client {
         wait: Duration,
     ) -> Result<R, CallError> {
         let attempt = async |authorization| {
-            let call =
-                async { connection.open(path, request, authorization).await?.single().await };
+            let call = async { connection.open(path, request, authorization).await?.unary().await };
             timeout(wait + self.settings.timeout, call).await.unwrap_or(Err(CallError::Timeout))
         };
         self.with_auth(connection, attempt)
@@ -301,7 +300,7 @@ impl Client {
             match &result {
                 Err(CallError::Timeout) if is_congested => {}
                 Err(CallError::Status(UNAUTHENTICATED, _))
-                    if self.log_in(connection, used).await =>
+                    if self.renew_token(connection, used).await =>
                 {
                     continue;
                 }
@@ -316,7 +315,7 @@ impl Client {
     }
 
     /// Logs in again. Returns true if a token other than `rejected` is now available.
-    async fn log_in(&self, connection: &Connection, rejected: Option<HeaderValue>) -> bool {
+    async fn renew_token(&self, connection: &Connection, rejected: Option<HeaderValue>) -> bool {
         let mut guard = self.next_login.lock().await;
         let (not_before, backoff) = &mut *guard;
         if *self.authorization.borrow() == rejected && Instant::now() >= *not_before {
@@ -330,12 +329,12 @@ impl Client {
             });
             match result {
                 Ok(value) if Some(&value) == rejected.as_ref() => {
-                    self.report.fail(Component::Login, "token", "the server rejects the token");
+                    self.report.failure(Component::Login, "token", "the server rejects the token");
                 }
                 Ok(value) => {
                     self.authorization.replace(Some(value));
                     *backoff = Backoff::long();
-                    self.report.clear(Component::Login, "token");
+                    self.report.mark_recovered(Component::Login, "token");
                     self.report.record_event(Event::LoggedIn, &server.endpoint.authority());
                 }
                 Err(error) => {
@@ -346,7 +345,7 @@ impl Client {
                     if matches!(error, LoginError::Http(_) | LoginError::Timeout) {
                         connection.has_failed_call.set(true);
                     }
-                    self.report.fail(Component::Login, "token", error);
+                    self.report.failure(Component::Login, "token", error);
                 }
             }
             *not_before = Instant::now() + backoff.next_delay();

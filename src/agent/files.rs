@@ -48,7 +48,7 @@ pub fn spawn_file_tasks(context: &Rc<Context>) -> Vec<Rc<Reloader>> {
         for (_, key) in &file.services {
             notify_on_change(context.store.services[key].subscribe(), &changes);
         }
-        spawn_local(keep_updated(context.clone(), index, changes, reloader));
+        spawn_local(keep_file_updated(context.clone(), index, changes, reloader));
     }
     reloaders
 }
@@ -62,7 +62,7 @@ fn notify_on_change<T: 'static>(mut source: watch::Receiver<T>, changes: &Rc<Not
     });
 }
 
-async fn keep_updated(
+async fn keep_file_updated(
     context: Rc<Context>,
     index: usize,
     changes: Rc<Notify>,
@@ -79,10 +79,10 @@ async fn keep_updated(
             debounce(&context, &changes).await;
         }
         retry_delay = Duration::MAX;
-        let state = match writer.update().await {
+        let state = match writer.update_file().await {
             Ok(FileState::Pending) => continue,
             Ok(state) => {
-                context.report.clear(Component::File, &subject);
+                context.report.mark_recovered(Component::File, &subject);
                 backoff = Backoff::long();
                 state
             }
@@ -91,12 +91,12 @@ async fn keep_updated(
                 if matches!(error, FileError::Io(_) | FileError::Validation(_)) {
                     retry_delay = backoff.next_delay();
                 }
-                context.report.fail(Component::File, &subject, &error);
+                context.report.failure(Component::File, &subject, &error);
                 // If an input is deleted or invalid, fall back to the last accepted inputs.
                 let is_starting = matches!(previous, FileState::Pending | FileState::Cached);
                 let falls_back =
                     !matches!(error, FileError::Io(_)) && (is_starting || !file.path.exists());
-                if falls_back && writer.fall_back().await.is_ok() {
+                if falls_back && writer.restore_from_accepted_inputs().await.is_ok() {
                     FileState::Cached
                 } else if file.path.exists() {
                     FileState::Stale

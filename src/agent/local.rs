@@ -5,7 +5,7 @@ mod http;
 mod redis;
 mod status;
 
-use crate::context::{Context, until};
+use crate::context::{Context, wait_for};
 use crate::error::Error;
 use crate::limits::CONNECTIONS_MAX;
 use crate::report::{Component, Limit};
@@ -28,30 +28,34 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 pub fn start_listeners(context: &Rc<Context>) -> Result<(), Error> {
     let (local, permits) = (&context.settings.local, Arc::new(Semaphore::new(CONNECTIONS_MAX)));
     if let Some(address) = local.http {
-        listen(context, address, &permits, |context, stream| http::serve(context, stream, true))?;
+        spawn_accept_loop(context, address, &permits, |context, stream| {
+            http::serve(context, stream, true)
+        })?;
     }
     if let Some(address) = local.status {
         // The status port has its own limit, so remote clients cannot starve the other ports.
         let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX / 8));
-        listen(context, address, &permits, |context, stream| http::serve(context, stream, false))?;
+        spawn_accept_loop(context, address, &permits, |context, stream| {
+            http::serve(context, stream, false)
+        })?;
     }
     if let Some(address) = local.dns {
         let socket = std::net::UdpSocket::bind(address)
             .and_then(|socket| socket.set_nonblocking(true).and(UdpSocket::from_std(socket)))
             .map_err(|error| Error::Listen(address, error))?;
         spawn_local(dns::serve_udp(context.clone(), socket));
-        listen(context, address, &permits, dns::serve_tcp)?;
+        spawn_accept_loop(context, address, &permits, dns::serve_tcp)?;
     }
     if let Some(address) = local.redis {
         let keys = Rc::new(redis::LastReadVersions::default());
-        listen(context, address, &permits, move |context, stream| {
+        spawn_accept_loop(context, address, &permits, move |context, stream| {
             redis::serve(context, keys.clone(), stream)
         })?;
     }
     Ok(())
 }
 
-fn listen<F: Future + 'static>(
+fn spawn_accept_loop<F: Future + 'static>(
     context: &Rc<Context>,
     address: SocketAddr,
     permits: &Arc<Semaphore>,
@@ -65,7 +69,7 @@ fn listen<F: Future + 'static>(
         loop {
             match (listener.accept().await, permits.clone().try_acquire_owned()) {
                 (Ok((stream, _)), Ok(permit)) => {
-                    context.report.clear(Component::Listener, &subject);
+                    context.report.mark_recovered(Component::Listener, &subject);
                     let _ = stream.set_nodelay(true);
                     let connection = serve(context.clone(), stream);
                     spawn_local(async move {
@@ -76,7 +80,7 @@ fn listen<F: Future + 'static>(
                 }
                 (Ok(_), Err(_)) => context.report.count_limit(Limit::Connections),
                 (Err(error), _) => {
-                    context.report.fail(Component::Listener, &subject, error);
+                    context.report.failure(Component::Listener, &subject, error);
                     sleep(ACCEPT_RETRY_DELAY).await;
                 }
             }
@@ -89,10 +93,10 @@ fn listen<F: Future + 'static>(
 async fn wait_for_value<T>(context: &Context, slot: &Slot<T>) -> Option<Rc<T>> {
     let arrival = async {
         tokio::select! {
-            () = until(slot, Option::is_some) => {}
-            () = until(&context.client.is_offline, |is_offline| *is_offline) => {}
+            () = wait_for(slot, Option::is_some) => {}
+            () = wait_for(&context.client.is_offline, |is_offline| *is_offline) => {}
         }
     };
     let _ = timeout(context.settings.connection.timeout, arrival).await;
-    store::get(slot)
+    store::slot_value(slot)
 }

@@ -13,18 +13,18 @@ mod watchdog;
 use crate::LOG;
 use crate::client::Client;
 use crate::error::Error;
-use crate::process::Processes;
+use crate::process::ProcessTable;
 use crate::report::Report;
 use crate::run::block_on;
 use crate::settings::connection::{self, ConnectionSettings};
 use crate::settings::options::ConnectionOptions;
-use crate::settings::value::{Delay, Period};
-use channel::{Message, Sender};
+use crate::settings::value::{Delay, NonZeroDuration};
+use channel::{WatchdogMessage, WatchdogSender};
 use clap::Args;
 use descendants::Descendants;
 use lease::{Grant, Lock};
 use nacre_proto::lock::{LOCK_LEASE_MS_MAX, LOCK_NAME_BYTES_MAX};
-use signals::Signals;
+use signals::ForwardedSignals;
 use std::ffi::OsString;
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -50,7 +50,7 @@ pub struct Options {
     name: String,
     /// Time for which the lock is held without a renewal, from 1s to 30m
     #[arg(long, value_name = "DURATION", default_value = "30s")]
-    lease: Period,
+    lease: NonZeroDuration,
     /// Longest wait for the lock; 0 tries once (default: no limit)
     #[arg(long, short, value_name = "DURATION")]
     wait_timeout: Option<Delay>,
@@ -100,7 +100,8 @@ pub fn run(mut options: Options) -> Result<u8, Error> {
 }
 
 async fn run_locked(options: &Options, connection: ConnectionSettings) -> Result<u8, Error> {
-    let (descendants, mut signals) = (Descendants::become_subreaper()?, Signals::install()?);
+    let (descendants, mut signals) =
+        (Descendants::become_subreaper()?, ForwardedSignals::install()?);
     let (request_timeout, report) = (connection.timeout, Rc::new(Report::default()));
     let client = Rc::new(Client::new(connection.into(), report.clone()));
     let lock = Lock::new(client.clone(), report, &options.name, options.lease.0);
@@ -110,15 +111,17 @@ async fn run_locked(options: &Options, connection: ConnectionSettings) -> Result
 
     let acquired = tokio::select! {
         biased;
-        signal = signals.next() => Err(Ok(128 + signal.as_raw() as u8)),
+        signal = signals.next_signal() => Err(Ok(128 + signal.as_raw() as u8)),
         result = lock.acquire(options.wait_timeout.map(|it| it.0), failover) => result.map_err(Err),
     };
     let (result, release_timeout) = match acquired {
         Ok(grant) => {
             let result = supervise(options, &lock, &grant, &descendants, &mut signals).await;
-            (result, failover.min(clock::until(grant.deadline.get())))
+            (result, failover.min(clock::time_until(grant.deadline.get())))
         }
-        Err(result) if lock.is_in_doubt() && client.server().is_some() => (result, request_timeout),
+        Err(result) if lock.is_in_doubt() && client.address().is_some() => {
+            (result, request_timeout)
+        }
         Err(result) => return result,
     };
     if timeout(release_timeout, lock.release()).await.is_err() && result.is_ok() {
@@ -134,22 +137,22 @@ async fn supervise(
     lock: &Lock,
     grant: &Grant,
     descendants: &Descendants,
-    signals: &mut Signals,
+    signals: &mut ForwardedSignals,
 ) -> Result<u8, Error> {
-    let (processes, sigchld) = (Rc::new(Processes::default()), signal(SignalKind::child())?);
+    let (processes, sigchld) = (Rc::new(ProcessTable::default()), signal(SignalKind::child())?);
     let (sender, mut command) = watchdog_command(options, grant)?;
     let watchdog = processes.spawn_in_current_group(&mut command);
     let watchdog = watchdog.map_err(|error| Error::Spawn("the watchdog".into(), error))?;
     spawn_local(async move { processes.reap(sigchld).await });
     let forward = async {
         loop {
-            let signal = signals.next().await;
+            let signal = signals.next_signal().await;
             if !signals::is_from_terminal(signal) {
-                sender.send(Message::Signal(signal));
+                sender.send(WatchdogMessage::Signal(signal));
             }
         }
     };
-    let renew = lock.keep_alive(grant, |deadline| sender.send(Message::Deadline(deadline)));
+    let renew = lock.keep_alive(grant, |deadline| sender.send(WatchdogMessage::Deadline(deadline)));
     let (reason, is_revoked) = tokio::select! {
         biased;
         _ = watchdog.wait() => ("the watchdog process was killed", false),
@@ -168,8 +171,8 @@ async fn supervise(
     }
 }
 
-fn watchdog_command(options: &Options, grant: &Grant) -> io::Result<(Sender, Command)> {
-    let (sender, peer) = Sender::new(grant.deadline.get())?;
+fn watchdog_command(options: &Options, grant: &Grant) -> io::Result<(WatchdogSender, Command)> {
+    let (sender, peer) = WatchdogSender::new(grant.deadline.get())?;
     // This path stays valid when an upgrade replaces the binary.
     let mut command = Command::new("/proc/self/exe");
     command.arg0("nacre").args(["lock", &options.name, "--watchdog"]);

@@ -10,13 +10,13 @@ use std::time::Duration;
 
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-enum Job {
+enum LogJob {
     Line(Vec<u8>),
     /// A flush marker. The log thread drops the sender once all earlier lines are written.
     Flush(SyncSender<()>),
 }
 
-static QUEUE: OnceLock<SyncSender<Job>> = OnceLock::new();
+static QUEUE: OnceLock<SyncSender<LogJob>> = OnceLock::new();
 static DROPPED_LINES: AtomicU64 = AtomicU64::new(0);
 
 /// The destination of log events. Never blocks: a line is dropped if the queue is full.
@@ -26,7 +26,7 @@ pub struct LogWriter;
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let Some(queue) = QUEUE.get() else { return io::stderr().write(line) };
-        if queue.try_send(Job::Line(line.to_vec())).is_err() {
+        if queue.try_send(LogJob::Line(line.to_vec())).is_err() {
             DROPPED_LINES.fetch_add(1, Ordering::Relaxed);
         }
         Ok(line.len())
@@ -43,8 +43,8 @@ pub fn start() -> io::Result<()> {
         for job in jobs {
             match job {
                 // Ignore a write error, because there is nowhere to report it.
-                Job::Line(line) => drop(io::stderr().write_all(&line)),
-                Job::Flush(done) => drop(done),
+                LogJob::Line(line) => drop(io::stderr().write_all(&line)),
+                LogJob::Flush(done) => drop(done),
             }
         }
     })?;
@@ -55,7 +55,7 @@ pub fn start() -> io::Result<()> {
 /// Waits until the queued log lines are written, unless standard error is stalled.
 pub fn flush() {
     let (done, written) = sync_channel(0);
-    if QUEUE.get().is_some_and(|queue| queue.try_send(Job::Flush(done)).is_ok()) {
+    if QUEUE.get().is_some_and(|queue| queue.try_send(LogJob::Flush(done)).is_ok()) {
         let _ = written.recv_timeout(FLUSH_TIMEOUT);
     }
 }

@@ -28,7 +28,7 @@ pub enum CommandError {
 /// The table of child processes, and the only caller of `wait`. Spawning and reaping share one
 /// thread, so a child is always in the table before it can be reaped.
 #[derive(Default)]
-pub struct Processes {
+pub struct ProcessTable {
     running: RefCell<HashMap<Pid, watch::Sender<Option<ExitStatus>>>>,
 }
 
@@ -39,7 +39,7 @@ pub struct Process {
 }
 
 /// Builds a command that inherits neither the agent's credentials nor its standard input.
-pub fn command(arguments: &[impl AsRef<OsStr>]) -> Command {
+pub fn build_command(arguments: &[impl AsRef<OsStr>]) -> Command {
     let mut command = Command::new(&arguments[0]);
     command.args(&arguments[1..]).stdin(Stdio::null());
     for name in SECRET_VARIABLES {
@@ -49,12 +49,12 @@ pub fn command(arguments: &[impl AsRef<OsStr>]) -> Command {
 }
 
 impl CommandLine {
-    pub fn command(&self) -> Command {
-        command(&self.0)
+    pub fn to_command(&self) -> Command {
+        build_command(&self.0)
     }
 }
 
-impl Processes {
+impl ProcessTable {
     pub fn spawn(&self, command: &mut Command) -> io::Result<Process> {
         self.spawn_in_current_group(command.process_group(0))
     }

@@ -4,11 +4,11 @@ use crate::LOG;
 use crate::backoff::Backoff;
 use crate::client::Connection;
 use crate::client::grpc::{CallError, NOT_FOUND};
-use crate::context::{Context, set_if_changed, until};
+use crate::context::{Context, set_if_changed, wait_for};
 use crate::error::Error;
 use crate::report::{Component, Event};
 use crate::settings::Settings;
-use crate::settings::service::Service;
+use crate::settings::service::RegistrationSettings;
 use crate::watch;
 use nacre_proto::typed::naming::RegisterInstanceRequest;
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ pub fn claim_instances(settings: &Settings) -> Result<Vec<UnixDatagram>, Error> 
     let connection = &settings.connection;
     let servers: BTreeSet<_> =
         connection.servers.iter().map(|it| it.endpoint.authority()).collect();
-    let claim = |service: &Service| {
+    let claim = |service: &RegistrationSettings| {
         let (label, instance) = (service.label(), &service.instance);
         let identity = (&servers, &connection.namespace, &label, &instance.ip, &instance.cluster);
         let checksum = crc32c::crc32c(format!("{identity:?}").as_bytes());
@@ -62,13 +62,13 @@ pub async fn keep_registered(context: Rc<Context>, index: usize) {
         let connection = context.client.wait_for_connection().await;
         tokio::select! {
             biased;
-            () = context.client.wait_replaced(&connection) => {}
-            () = maintain_registration(&context, index, &connection) => {}
+            () = context.client.wait_until_replaced(&connection) => {}
+            () = renew_on_connection(&context, index, &connection) => {}
         }
     }
 }
 
-async fn maintain_registration(context: &Context, index: usize, connection: &Connection) {
+async fn renew_on_connection(context: &Context, index: usize, connection: &Connection) {
     let (service, state) = (&context.settings.services[index], &context.registrations[index]);
     let mut instance = service.instance.clone();
     if instance.ip.is_empty() {
@@ -76,7 +76,7 @@ async fn maintain_registration(context: &Context, index: usize, connection: &Con
     }
     // Renewals and deregistrations reuse this request; the server ignores its lease in those calls.
     let request = RegisterInstanceRequest {
-        service: Some(watch::to_service(context, &service.key)),
+        service: Some(watch::qualified_service(context, &service.key)),
         instance: Some(instance),
         lease_ms: service.lease.as_millis() as u32,
     };
@@ -86,9 +86,9 @@ async fn maintain_registration(context: &Context, index: usize, connection: &Con
         let (desired, confirmed_state) = (*state.desired.borrow(), *state.confirmed_state.borrow());
         let result = match desired {
             Some(true) if has_lease => context.client.call(connection, RENEW, &request).await,
-            Some(true) => set_registered(context, index, connection, &request, true).await,
+            Some(true) => register_or_deregister(context, index, connection, &request, true).await,
             Some(false) if confirmed_state != desired => {
-                set_registered(context, index, connection, &request, false).await
+                register_or_deregister(context, index, connection, &request, false).await
             }
             _ => Ok(()),
         };
@@ -98,21 +98,21 @@ async fn maintain_registration(context: &Context, index: usize, connection: &Con
         }
         let delay = match result {
             Ok(()) => {
-                context.report.clear(Component::Registration, &label);
+                context.report.mark_recovered(Component::Registration, &label);
                 backoff = Backoff::short();
                 interval
             }
             Err(CallError::Status(NOT_FOUND, _)) if had_lease => continue,
             Err(error) => {
-                context.report.fail(Component::Registration, &label, error);
+                context.report.failure(Component::Registration, &label, error);
                 backoff.next_delay().min(interval)
             }
         };
-        let _ = timeout(delay, until(&state.desired, |now| *now != desired)).await;
+        let _ = timeout(delay, wait_for(&state.desired, |now| *now != desired)).await;
     }
 }
 
-async fn set_registered(
+async fn register_or_deregister(
     context: &Context,
     index: usize,
     connection: &Connection,
@@ -144,7 +144,8 @@ pub async fn deregister_all(context: &Context) -> bool {
     }
     let deregistered = async {
         for state in states() {
-            until(&state.confirmed_state, |confirmed_state| *confirmed_state == Some(false)).await;
+            wait_for(&state.confirmed_state, |confirmed_state| *confirmed_state == Some(false))
+                .await;
         }
     };
     let limit = context.settings.connection.timeout * DEREGISTER_TIMEOUTS;
@@ -155,7 +156,7 @@ pub async fn deregister_all(context: &Context) -> bool {
 }
 
 /// Deregisters all instances, then waits so that their clients can notice the removal.
-pub async fn drain(context: &Context) {
+pub async fn drain_instances(context: &Context) {
     if deregister_all(context).await {
         sleep(context.settings.drain).await;
     }

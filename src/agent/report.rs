@@ -83,7 +83,7 @@ pub struct Report {
 
 impl Report {
     /// Records a failure. A repeat of the previous error is counted, but not logged.
-    pub fn fail(&self, component: Component, subject: &str, error: impl Display) {
+    pub fn failure(&self, component: Component, subject: &str, error: impl Display) {
         self.errors.get_or_create(&vec![("component", component.name())]).inc();
         let (key, error) = ((component, subject.to_owned()), error.to_string());
         if self.problems.borrow_mut().insert(key, error.clone()).as_ref() != Some(&error) {
@@ -91,18 +91,18 @@ impl Report {
         }
     }
 
-    pub fn clear(&self, component: Component, subject: &str) {
-        if self.remove(component, subject) {
+    pub fn mark_recovered(&self, component: Component, subject: &str) {
+        if self.remove_problem(component, subject) {
             tracing::info!(target: LOG, component = component.name(), subject, "recovered");
         }
     }
 
     /// Removes a problem from the report without logging. Returns whether the problem existed.
-    pub fn remove(&self, component: Component, subject: &str) -> bool {
+    pub fn remove_problem(&self, component: Component, subject: &str) -> bool {
         self.problems.borrow_mut().remove(&(component, subject.to_owned())).is_some()
     }
 
-    pub fn clear_all(&self, component: Component) {
+    pub fn clear_component(&self, component: Component) {
         self.problems.borrow_mut().retain(|(other, _), _| *other != component);
     }
 

@@ -1,12 +1,12 @@
 //! Startup, the three modes (continuous, once, dry run), and shutdown.
 
-use crate::context::{Context, FileState, until};
+use crate::context::{Context, FileState, wait_for};
 use crate::error::Error;
 use crate::files::render::{self, FileError};
 use crate::settings::Settings;
 use crate::settings::options::Options;
 use crate::signals::Signals;
-use crate::store::Source;
+use crate::store::Origin;
 use crate::{LOG, atomic, cache, check, child, files, local, log, registration, watch};
 use std::io::{self, Write};
 use std::rc::Rc;
@@ -58,7 +58,7 @@ async fn run_tasks(mut settings: Settings) -> Result<u8, Error> {
         None => run_until_stopped(&context, &signals).await,
     };
     if !settings.is_dry_run && has_changed.has_changed().is_ok_and(|has| has) {
-        let _ = timeout(settings.command_timeout, cache::save(&context)).await;
+        let _ = timeout(settings.command_timeout, cache::save_cache(&context)).await;
     }
     result
 }
@@ -72,11 +72,11 @@ fn start_client(context: &Rc<Context>) -> io::Result<()> {
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))?;
     let (sigchld, shared) = (signal(SignalKind::child())?, context.clone());
     let startup_timeout = connection.timeout * STARTUP_TIMEOUTS;
-    cache::load(context);
-    watch::start(context);
+    cache::load_cache(context);
+    watch::start_watches(context);
     spawn_local(async move {
         let fall_back = async {
-            let _ = timeout(startup_timeout, until(&shared.client.is_offline, |is| *is)).await;
+            let _ = timeout(startup_timeout, wait_for(&shared.client.is_offline, |is| *is)).await;
             shared.may_fall_back.send_replace(true);
         };
         tokio::join!(shared.processes.reap(sigchld), shared.client.stay_connected(), fall_back);
@@ -94,11 +94,11 @@ async fn run_until_stopped(context: &Rc<Context>, signals: &Signals) -> Result<u
     if let Some(child) = &context.settings.child {
         return child::supervise(context, child, signals).await;
     }
-    signals.wait_for_stop(1).await;
+    signals.wait_for_stop_signals(1).await;
     if !context.settings.keeps_registered {
         tokio::select! {
-            () = registration::drain(context) => {}
-            () = signals.wait_for_stop(2) => {}
+            () = registration::drain_instances(context) => {}
+            () = signals.wait_for_stop_signals(2) => {}
         }
     }
     Ok(0)
@@ -107,11 +107,11 @@ async fn run_until_stopped(context: &Rc<Context>, signals: &Signals) -> Result<u
 async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> Result<(), Error> {
     let work = async {
         if context.settings.is_dry_run {
-            return print_files(context).await;
+            return print_rendered_files(context).await;
         }
         let reloaders = files::spawn_file_tasks(context);
         let is_done = |state: &FileState| matches!(state, FileState::Current | FileState::Cached);
-        until(&context.files, |states| states.iter().all(is_done)).await;
+        wait_for(&context.files, |states| states.iter().all(is_done)).await;
         for reloader in reloaders {
             reloader.wait_until_idle().await;
         }
@@ -120,7 +120,7 @@ async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> 
     let mut text = tokio::select! {
         result = work => return result,
         () = sleep(limit) => format!("the files are not complete after {limit:?}"),
-        () = signals.wait_for_stop(1) => "stopped before the files were complete".to_owned(),
+        () = signals.wait_for_stop_signals(1) => "stopped before the files were complete".to_owned(),
     };
     for (file, state) in context.settings.files.iter().zip(&*context.files.borrow()) {
         if *state == FileState::Pending {
@@ -133,12 +133,14 @@ async fn run_once(context: &Rc<Context>, limit: Duration, signals: &Signals) -> 
     Err(Error::Incomplete(text))
 }
 
-async fn print_files(context: &Context) -> Result<(), Error> {
+async fn print_rendered_files(context: &Context) -> Result<(), Error> {
     let (files, mut changes) = (&context.settings.files, context.store.changes.subscribe());
     for file in files {
         let content = loop {
-            if render::least_reliable_source(context, file) != Source::Cache {
-                match render::render_content(context, file, &render::inputs(context, file)).await {
+            if render::least_reliable_source(context, file) != Origin::Cache {
+                match render::render_content(context, file, &render::template_inputs(context, file))
+                    .await
+                {
                     Err(FileError::NotReceived(_)) => {}
                     result => break result,
                 }

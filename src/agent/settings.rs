@@ -12,16 +12,16 @@ use crate::atomic;
 use crate::limits::{SERVICES_MAX, WATCHES_MAX};
 use crate::store::Key;
 use connection::ConnectionSettings;
-use file::File;
+use file::OutputFile;
 use options::{FileOptions, Options, ServiceOptions};
 use rustix::process::Signal;
-use service::Service;
+use service::RegistrationSettings;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
-use value::{Name, OnChange};
+use value::{Name, OnChangeAction};
 
 const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
 const RETAIN_INSTANCES: Duration = Duration::from_secs(15 * 60);
@@ -34,10 +34,10 @@ pub struct Settings {
     pub cache: Option<PathBuf>,
     /// How long the last instance list is kept after the service disappears from the server.
     pub retain_instances: Duration,
-    pub services: Vec<Service>,
+    pub services: Vec<RegistrationSettings>,
     pub drain: Duration,
     pub keeps_registered: bool,
-    pub files: Vec<File>,
+    pub files: Vec<OutputFile>,
     pub debounce: Duration,
     pub debounce_max: Duration,
     pub command_timeout: Duration,
@@ -60,7 +60,7 @@ pub struct ChildSettings {
     pub command: Vec<String>,
     pub env: Option<Key>,
     pub env_prefix: String,
-    pub on_change: OnChange,
+    pub on_change: OnChangeAction,
     pub restart_jitter: Duration,
     pub stop_signal: Signal,
     pub stop_timeout: Duration,
@@ -90,7 +90,7 @@ impl Settings {
             debounce_max: options.debounce_max.map_or(debounce * 10, |it| it.0),
             command_timeout: options.command_timeout.map_or(Duration::from_secs(30), |it| it.0),
             local: parse_local_ports(&options, group)?,
-            child: parse_child(&options, group)?,
+            child: parse_child_settings(&options, group)?,
         };
         settings.validate()?;
         Ok(settings)
@@ -116,10 +116,10 @@ impl Settings {
         let files = self.files.iter();
         let outputs = files.clone().map(|file| &file.path).chain(&self.cache);
         let mut paths: BTreeSet<_> =
-            files.filter_map(|file| atomic::resolve(file.template_path.as_ref()?).ok()).collect();
+            files.filter_map(|file| atomic::realpath(file.template_path.as_ref()?).ok()).collect();
         for path in outputs {
             let name = path.display();
-            if !paths.insert(atomic::resolve(path).map_err(|error| format!("{name}: {error}"))?) {
+            if !paths.insert(atomic::realpath(path).map_err(|error| format!("{name}: {error}"))?) {
                 return Err(format!("{name} is also another file or a template; choose another"));
             }
         }
@@ -127,21 +127,21 @@ impl Settings {
     }
 
     /// The configs that the rendered files and the child's environment depend on.
-    pub fn config_inputs(&self) -> BTreeSet<&Key> {
+    pub fn config_dependencies(&self) -> BTreeSet<&Key> {
         let files = self.files.iter().flat_map(|file| &file.configs).map(|(_, key)| key);
         files.chain(self.child.iter().flat_map(|child| &child.env)).collect()
     }
 
-    pub fn service_inputs(&self) -> BTreeSet<&Key> {
+    pub fn service_dependencies(&self) -> BTreeSet<&Key> {
         self.files.iter().flat_map(|file| &file.services).map(|(_, key)| key).collect()
     }
 
     pub fn watched_configs(&self) -> BTreeSet<&Key> {
-        self.config_inputs().into_iter().chain(&self.local.configs).collect()
+        self.config_dependencies().into_iter().chain(&self.local.configs).collect()
     }
 
     pub fn watched_services(&self) -> BTreeSet<&Key> {
-        self.service_inputs().into_iter().chain(&self.local.services).collect()
+        self.service_dependencies().into_iter().chain(&self.local.services).collect()
     }
 }
 
@@ -152,13 +152,13 @@ fn with_location(options: &Options, line: Option<u64>, reason: String) -> String
     }
 }
 
-fn parse_services(options: &Options, group: &str) -> Result<Vec<Service>, String> {
+fn parse_services(options: &Options, group: &str) -> Result<Vec<RegistrationSettings>, String> {
     let flags = Some((None, &options.service)).filter(|(_, it)| **it != ServiceOptions::default());
     let listed = options.services.iter().map(|item| (Some(item.line), &item.value));
-    let mut services: Vec<Service> = Vec::new();
+    let mut services: Vec<RegistrationSettings> = Vec::new();
     for (line, item) in flags.into_iter().chain(listed) {
-        let service =
-            Service::new(item.clone(), group).map_err(|it| with_location(options, line, it))?;
+        let service = RegistrationSettings::new(item.clone(), group)
+            .map_err(|it| with_location(options, line, it))?;
         let label = service.label();
         if services.iter().any(|it| it.label() == label && it.instance.ip == service.instance.ip) {
             return Err(with_location(
@@ -172,7 +172,7 @@ fn parse_services(options: &Options, group: &str) -> Result<Vec<Service>, String
     Ok(services)
 }
 
-fn parse_files(options: &Options, group: &str) -> Result<Vec<File>, String> {
+fn parse_files(options: &Options, group: &str) -> Result<Vec<OutputFile>, String> {
     let has_files = !options.file.is_empty() || !options.template.is_empty();
     if !has_files && options.file_options != FileOptions::default() {
         return Err("flags such as --reload apply to --file and --template; add one".into());
@@ -189,9 +189,10 @@ fn parse_files(options: &Options, group: &str) -> Result<Vec<File>, String> {
         ..options_for(path)
     });
     let listed = options.files.iter().map(|item| (Some(item.line), item.value.clone()));
-    let mut files: Vec<File> = Vec::new();
+    let mut files: Vec<OutputFile> = Vec::new();
     for (line, item) in plain.chain(rendered).map(|item| (None, item)).chain(listed) {
-        let file = File::new(item, group).map_err(|reason| with_location(options, line, reason))?;
+        let file =
+            OutputFile::new(item, group).map_err(|reason| with_location(options, line, reason))?;
         if files.iter().any(|other| other.path == file.path) {
             let reason = format!("{} is listed twice; remove one", file.path.display());
             return Err(with_location(options, line, reason));
@@ -202,7 +203,7 @@ fn parse_files(options: &Options, group: &str) -> Result<Vec<File>, String> {
 }
 
 fn parse_local_ports(options: &Options, group: &str) -> Result<LocalSettings, String> {
-    let keys = |names: &[Name]| names.iter().map(|it| it.key(group)).collect::<BTreeSet<_>>();
+    let keys = |names: &[Name]| names.iter().map(|it| it.to_key(group)).collect::<BTreeSet<_>>();
     let configs = keys(&options.config);
     let data_ids: BTreeSet<_> = configs.iter().map(|key| &key.name).collect();
     if options.redis.is_some() && data_ids.len() < configs.len() {
@@ -217,7 +218,7 @@ fn parse_local_ports(options: &Options, group: &str) -> Result<LocalSettings, St
         return Err("invalid `dns-zone`: expected a domain, such as nacos.example.com".into());
     }
     let (groups, services): (BTreeSet<_>, _) =
-        keys(&options.watch).into_iter().partition(Key::is_group);
+        keys(&options.watch).into_iter().partition(Key::is_group_wildcard);
     if !groups.is_empty() && options.template.is_empty() {
         return Err("`watch`: only templates take `*`; list each service of the local ports".into());
     }
@@ -232,7 +233,7 @@ fn parse_local_ports(options: &Options, group: &str) -> Result<LocalSettings, St
     })
 }
 
-fn parse_child(options: &Options, group: &str) -> Result<Option<ChildSettings>, String> {
+fn parse_child_settings(options: &Options, group: &str) -> Result<Option<ChildSettings>, String> {
     if options.command.is_empty() {
         return match options.env.is_some() || options.on_change.is_some() {
             true => Err("`env` and `on-change` need a child; add a command after --".into()),
@@ -241,9 +242,9 @@ fn parse_child(options: &Options, group: &str) -> Result<Option<ChildSettings>, 
     }
     Ok(Some(ChildSettings {
         command: options.command.clone(),
-        env: options.env.as_ref().map(|name| name.key(group)),
+        env: options.env.as_ref().map(|name| name.to_key(group)),
         env_prefix: options.env_prefix.clone().unwrap_or_else(|| "APP_".to_owned()),
-        on_change: options.on_change.unwrap_or(OnChange::None),
+        on_change: options.on_change.unwrap_or(OnChangeAction::None),
         restart_jitter: options.restart_jitter.map_or(Duration::from_secs(30), |it| it.0),
         stop_signal: options.stop_signal.map_or(Signal::TERM, |it| it.0),
         stop_timeout: options.stop_timeout.map_or(Duration::from_secs(15), |it| it.0),

@@ -1,4 +1,4 @@
-use crate::context::until;
+use crate::context::wait_for;
 use crate::process::Process;
 use rustix::process::Signal;
 use std::io;
@@ -34,8 +34,8 @@ impl Signals {
         Ok(Self { stop_count: stops, forwarded: others })
     }
 
-    pub async fn wait_for_stop(&self, count: u32) {
-        until(&self.stop_count, |stops| *stops >= count).await;
+    pub async fn wait_for_stop_signals(&self, count: u32) {
+        wait_for(&self.stop_count, |stops| *stops >= count).await;
     }
 
     pub fn is_stopping(&self) -> bool {

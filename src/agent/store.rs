@@ -17,7 +17,7 @@ pub struct Key {
 
 impl Key {
     /// Whether this service key is the wildcard for all services of its group.
-    pub fn is_group(&self) -> bool {
+    pub fn is_group_wildcard(&self) -> bool {
         self.name == "*"
     }
 }
@@ -82,41 +82,41 @@ pub fn routable_instances(instances: &[Instance]) -> Vec<&Instance> {
 
 /// The origin of a value, ordered from least to most reliable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Source {
+pub enum Origin {
     Cache,
     /// From a server that cannot confirm that its data is current.
     Unconfirmed,
     Confirmed,
 }
 
-pub struct Entry<T> {
+pub struct SourcedValue<T> {
     pub value: Rc<T>,
-    pub source: Source,
+    pub source: Origin,
 }
 
 /// The value of one watch: `None` until a server or the cache provides it. Failures never reset it.
-pub type Slot<T> = watch::Sender<Option<Entry<T>>>;
+pub type Slot<T> = watch::Sender<Option<SourcedValue<T>>>;
 
-pub fn get<T>(slot: &Slot<T>) -> Option<Rc<T>> {
+pub fn slot_value<T>(slot: &Slot<T>) -> Option<Rc<T>> {
     slot.borrow().as_ref().map(|entry| entry.value.clone())
 }
 
-pub fn source<T>(slot: &Slot<T>) -> Option<Source> {
+pub fn value_source<T>(slot: &Slot<T>) -> Option<Origin> {
     slot.borrow().as_ref().map(|entry| entry.source)
 }
 
 #[derive(Clone, Default)]
-pub struct Values {
+pub struct WatchedValues {
     pub configs: BTreeMap<Key, Rc<Option<Config>>>,
     pub services: BTreeMap<Key, Rc<Vec<Instance>>>,
 }
 
-pub struct Store {
+pub struct WatchStore {
     /// The watched configs. The value is `None` if the config does not exist.
     pub configs: BTreeMap<Key, Slot<Option<Config>>>,
     pub services: BTreeMap<Key, Slot<Vec<Instance>>>,
     /// The last configs and services from which a valid file or environment was rendered.
-    pub accepted: RefCell<Values>,
+    pub accepted: RefCell<WatchedValues>,
     /// Signals a change of any slot, or of the accepted values.
     pub changes: watch::Sender<()>,
     /// The number of watches, including those for the services of a group.
@@ -127,7 +127,7 @@ pub struct Store {
     current_at_unix_ms: Cell<Option<u64>>,
 }
 
-impl Store {
+impl WatchStore {
     pub fn new<'a>(
         configs: impl IntoIterator<Item = &'a Key>,
         services: impl IntoIterator<Item = &'a Key>,
@@ -143,61 +143,61 @@ impl Store {
         }
     }
 
-    pub fn update<T: PartialEq>(&self, slot: &Slot<T>, value: T, from: Source) {
-        if source(slot) != Some(from) || get(slot).as_deref() != Some(&value) {
-            slot.send_replace(Some(Entry { value: Rc::new(value), source: from }));
+    pub fn update<T: PartialEq>(&self, slot: &Slot<T>, value: T, from: Origin) {
+        if value_source(slot) != Some(from) || slot_value(slot).as_deref() != Some(&value) {
+            slot.send_replace(Some(SourcedValue { value: Rc::new(value), source: from }));
             self.changes.send_replace(());
         }
     }
 
-    pub fn values<'a>(
+    pub fn snapshot<'a>(
         &self,
         configs: impl IntoIterator<Item = &'a Key>,
         services: impl IntoIterator<Item = &'a Key>,
-    ) -> Values {
-        let config = |key: &Key| Some((key.clone(), get(&self.configs[key])?));
-        let service = |key: &Key| Some((key.clone(), get(&self.services[key])?));
-        Values {
+    ) -> WatchedValues {
+        let config = |key: &Key| Some((key.clone(), slot_value(&self.configs[key])?));
+        let service = |key: &Key| Some((key.clone(), slot_value(&self.services[key])?));
+        WatchedValues {
             configs: configs.into_iter().filter_map(config).collect(),
             services: services.into_iter().filter_map(service).collect(),
         }
     }
 
     /// Whether `current` is no older than `base`: each value is server-confirmed or equal in both.
-    pub fn supersedes(&self, current: &Values, base: &Values) -> bool {
-        let confirmed = Some(Source::Confirmed);
+    pub fn supersedes(&self, current: &WatchedValues, base: &WatchedValues) -> bool {
+        let confirmed = Some(Origin::Confirmed);
         current.configs.iter().all(|(key, value)| {
-            source(&self.configs[key]) == confirmed || base.configs.get(key) == Some(value)
+            value_source(&self.configs[key]) == confirmed || base.configs.get(key) == Some(value)
         }) && current.services.iter().all(|(key, value)| {
-            source(&self.services[key]) == confirmed || base.services.get(key) == Some(value)
+            value_source(&self.services[key]) == confirmed || base.services.get(key) == Some(value)
         })
     }
 
-    pub fn accept(&self, values: Values) {
+    pub fn accept_values(&self, values: WatchedValues) {
         let mut accepted = self.accepted.borrow_mut();
         accepted.configs.extend(values.configs);
         accepted.services.extend(values.services);
         self.changes.send_replace(());
     }
 
-    pub fn is_live(&self) -> bool {
+    pub fn are_all_watches_live(&self) -> bool {
         self.live_watches.get() == self.watches.get()
     }
 
-    pub fn current_at_unix_ms(&self) -> Option<u64> {
-        if self.is_live() {
+    pub fn last_known_current_unix_ms(&self) -> Option<u64> {
+        if self.are_all_watches_live() {
             self.current_at_unix_ms.set(Some(unix_ms()));
         }
         self.current_at_unix_ms.get()
     }
 
-    pub fn set_current_at_unix_ms(&self, time: Option<u64>) {
+    pub fn set_last_known_current(&self, time: Option<u64>) {
         self.current_at_unix_ms.set(time);
     }
 
     /// Seconds since the data was last known to be current; 0 if it is current now.
     pub fn age_seconds(&self) -> Option<u64> {
-        self.current_at_unix_ms().map(|time| unix_ms().saturating_sub(time) / 1_000)
+        self.last_known_current_unix_ms().map(|time| unix_ms().saturating_sub(time) / 1_000)
     }
 }
 

@@ -17,26 +17,26 @@ use std::rc::Rc;
 use tokio::task::spawn_local;
 use tokio::time::sleep;
 
-pub fn start(context: &Rc<Context>) {
+pub fn start_watches(context: &Rc<Context>) {
     for key in context.store.configs.keys() {
-        spawn_local(config::watch_config(Watch::new(context, Component::Config, key)));
+        spawn_local(config::watch_config(WatchState::new(context, Component::Config, key)));
     }
     for (key, slot) in &context.store.services {
-        let watch = Watch::new(context, Component::Service, key);
-        match key.is_group() {
+        let watch = WatchState::new(context, Component::Service, key);
+        match key.is_group_wildcard() {
             true => spawn_local(group::watch_group(watch)),
             false => spawn_local(service::watch_service(watch, slot.clone())),
         };
     }
 }
 
-pub fn to_service(context: &Context, key: &Key) -> Service {
+pub fn qualified_service(context: &Context, key: &Key) -> Service {
     let namespace = context.settings.connection.namespace.clone();
     Service { namespace, group: key.group.clone(), name: key.name.clone() }
 }
 
 /// The retry state, error reporting and liveness of one watch. Counted in `Store::watches`.
-struct Watch {
+struct WatchState {
     context: Rc<Context>,
     component: Component,
     key: Key,
@@ -44,7 +44,7 @@ struct Watch {
     is_live: Cell<bool>,
 }
 
-impl Watch {
+impl WatchState {
     fn new(context: &Rc<Context>, component: Component, key: &Key) -> Self {
         context.store.watches.update(|count| count + 1);
         let (context, key, backoff) = (context.clone(), key.clone(), Backoff::short().into());
@@ -58,7 +58,7 @@ impl Watch {
             let connection = client.wait_for_connection().await;
             let result = tokio::select! {
                 biased;
-                () = client.wait_replaced(&connection) => Ok(()),
+                () = client.wait_until_replaced(&connection) => Ok(()),
                 result = attempt(&connection) => result,
             };
             self.mark_stale();
@@ -74,28 +74,28 @@ impl Watch {
         if !self.is_live.replace(true) {
             self.context.store.live_watches.update(|count| count + 1);
         }
-        self.context.report.clear(self.component, &self.key.to_string());
+        self.context.report.mark_recovered(self.component, &self.key.to_string());
         self.backoff.replace(Backoff::short());
     }
 
     fn report_failure(&self, error: impl Display) {
         self.mark_stale();
-        self.context.report.fail(self.component, &self.key.to_string(), error);
+        self.context.report.failure(self.component, &self.key.to_string(), error);
     }
 
     fn mark_stale(&self) {
         if self.is_live.replace(false) {
             // Called for its side effect: a live store records that its data is current now.
-            self.context.store.current_at_unix_ms();
+            self.context.store.last_known_current_unix_ms();
             self.context.store.live_watches.update(|count| count - 1);
         }
     }
 }
 
-impl Drop for Watch {
+impl Drop for WatchState {
     fn drop(&mut self) {
         self.mark_stale();
         self.context.store.watches.update(|count| count - 1);
-        self.context.report.remove(self.component, &self.key.to_string());
+        self.context.report.remove_problem(self.component, &self.key.to_string());
     }
 }

@@ -8,11 +8,11 @@ mod security;
 use crate::Action::Write;
 use crate::Verb::{Delete, Get, Post, Put};
 use crate::cache::Entry;
-use crate::lifecycle::{ResourceType, Resources};
+use crate::lifecycle::{Repository, ResourceType};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, Key, Store};
 use crate::{
-    Context, Error, PartlyCachedJson, Response, Result, Route, Rpc, document, search, work,
+    Context, Error, PartiallyCachedJson, Response, Result, Route, Rpc, document, search, work,
 };
 use card::{CardContent, RegistrationType};
 use serde_json::{Value, json};
@@ -26,27 +26,28 @@ pub fn rpcs() -> Vec<Rpc> {
             ["QueryAgentCardRequest", "QueryAgentCardResponse"],
             NAME,
             "agentCardDetailInfo",
-            query_rpc,
+            handle_query_rpc,
         ),
         Rpc::new("ReleaseAgentCardRequest", "ReleaseAgentCardResponse", Write, NAME, release_card),
         Rpc::new("AgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_endpoint_request)
             .ephemeral(),
-        Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::handle_batch)
+        Rpc::new("BatchAgentEndpointRequest", ENDPOINT, Write, NAME, endpoints::register_batch)
             .ephemeral(),
     ]
 }
 
 pub fn routes() -> Vec<Route> {
     let named = [
-        Route::admin(Get, "/a2a", get_card).parameters("agentName! version registrationType"),
-        Route::admin(Post, "/a2a", create).parameters("&agentCard! agentName registrationType"),
-        Route::admin(Put, "/a2a", update)
-            .parameters("&agentCard! agentName registrationType setAsLatest:b"),
-        Route::admin(Delete, "/a2a", delete).parameters("agentName! version"),
-        Route::admin(Get, "/a2a/version/list", list_versions).parameters("agentName!"),
+        Route::admin(Get, "/a2a", get_card).with_params("agentName! version registrationType"),
+        Route::admin(Post, "/a2a", create_agent)
+            .with_params("&agentCard! agentName registrationType"),
+        Route::admin(Put, "/a2a", update_agent)
+            .with_params("&agentCard! agentName registrationType setAsLatest:b"),
+        Route::admin(Delete, "/a2a", delete_agent).with_params("agentName! version"),
+        Route::admin(Get, "/a2a/version/list", list_versions).with_params("agentName!"),
     ];
-    let list =
-        Route::admin(Get, "/a2a/list", list).parameters("agentName search pageNo:i pageSize:i");
+    let list = Route::admin(Get, "/a2a/list", list_agents)
+        .with_params("agentName search pageNo:i pageSize:i");
     named
         .into_iter()
         .map(|route| route.name_param("agentName"))
@@ -70,8 +71,8 @@ impl ResourceType for Agent {
         Ok(vec![layout::card_file(record, version, content)])
     }
 
-    /// Always true, because `layout::check_keys` already detects unrelated configs by content.
-    fn owns_index(_: &Record) -> bool {
+    /// Always true, because `layout::check_unique` already detects unrelated configs by content.
+    fn owns_index_configs(_: &Record) -> bool {
         true
     }
 
@@ -87,7 +88,7 @@ impl ResourceType for Agent {
         layout::agent_names(store, namespace)
     }
 
-    fn foreign_keys(_: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
+    fn foreign_config_keys(_: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
         Ok(vec![layout::card_key(&record.name, &version.version)])
     }
 
@@ -101,7 +102,7 @@ impl ResourceType for Agent {
     }
 
     fn foreign_content(store: &Store, record: &Record, version: &Version) -> Result<CardContent> {
-        layout::read_content(store, record, version)
+        layout::read_card_content(store, record, version)
     }
 
     fn not_found(name: &str) -> Error {
@@ -122,8 +123,8 @@ async fn query_card(
     cx: &Context,
     requested: Option<&str>,
     registration: Option<&str>,
-) -> Result<PartlyCachedJson> {
-    let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
+) -> Result<PartiallyCachedJson> {
+    let (name, resources) = (cx.required("agentName")?, Repository::<Agent>::new(cx));
     let registration = registration.map(RegistrationType::parse).transpose()?;
     let record = resources.get(name).await?;
     let version = record.resolve_online(requested, None).ok_or_else(|| {
@@ -136,19 +137,19 @@ async fn query_card(
         let mut card = CardContent::new(content.card, content.registration)?.into_json();
         let names = endpoints::ADDRESS_FIELDS.into_iter().chain(["registrationType"]);
         let variable = names.map(|name| (name, document::take_field(&mut card, name))).collect();
-        Ok(Entry::new(work::encode(b"", &card, b"")?, variable))
+        Ok(Entry::new(work::encode_json_between(b"", &card, b"")?, variable))
     };
     let entry = resources.derive_cached((&record, version), "card", encode).await?;
     let mut card = entry.copy_tree()?;
     let stored = || RegistrationType::parse(card["registrationType"].as_str().unwrap_or_default());
     if registration.map_or_else(stored, Ok)? == RegistrationType::Service {
-        endpoints::inject_endpoints(cx, name, &version.version, &mut card).await?;
+        endpoints::use_live_endpoints(cx, name, &version.version, &mut card).await?;
     }
     card["latestVersion"] = record.latest().is_some_and(|it| it.version == version.version).into();
-    PartlyCachedJson::new(&entry.encoded, &card)
+    PartiallyCachedJson::new(&entry.encoded, &card)
 }
 
-async fn query_rpc(cx: &Context) -> Result<PartlyCachedJson> {
+async fn handle_query_rpc(cx: &Context) -> Result<PartiallyCachedJson> {
     let (mut version, mut registration) = (cx.param("version"), cx.param("registrationType"));
     // `get_agent_card` of the Python SDK 3.2.0 swaps these two parameters.
     let is_registration = |text: &str| RegistrationType::parse(text).is_ok();
@@ -172,7 +173,7 @@ async fn add_version(
     check: impl Fn(&Record) -> Result<()>,
 ) -> Result<()> {
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
-    layout::check_keys(cx.store(), cx.namespace(), &name, &version)?;
+    layout::check_unique(cx.store(), cx.namespace(), &name, &version)?;
     let description = content.card["description"].clone();
     let add = |record: &mut Record| {
         check(record)?;
@@ -180,7 +181,7 @@ async fn add_version(
         added.extra.insert("description".to_owned(), description.clone());
         Ok(version.clone())
     };
-    Resources::<Agent>::new(cx).save(&name, content, add).await.map(drop)
+    Repository::<Agent>::new(cx).save(&name, content, add).await.map(drop)
 }
 
 /// Releases a card. An existing version is not an error, because every replica of an agent releases
@@ -193,7 +194,7 @@ async fn release_card(cx: &Context) -> Result<Value> {
     let as_latest = cx.bool_param("setAsLatest")?.unwrap_or(false);
     match add_version(cx, content, as_latest, |_| Ok(())).await {
         Err(error) if error.is_conflict() => {
-            let record = Resources::<Agent>::new(cx).find(&name).await?;
+            let record = Repository::<Agent>::new(cx).find(&name).await?;
             record.filter(|record| record.version(&version).is_some()).ok_or(error)?;
         }
         result => result?,
@@ -201,11 +202,11 @@ async fn release_card(cx: &Context) -> Result<Value> {
     Ok(json!({}))
 }
 
-async fn create(cx: &Context) -> Result<Response> {
+async fn create_agent(cx: &Context) -> Result<Response> {
     let content =
         CardContent::from_request(cx, registration_param(cx)?.unwrap_or(RegistrationType::Url))
             .await?;
-    let check = |record: &Record| match record.is_absent() {
+    let check = |record: &Record| match record.is_empty() {
         true => Ok(()),
         false => Err(Error::conflict(format!("agent `{}` already exists", record.name))),
     };
@@ -214,11 +215,11 @@ async fn create(cx: &Context) -> Result<Response> {
 }
 
 /// Adds a version, changes its registration type or marks it as latest. Cards are immutable.
-async fn update(cx: &Context) -> Result<Response> {
+async fn update_agent(cx: &Context) -> Result<Response> {
     let mut content = CardContent::from_request(cx, RegistrationType::Url).await?;
     let (name, version) = (content.name().to_owned(), content.version().to_owned());
     let as_latest = cx.bool_param("setAsLatest")?.unwrap_or(false);
-    let resources = Resources::<Agent>::new(cx);
+    let resources = Repository::<Agent>::new(cx);
     let record = resources.get(&name).await?;
     let existing = record.version(&version);
     let base = existing.or(record.latest()).ok_or_else(|| Agent::not_found(&name))?;
@@ -236,17 +237,17 @@ async fn update(cx: &Context) -> Result<Response> {
     let change = |record: &mut Record| {
         record.version(&version).ok_or_else(|| Agent::not_found(&name))?;
         if as_latest {
-            record.set_latest(&version)?;
+            record.set_latest_label(&version)?;
         }
         Ok(version.clone())
     };
-    resources.overwrite(&name, content, change).await?;
+    resources.save_overwriting(&name, content, change).await?;
     Ok(Response::ok())
 }
 
 /// Deletes an agent or one version. As in Nacos, succeeds if it does not exist.
-async fn delete(cx: &Context) -> Result<Response> {
-    let (name, resources) = (cx.required("agentName")?, Resources::<Agent>::new(cx));
+async fn delete_agent(cx: &Context) -> Result<Response> {
+    let (name, resources) = (cx.required("agentName")?, Repository::<Agent>::new(cx));
     let Some(record) = resources.find(name).await? else { return Ok(Response::ok()) };
     match optional_param(cx, "version") {
         None => resources.delete(name).await?,
@@ -259,13 +260,13 @@ async fn delete(cx: &Context) -> Result<Response> {
 }
 
 async fn list_versions(cx: &Context) -> Result<Response> {
-    let record = Resources::<Agent>::new(cx).get(cx.required("agentName")?).await?;
+    let record = Repository::<Agent>::new(cx).get(cx.required("agentName")?).await?;
     Ok(Response::data(layout::version_details(&record)))
 }
 
-async fn list(cx: &Context) -> Result<Response> {
+async fn list_agents(cx: &Context) -> Result<Response> {
     let (page, records) = (cx.page_params(100)?, search::filter_records::<Agent>(cx).await?);
-    let resources = Resources::<Agent>::new(cx);
+    let resources = Repository::<Agent>::new(cx);
     let (total, mut items) = (records.len(), Vec::new());
     for record in page.slice(records) {
         if let Some(latest) = record.latest() {

@@ -3,7 +3,7 @@
 use crate::Verb::Get;
 use crate::bundle::archive::Files;
 use crate::bundle::{self, Bundle, BundleType, Manifest, layout, read};
-use crate::lifecycle::{ResourceType, Resources, parse_tags};
+use crate::lifecycle::{Repository, ResourceType, parse_tags};
 use crate::record::{Record, Scope, Version};
 use crate::store::{ConfigFile, Key};
 use crate::{Context, Error, Response, Result, Route, search, work};
@@ -20,23 +20,23 @@ pub struct AgentSpec;
 
 pub fn routes() -> Vec<Route> {
     let mut routes = vec![
-        Route::client(Get, "/agentspecs", get_agentspec)
+        Route::client_api(Get, "/agentspecs", get_agentspec)
             .name_param("name")
             .allow_anonymous()
-            .parameters("name! version label md5"),
-        Route::client(Get, "/agentspecs/search", search)
+            .with_params("name! version label md5"),
+        Route::client_api(Get, "/agentspecs/search", search)
             .authn_only()
-            .parameters("keyword tagsAll pageNo:i pageSize:i"),
+            .with_params("keyword tagsAll pageNo:i pageSize:i"),
         Route::admin(Get, "/agentspecs/version/meta", get_version_metadata)
             .name_param("agentSpecName")
-            .parameters("agentSpecName! version"),
+            .with_params("agentSpecName! version"),
     ];
     routes.extend(bundle::routes::<AgentSpec>());
     routes
 }
 
 async fn get_agentspec(cx: &Context) -> Result<Response> {
-    let record = Resources::<AgentSpec>::new(cx).get(cx.required("name")?).await?;
+    let record = Repository::<AgentSpec>::new(cx).get(cx.required("name")?).await?;
     let version = read::resolve_version(cx, &record)?;
     let headers = ["x-nacos-agentspec-md5", "x-nacos-agentspec-resolved-version"];
     let card = read::card_response::<AgentSpec>(cx, &record, version, true);
@@ -48,7 +48,7 @@ async fn search(cx: &Context) -> Result<Response> {
 }
 
 async fn get_version_metadata(cx: &Context) -> Result<Response> {
-    let record = Resources::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
+    let record = Repository::<AgentSpec>::new(cx).get(cx.required("agentSpecName")?).await?;
     read::card_response::<AgentSpec>(
         cx,
         &record,
@@ -151,7 +151,7 @@ impl BundleType for AgentSpec {
     }
 
     fn parse_manifest(text: &str, _: &Files) -> Result<Manifest> {
-        let members: Map<String, Value> = work::parse(text.as_bytes())?.map_err(|error| {
+        let members: Map<String, Value> = work::parse_json(text.as_bytes())?.map_err(|error| {
             Error::invalid(format!("manifest.json is not a JSON object: {error}"))
         })?;
         let manifest = Value::Object(members);

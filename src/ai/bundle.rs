@@ -11,11 +11,11 @@ mod upload;
 pub use content::Bundle;
 
 use crate::Verb::{Delete, Get, Post, Put};
-use crate::lifecycle::{self, ResourceType, Resources};
+use crate::lifecycle::{self, Repository, ResourceType};
 use crate::{Context, Response, Result, Route};
 use archive::Files;
 
-pub use upload::{precheck, upload_batch};
+pub use upload::{precheck_batch, upload_batch};
 
 /// Space in an upload request for the multipart framing and the other fields.
 const FORM_OVERHEAD_BYTES: usize = 64 * 1024;
@@ -61,40 +61,40 @@ pub fn routes<T: BundleType>() -> Vec<Route> {
     let mut routes = vec![
         Route::admin(Get, &path(""), read::describe_resource::<T>)
             .name_param(name)
-            .parameters(format!("{name}!").leak()),
+            .with_params(format!("{name}!").leak()),
         Route::admin(Delete, &path(""), delete::<T>)
             .name_param(name)
-            .parameters(format!("{name}!").leak()),
+            .with_params(format!("{name}!").leak()),
         Route::admin(Get, &path("/list"), read::list::<T>)
             .authn_only()
             .allow_anonymous()
-            .parameters(list.leak()),
+            .with_params(list.leak()),
         Route::admin(Get, &path("/version"), read::get_version::<T>)
             .name_param(name)
-            .parameters(format!("{name}! version").leak()),
+            .with_params(format!("{name}! version").leak()),
         Route::admin(Get, &path("/version/download"), read::download::<T>)
             .name_param(name)
-            .parameters(format!("{name}! version").leak()),
-        Route::admin(Post, &path("/draft"), draft::create::<T>)
+            .with_params(format!("{name}! version").leak()),
+        Route::admin(Post, &path("/draft"), draft::create_draft::<T>)
             .authn_only()
-            .large_body()
-            .parameters(
+            .allow_large_body()
+            .with_params(
                 format!("&{name} &{card} &basedOnVersion &targetVersion &commitMsg").leak(),
             ),
-        Route::admin(Put, &path("/draft"), draft::update::<T>)
+        Route::admin(Put, &path("/draft"), draft::update_draft::<T>)
             .authn_only()
-            .large_body()
-            .parameters(format!("&{card}! &{name} &version &commitMsg").leak()),
+            .allow_large_body()
+            .with_params(format!("&{card}! &{name} &version &commitMsg").leak()),
         Route::admin(Post, &path("/upload"), upload::upload_one::<T>)
             .authn_only()
             .body_limit(body_limit::<T>())
-            .parameters("%file! overwrite:b targetVersion commitMsg uploadAction"),
+            .with_params("%file! overwrite:b targetVersion commitMsg uploadAction"),
     ];
     routes.extend(lifecycle::routes::<T>());
     routes
 }
 
 async fn delete<T: BundleType>(cx: &Context) -> Result<Response> {
-    Resources::<T>::new(cx).delete(cx.required(T::NAME_FIELD)?).await?;
+    Repository::<T>::new(cx).delete(cx.required(T::NAME_FIELD)?).await?;
     Ok(Response::ok())
 }

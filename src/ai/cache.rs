@@ -90,17 +90,17 @@ thread_local! {
     static IN_FLIGHT: KeyedLocks<Option<Rc<Entry>>> = KeyedLocks::default();
 }
 
-fn generation_bytes() -> usize {
+fn generation_bytes_max() -> usize {
     (heap::limit() / MEMORY_DIVISOR).min(GENERATION_BYTES_MAX) as usize
 }
 
 pub fn get(key: &str) -> Option<Rc<Entry>> {
-    CACHE.with_borrow_mut(|cache| cache.get(key, generation_bytes()))
+    CACHE.with_borrow_mut(|cache| cache.get(key, generation_bytes_max()))
 }
 
 pub fn put(key: String, entry: Entry) -> Rc<Entry> {
     let entry = Rc::new(entry);
-    CACHE.with_borrow_mut(|cache| cache.put(key, &entry, generation_bytes()));
+    CACHE.with_borrow_mut(|cache| cache.put(key, &entry, generation_bytes_max()));
     entry
 }
 
@@ -112,7 +112,7 @@ pub async fn get_or_compute(
     if let Some(entry) = get(&key) {
         return Ok(entry);
     }
-    let flight = IN_FLIGHT.with(|flights| flights.get(&key));
+    let flight = IN_FLIGHT.with(|flights| flights.get_or_create(&key));
     let mut result = flight.lock().await;
     if let Some(entry) = result.as_ref() {
         return Ok(Rc::clone(entry));

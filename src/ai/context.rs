@@ -85,7 +85,7 @@ impl AuthorizedRequest {
         let Self { session, caller, action, is_durable, parameters } = self;
         let namespace =
             namespace_or_default(parameters.get("namespaceId").map_or("", |id| id)).to_owned();
-        let store = Store::begin(&session, &namespace, is_durable).await?;
+        let store = Store::prepare_for_request(&session, &namespace, is_durable).await?;
         let has_policy_service = session.backend.authenticator.ext_authz().is_some();
         let start = move |core: CoreHandle| -> LocalBoxFuture<'static, Result<T>> {
             Box::pin(async move {
@@ -96,7 +96,7 @@ impl AuthorizedRequest {
                 handler(Context { namespace, shared: Rc::new(shared) }).await
             })
         };
-        worker::run(session, Box::new(start)).await
+        worker::run_on_ai_thread(session, Box::new(start)).await
     }
 }
 
@@ -139,13 +139,13 @@ impl Context {
         self.shared.parameters.get(name).map(|value| &**value)
     }
 
-    pub fn params(&self, name: &str) -> Vec<&str> {
+    pub fn param_values(&self, name: &str) -> Vec<&str> {
         let values = self.shared.parameters.values.iter().filter(|(key, _)| key == name);
         values.map(|(_, value)| &**value).filter(|value| !value.trim().is_empty()).collect()
     }
 
     pub fn required(&self, name: &str) -> Result<&str> {
-        self.param(name).ok_or_else(|| Error::missing(name))
+        self.param(name).ok_or_else(|| Error::required(name))
     }
 
     pub fn bool_param(&self, name: &str) -> Result<Option<bool>> {
@@ -195,7 +195,7 @@ impl Context {
         &self,
         name: &'static str,
     ) -> Result<T> {
-        self.json_param(name).await?.ok_or_else(|| Error::missing(name))
+        self.json_param(name).await?.ok_or_else(|| Error::required(name))
     }
 
     pub fn page_params(&self, default_size: usize) -> Result<Page> {
@@ -238,7 +238,7 @@ impl Context {
         let parts = [namespace, group, name].map(str::to_owned);
         let consult = move |session: Rc<Session>| async move {
             let [namespace, group, name] = &parts;
-            session.check_policy(action, &Resource::Item { namespace, group, kind, name }).await
+            session.check_access(action, &Resource::Item { namespace, group, kind, name }).await
         };
         Ok(self.store().core().call(consult).await??)
     }

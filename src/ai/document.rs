@@ -73,7 +73,7 @@ pub fn take_field(object: &mut Value, name: &str) -> Value {
 }
 
 /// Copies the non-null fields of `members` into `object`.
-pub fn merge(object: &mut Value, members: Value) {
+pub fn merge_non_null(object: &mut Value, members: Value) {
     if let (Value::Object(object), Value::Object(members)) = (object, members) {
         object.extend(members.into_iter().filter(|(_, value)| !value.is_null()));
     }
@@ -81,7 +81,7 @@ pub fn merge(object: &mut Value, members: Value) {
 
 pub fn without_nulls(members: Value) -> Value {
     let mut object = Value::Object(serde_json::Map::new());
-    merge(&mut object, members);
+    merge_non_null(&mut object, members);
     object
 }
 
@@ -115,7 +115,7 @@ pub fn parse_port(path: &str, value: &Value) -> Result<u16> {
 
 /// Parses a host name or an IP address, and strips the brackets of an IPv6 address.
 pub fn parse_host(path: &str, value: &Value) -> Result<String> {
-    let host = text(value).ok_or_else(|| Error::missing(path))?.trim_matches(['[', ']']);
+    let host = text(value).ok_or_else(|| Error::required(path))?.trim_matches(['[', ']']);
     let is_name = (1..=253).contains(&host.len())
         && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
     match is_name || host.parse::<std::net::IpAddr>().is_ok() {

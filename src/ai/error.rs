@@ -26,7 +26,7 @@ impl Error {
         Self::new(ErrorKind::Invalid, Code::ParameterValidateError, message)
     }
 
-    pub fn missing(parameter: impl Into<String>) -> Self {
+    pub fn required(parameter: impl Into<String>) -> Self {
         let message = format!("Required parameter '{}' is not present", parameter.into());
         Self::new(ErrorKind::Invalid, Code::ParameterMissing, message)
     }

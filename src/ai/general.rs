@@ -9,11 +9,11 @@ pub const RAD_UNSUPPORTED: &str =
 
 pub fn routes() -> Vec<Route> {
     let mut routes = vec![
-        Route::client(Get, "/capabilities", get_capabilities).authn_only(),
+        Route::client_api(Get, "/capabilities", get_capabilities).authn_only(),
         Route::admin(Get, "/pipelines/list", list_pipelines)
             .name_param("resourceName")
-            .parameters("resourceType! resourceName version pageNo:i pageSize:i"),
-        Route::admin(Get, "/pipelines/detail", get_pipeline).parameters("pipelineId!"),
+            .with_params("resourceType! resourceName version pageNo:i pageSize:i"),
+        Route::admin(Get, "/pipelines/detail", get_pipeline).with_params("pipelineId!"),
     ];
     let rad_paths = [
         "/agents",
@@ -23,7 +23,8 @@ pub fn routes() -> Vec<Route> {
         "/agents/endpoints/heartbeat",
     ];
     // Require only authentication, because a 403 would make the client log in again.
-    let unsupported = |path| Route::client(Any, path, reject_discovery).action(crate::Action::Read);
+    let unsupported =
+        |path| Route::client_api(Any, path, reject_discovery).with_action(crate::Action::Read);
     routes.extend(rad_paths.map(|path| unsupported(path).authn_only()));
     routes
 }

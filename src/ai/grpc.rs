@@ -35,9 +35,9 @@ pub fn serve_grpc(calls: &PayloadCalls, backend: Backend) {
     calls.set_handler(Box::new(move |call| spawn_request(&backend, &load, call)));
 }
 
-struct Permit(Rc<Cell<(usize, usize)>>, usize);
+struct RequestPermit(Rc<Cell<(usize, usize)>>, usize);
 
-impl Permit {
+impl RequestPermit {
     fn acquire(load: &Rc<Cell<(usize, usize)>>, bytes: usize) -> Option<Self> {
         let (requests, bytes_in_use) = load.get();
         if requests >= REQUESTS_MAX || requests > 0 && bytes_in_use + bytes > REQUEST_BYTES_MAX {
@@ -49,14 +49,14 @@ impl Permit {
     }
 }
 
-impl Drop for Permit {
+impl Drop for RequestPermit {
     fn drop(&mut self) {
         let (requests, bytes_in_use) = self.0.get();
         self.0.set((requests - 1, bytes_in_use - self.1));
     }
 }
 
-struct Request {
+struct AiRequest {
     rpc: &'static Rpc,
     body: Vec<u8>,
     credentials: OwnedCredentials,
@@ -71,13 +71,13 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
         let error = Error::unsupported(crate::general::RAD_UNSUPPORTED);
         return connection.respond(stream, error_body(response_kind, &error));
     };
-    let Some(permit) = Permit::acquire(load, payload.body.len()) else {
+    let Some(permit) = RequestPermit::acquire(load, payload.body.len()) else {
         let error = Error::busy("too many AI registry requests are in progress; retry later");
         return connection.respond(stream, error_body(rpc.response, &error));
     };
     let mut credentials = Credentials::default();
     payload.headers().for_each(|(name, value)| credentials.add(name, value));
-    let request = Request {
+    let request = AiRequest {
         rpc,
         body: payload.body.to_vec(),
         credentials: credentials.to_owned_credentials(),
@@ -99,8 +99,8 @@ fn spawn_request(backend: &Backend, load: &Rc<Cell<(usize, usize)>>, call: Paylo
 }
 
 /// Authenticates a request before reading its body, and authorizes it before parsing any value.
-async fn handle_request(backend: Backend, request: Request) -> Result<Json> {
-    let Request { rpc, body, credentials, peer, client_ip, connection } = request;
+async fn handle_request(backend: Backend, request: AiRequest) -> Result<Json> {
+    let AiRequest { rpc, body, credentials, peer, client_ip, connection } = request;
     let (authenticator, credentials) =
         (backend.authenticator.clone(), credentials.as_credentials());
     let authenticated = match authenticator.is_enabled_for(Scope::Clients) {
@@ -127,7 +127,7 @@ async fn handle_request(backend: Backend, request: Request) -> Result<Json> {
         denial = authenticator.check_permission(&claims.user, rpc.action, &resource).err();
     }
     if denial.is_none() {
-        denial = session.check_policy(rpc.action, &resource).await.err();
+        denial = session.check_access(rpc.action, &resource).await.err();
     }
     let audited = (audit::is_enabled() && rpc.action == Action::Write).then(|| {
         let (peer, route_name) = (peer.to_string(), rpc.request.to_owned());
@@ -135,7 +135,7 @@ async fn handle_request(backend: Backend, request: Request) -> Result<Json> {
             RequestSource { api: "grpc", route: route_name, from: peer.clone(), peer, client_ip };
         let audited = AuditRequest::new(source, rpc.is_durable);
         let user = match denial {
-            Some(denial) if user.is_empty() => authenticator.denied_user(&credentials, denial),
+            Some(denial) if user.is_empty() => authenticator.denied_user_name(&credentials, denial),
             _ => user.to_owned(),
         };
         audited.set_params(audit::format_params([
@@ -174,10 +174,10 @@ mod tests {
     #[test]
     fn permits_limit_in_flight_requests_and_bytes() {
         let load = Rc::default();
-        let large = Permit::acquire(&load, REQUEST_BYTES_MAX + 1).expect("one always fits");
-        assert!(Permit::acquire(&load, 1).is_none());
+        let large = RequestPermit::acquire(&load, REQUEST_BYTES_MAX + 1).expect("one always fits");
+        assert!(RequestPermit::acquire(&load, 1).is_none());
         drop(large);
-        let permits: Vec<_> = std::iter::from_fn(|| Permit::acquire(&load, 1)).collect();
+        let permits: Vec<_> = std::iter::from_fn(|| RequestPermit::acquire(&load, 1)).collect();
         assert_eq!(permits.len(), REQUESTS_MAX);
         drop(permits);
         assert_eq!(load.get(), (0, 0));

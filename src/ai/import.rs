@@ -18,15 +18,15 @@ use tools::Transport;
 pub fn routes() -> Vec<Route> {
     vec![
         Route::console_only(Get, "/mcp/importToolsFromMcp", import_tools)
-            .action(Write)
-            .parameters("transportType! baseUrl! endpoint authToken"),
-        Route::admin(Get, "/import/sources", servers::list_sources).parameters("resourceType"),
-        Route::admin(Post, "/import/search", servers::search)
-            .action(Read)
-            .parameters("resourceType! sourceId! query cursor limit:i"),
-        Route::admin(Post, "/import/validate", servers::validate)
-            .parameters("resourceType! sourceId! &selectedItems! overwriteExisting:b"),
-        Route::admin(Post, "/import/execute", servers::execute).parameters(
+            .with_action(Write)
+            .with_params("transportType! baseUrl! endpoint authToken"),
+        Route::admin(Get, "/import/sources", servers::list_sources).with_params("resourceType"),
+        Route::admin(Post, "/import/search", servers::search_registry)
+            .with_action(Read)
+            .with_params("resourceType! sourceId! query cursor limit:i"),
+        Route::admin(Post, "/import/validate", servers::validate_import)
+            .with_params("resourceType! sourceId! &selectedItems! overwriteExisting:b"),
+        Route::admin(Post, "/import/execute", servers::execute_import).with_params(
             "resourceType! sourceId! &selectedItems! overwriteExisting:b skipInvalid:b \
              validationToken",
         ),
@@ -35,7 +35,7 @@ pub fn routes() -> Vec<Route> {
 
 impl From<FetchError> for Error {
     fn from(error: FetchError) -> Self {
-        if let Some(limit) = error.limit_label() {
+        if let Some(limit) = error.exceeded_limit_label() {
             crate::metrics::count_limit_reached(limit);
         }
         match error {
@@ -73,7 +73,7 @@ async fn fetch_tools(cx: &Context, transport: &str, base: &str) -> Result<Vec<Va
     let list = move |client: &fetch::Client| {
         tools::list_server_tools(client, transport, &client.server.url(), token.as_deref())
     };
-    Ok(fetch::run(server, Some(allowed.collect()), list).await?)
+    Ok(fetch::run_import(server, Some(allowed.collect()), list).await?)
 }
 
 /// Resolves `endpoint` against `base`. `endpoint` can replace only the path and the query.

@@ -44,14 +44,14 @@ use error::{Error, Result};
 use nacre_api::http_api::extension;
 use nacre_api::http_api::route::Verb;
 use nacre_shards::auth::Action;
-use response::{PartlyCachedJson, Response};
+use response::{PartiallyCachedJson, Response};
 use route::{Route, Rpc};
 use settings::settings;
 
 /// Adds the registry's routes to the HTTP API of this process. Call it before the first `Api` is
 /// created. Only the first call has an effect.
 pub fn install(settings: &Settings) {
-    if settings::set(settings) {
+    if settings::try_init(settings) {
         let (rows, registry_rows) = route::build_route_tables(routes());
         extension::install_routes(rows, registry_rows);
     }
@@ -65,7 +65,7 @@ pub fn http_routes() -> Vec<nacre_api::http_api::route::Route> {
 fn routes() -> Vec<Route> {
     let tables = [
         general::routes(),
-        mcp::routes(),
+        mcp::mcp_routes(),
         a2a::routes(),
         prompt::routes(),
         skill::routes(),
@@ -79,5 +79,5 @@ fn routes() -> Vec<Route> {
 }
 
 fn rpcs() -> Vec<Rpc> {
-    [mcp::rpcs(), a2a::rpcs(), prompt::rpcs()].into_iter().flatten().collect()
+    [mcp::client_rpcs(), a2a::rpcs(), prompt::rpcs()].into_iter().flatten().collect()
 }

@@ -11,7 +11,7 @@ mod projection;
 mod routes;
 mod write;
 
-pub use crate::record::Transition;
+pub use crate::record::StatusChange;
 pub use routes::{parse_tags, routes, summary_fields};
 
 use crate::cache::{self, Entry};
@@ -70,7 +70,7 @@ pub trait ResourceType: 'static {
 
     /// Whether the configs at [`ResourceType::index_keys`] belong to this resource. If not, they
     /// belong to an application and are neither replaced nor removed.
-    fn owns_index(record: &Record) -> bool {
+    fn owns_index_configs(record: &Record) -> bool {
         record.resolve_online(None, None).is_some()
     }
 
@@ -89,7 +89,7 @@ pub trait ResourceType: 'static {
         Ok(BTreeSet::new())
     }
 
-    fn foreign_keys(_: &Store, _: &Record, _: &Version) -> Result<Vec<Key>> {
+    fn foreign_config_keys(_: &Store, _: &Record, _: &Version) -> Result<Vec<Key>> {
         Ok(Vec::new())
     }
 
@@ -109,8 +109,8 @@ pub trait ResourceType: 'static {
         Err(Error::internal(format!("version {version} of {name} has no content")))
     }
 
-    fn transition_response(_record: &Record, version: &str, transition: Transition) -> Value {
-        if transition == Transition::Submit { version } else { "ok" }.into()
+    fn transition_response(_record: &Record, version: &str, transition: StatusChange) -> Value {
+        if transition == StatusChange::Submit { version } else { "ok" }.into()
     }
 
     fn not_found(name: &str) -> Error {
@@ -119,19 +119,19 @@ pub trait ResourceType: 'static {
 }
 
 /// A record and the MD5 of the config that stores it, for CAS; `None` if it is not stored yet.
-struct Snapshot {
+struct CasRecord {
     record: Record,
     md5: Option<String>,
 }
 
 /// The resources of one type in the request's namespace. Every method checks the caller's
 /// permission, and treats a resource that the caller may not see as missing.
-pub struct Resources<'a, T> {
+pub struct Repository<'a, T> {
     cx: &'a Context,
     resource_type: PhantomData<T>,
 }
 
-impl<'a, T: ResourceType> Resources<'a, T> {
+impl<'a, T: ResourceType> Repository<'a, T> {
     pub fn new(cx: &'a Context) -> Self {
         Self { cx, resource_type: PhantomData }
     }
@@ -140,26 +140,26 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         check_name::<T>(name)?;
         self.cx.authorize(self.cx.action(), name).await?;
         let record = self.load(name)?.record;
-        Ok((!record.is_absent() && self.cx.is_visible(&record)).then_some(record))
+        Ok((!record.is_empty() && self.cx.is_visible(&record)).then_some(record))
     }
 
     pub async fn get(&self, name: &str) -> Result<Record> {
         self.find(name).await?.ok_or_else(|| T::not_found(name))
     }
 
-    /// Like [`Resources::find`], but fails if the caller could not save a resource with this name.
+    /// Like [`Repository::find`], but fails if the caller could not save a resource with this name.
     pub async fn find_for_write(&self, name: &str) -> Result<Option<Record>> {
         check_name::<T>(name)?;
         self.cx.authorize(Action::Write, name).await?;
         let record = self.load(name)?.record;
-        self.check_name_free(&record)?;
-        Ok((!record.is_absent()).then_some(record))
+        self.check_name_unused(&record)?;
+        Ok((!record.is_empty()).then_some(record))
     }
 
-    fn check_name_free(&self, record: &Record) -> Result<()> {
+    fn check_name_unused(&self, record: &Record) -> Result<()> {
         let taken =
             || Error::forbidden(format!("the name {} belongs to another user", record.name));
-        let is_free = record.is_absent() && !T::HAS_ENDPOINTS;
+        let is_free = record.is_empty() && !T::HAS_ENDPOINTS;
         (is_free || self.cx.is_visible(record)).then_some(()).ok_or_else(taken)
     }
 
@@ -170,10 +170,10 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         let keys = store.list_prefix(namespace, AI_RECORD_GROUP, &format!("{}.", T::KIND));
         for (index, key) in keys.iter().enumerate() {
             // Skip deleted records: merging each one would scan all Nacos-format configs.
-            if let Some(Snapshot { record, .. }) =
+            if let Some(CasRecord { record, .. }) =
                 ignore_if_damaged(self.read_stored_record(key))?.flatten()
-                && !record.is_absent()
-                && let Some(record) = ignore_if_damaged(self.merge_foreign(record))?
+                && !record.is_empty()
+                && let Some(record) = ignore_if_damaged(self.merge_foreign_versions(record))?
             {
                 records.insert(record.name.clone(), record);
             }
@@ -193,17 +193,17 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     /// Returns the resources that the caller may see, sorted by name.
     pub async fn list(&self) -> Result<Vec<Record>> {
         let records = self.all_records().await?;
-        let is_all_allowed = self.is_allowed("").await?;
+        let is_all_allowed = self.is_caller_authorized("").await?;
         let mut visible = Vec::new();
-        for record in records.into_values().filter(|it| !it.is_absent() && self.cx.is_visible(it)) {
-            if is_all_allowed || self.is_allowed(&record.name).await? {
+        for record in records.into_values().filter(|it| !it.is_empty() && self.cx.is_visible(it)) {
+            if is_all_allowed || self.is_caller_authorized(&record.name).await? {
                 visible.push(record);
             }
         }
         Ok(visible)
     }
 
-    async fn is_allowed(&self, name: &str) -> Result<bool> {
+    async fn is_caller_authorized(&self, name: &str) -> Result<bool> {
         match self.cx.authorize(self.cx.action(), name).await {
             Err(error) if error.reason == ErrorKind::Forbidden => Ok(false),
             result => result.map(|()| true),
@@ -228,7 +228,7 @@ impl<'a, T: ResourceType> Resources<'a, T> {
         let (store, Record { namespace, name, .. }) = (self.cx.store(), record);
         let keys = match &version.content {
             Some(blob) => (0..blob.parts).map(|part| blob_key::<T>(name, &blob.id, part)).collect(),
-            None => T::foreign_keys(store, record, version)?,
+            None => T::foreign_config_keys(store, record, version)?,
         };
         let sources: Vec<_> = keys.iter().map(|key| (key, store.md5(namespace, key))).collect();
         let key = format!("{purpose:?} {namespace} {sources:?}");
@@ -245,16 +245,16 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 
     /// Loads a resource's current record; if it does not exist, the record has no versions.
-    fn load(&self, name: &str) -> Result<Snapshot> {
-        let Snapshot { record, md5 } =
+    fn load(&self, name: &str) -> Result<CasRecord> {
+        let CasRecord { record, md5 } =
             self.read_stored_record(&record_key::<T>(name))?.unwrap_or_else(|| {
                 let namespace = self.cx.namespace().to_owned();
-                Snapshot { record: Record { namespace, ..Record::new(name) }, md5: None }
+                CasRecord { record: Record { namespace, ..Record::new(name) }, md5: None }
             });
-        Ok(Snapshot { record: self.merge_foreign(record)?, md5 })
+        Ok(CasRecord { record: self.merge_foreign_versions(record)?, md5 })
     }
 
-    fn read_stored_record(&self, key: &Key) -> Result<Option<Snapshot>> {
+    fn read_stored_record(&self, key: &Key) -> Result<Option<CasRecord>> {
         let namespace = self.cx.namespace();
         let Some(stored) = self.cx.store().get(namespace, key) else { return Ok(None) };
         let _reservation = work::reserve(stored.content.len() * RECORD_EXPANSION)?;
@@ -264,13 +264,13 @@ impl<'a, T: ResourceType> Resources<'a, T> {
             return Err(report_unreadable(namespace, key, "its name does not match its data ID"));
         }
         record.namespace = namespace.to_owned();
-        Ok(Some(Snapshot { record, md5: Some(stored.md5) }))
+        Ok(Some(CasRecord { record, md5: Some(stored.md5) }))
     }
 
     /// Whether this node has received `record`, but not yet the index configs written with it.
     fn is_index_stale(&self, foreign: &Record, record: &Record) -> bool {
         let modified_ms = |key: &Key| self.cx.store().modified_ms(&record.namespace, key);
-        self.cx.store().may_lag() && {
+        self.cx.store().may_lag_behind_writes() && {
             let record_ms = modified_ms(&record_key::<T>(&record.name));
             record_ms.is_some()
                 && T::index_keys(foreign).iter().all(|it| modified_ms(it) <= record_ms)
@@ -278,15 +278,15 @@ impl<'a, T: ResourceType> Resources<'a, T> {
     }
 
     /// Adds to `record` the versions that another program has written as Nacos-format configs.
-    fn merge_foreign(&self, mut record: Record) -> Result<Record> {
+    fn merge_foreign_versions(&self, mut record: Record) -> Result<Record> {
         // Skip this during an unfinished write: Nacos' configs may still list deleted versions.
         if record.pending.is_some() {
             return Ok(record);
         }
-        let existing = Some(&record).filter(|record| !record.is_absent());
+        let existing = Some(&record).filter(|record| !record.is_empty());
         let foreign = T::foreign_record(self.cx.store(), &record.namespace, &record.name, existing);
         let foreign = foreign.map(|it| it.filter(|foreign| !self.is_index_stale(foreign, &record)));
-        if record.is_absent() {
+        if record.is_empty() {
             return Ok(match foreign? {
                 Some(foreign) => {
                     let Record { namespace, revision, owner, scope, .. } = record;
@@ -327,7 +327,7 @@ fn ignore_if_damaged<T>(result: Result<T>) -> Result<Option<T>> {
 
 fn check_name<T: ResourceType>(name: &str) -> Result<()> {
     if name.trim().is_empty() {
-        return Err(Error::missing(T::NAME_FIELD));
+        return Err(Error::required(T::NAME_FIELD));
     }
     if name.chars().count() > NAME_CHARS_MAX || name.chars().any(char::is_control) {
         let field = T::NAME_FIELD;
@@ -351,7 +351,7 @@ fn blob_key<T: ResourceType>(name: &str, id: &str, part: usize) -> Key {
 
 fn report_unreadable(namespace: &str, key: &Key, reason: &str) -> Error {
     let Key { group, data_id } = key;
-    metrics::count_unreadable();
+    metrics::count_unreadable_record();
     tracing::warn!(target: "nacre::ai", namespace, %group, %data_id, reason, "unreadable config");
     Error::internal(format!(
         "config {data_id} in group {group} is unreadable ({reason}); restore it from a backup"

@@ -11,21 +11,21 @@ pub(crate) mod write;
 
 use crate::cache::Entry;
 use crate::document::{self, format_date};
-use crate::lifecycle::{ResourceType, Resources, Transition};
+use crate::lifecycle::{Repository, ResourceType, StatusChange};
 use crate::record::{Record, Version};
 use crate::store::{ConfigFile, FixedAddressService, Key, Service, Store};
-use crate::{Context, Error, PartlyCachedJson, Result, Route, work};
+use crate::{Context, Error, PartiallyCachedJson, Result, Route, work};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
-pub use client::rpcs;
-pub(crate) use layout::{published_namespaces, published_summary};
+pub use client::client_rpcs;
+pub(crate) use layout::{latest_summary, namespaces_with_servers};
 use spec::Content;
 
-pub fn routes() -> Vec<Route> {
+pub fn mcp_routes() -> Vec<Route> {
     let mut routes = admin::routes();
-    routes.extend(client::routes());
+    routes.extend(client::client_routes());
     routes.extend(publisher::routes());
     routes.extend(crate::lifecycle::routes::<Mcp>());
     routes
@@ -53,7 +53,7 @@ impl ResourceType for Mcp {
         version: &Version,
         content: &Content,
     ) -> Option<FixedAddressService> {
-        endpoints::fixed_service(record, version, content)
+        endpoints::fixed_address_service(record, version, content)
     }
 
     fn referenced_services(record: &Record, content: &Content) -> Vec<Service> {
@@ -61,24 +61,24 @@ impl ResourceType for Mcp {
     }
 
     /// Always true: an index config is named after the server's unique ID, so it is never shared.
-    fn owns_index(_: &Record) -> bool {
+    fn owns_index_configs(_: &Record) -> bool {
         true
     }
 
     fn index_keys(record: &Record) -> Vec<Key> {
-        vec![layout::versions_key(server_id(record))]
+        vec![layout::version_index_key(server_id(record))]
     }
 
     fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
         let latest = record.latest().zip(latest);
-        Ok(Vec::from_iter(latest.map(|(it, content)| layout::versions_file(record, it, content))))
+        Ok(Vec::from_iter(latest.map(|(it, content)| layout::index_file(record, it, content))))
     }
 
     fn foreign_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
         layout::server_names(store, namespace)
     }
 
-    fn foreign_keys(store: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
+    fn foreign_config_keys(store: &Store, record: &Record, version: &Version) -> Result<Vec<Key>> {
         Ok(layout::content_keys(store, record, version)?.into_iter().flatten().collect())
     }
 
@@ -95,7 +95,7 @@ impl ResourceType for Mcp {
         layout::read_content(store, record, version)
     }
 
-    fn transition_response(record: &Record, version: &str, _: Transition) -> Value {
+    fn transition_response(record: &Record, version: &str, _: StatusChange) -> Value {
         record.version(version).map_or(Value::Null, |version| version_summary(record, version))
     }
 
@@ -128,7 +128,7 @@ fn version_detail(record: &Record, version: &Version) -> Value {
     }))
 }
 
-fn online_versions(record: &Record) -> Value {
+fn online_versions_json(record: &Record) -> Value {
     record.online_versions().map(|version| version_detail(record, version)).collect()
 }
 
@@ -149,7 +149,7 @@ fn version_summary(record: &Record, version: &Version) -> Value {
 fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
     let mut info = content.server.clone();
     let mut detail = document::without_nulls(document::take_field(&mut info, "versionDetail"));
-    document::merge(&mut detail, version_detail(record, version));
+    document::merge_non_null(&mut detail, version_detail(record, version));
     let members = json!({
         "namespaceId": record.namespace,
         "id": server_id(record),
@@ -158,15 +158,19 @@ fn basic_info(record: &Record, version: &Version, content: &Content) -> Value {
         "versionDetail": detail,
         "enabled": record.enabled,
     });
-    document::merge(&mut info, members);
+    document::merge_non_null(&mut info, members);
     info
 }
 
 /// Returns a version's server description, without its tools and resources.
-pub(crate) async fn outline(cx: &Context, record: &Record, version: &Version) -> Result<Content> {
+pub(crate) async fn content_without_tools(
+    cx: &Context,
+    record: &Record,
+    version: &Version,
+) -> Result<Content> {
     let derive = |content: Content| Ok(Entry::from_tree(content.server));
     let entry =
-        Resources::<Mcp>::new(cx).derive_cached((record, version), "server", derive).await?;
+        Repository::<Mcp>::new(cx).derive_cached((record, version), "server", derive).await?;
     Ok(Content { server: entry.copy_tree()?, tools: None, resources: None, address: None })
 }
 
@@ -184,7 +188,7 @@ async fn server_detail(
     record: &Record,
     version: &Version,
     unset: UnsetFields,
-) -> Result<PartlyCachedJson> {
+) -> Result<PartiallyCachedJson> {
     let encode = move |content: Content| {
         let mut members = json!({});
         for (name, part) in [("toolSpec", content.tools), ("resourceSpec", content.resources)] {
@@ -193,22 +197,22 @@ async fn server_detail(
             }
         }
         if unset == UnsetFields::Null {
-            nulls::add_tool_nulls(&mut members["toolSpec"]);
+            nulls::add_unset_tool_fields(&mut members["toolSpec"]);
         }
-        Ok(Entry::new(work::encode(b"", &members, b"")?, content.server))
+        Ok(Entry::new(work::encode_json_between(b"", &members, b"")?, content.server))
     };
     let purpose = format!("detail {unset:?}");
     let entry =
-        Resources::<Mcp>::new(cx).derive_cached((record, version), &purpose, encode).await?;
+        Repository::<Mcp>::new(cx).derive_cached((record, version), &purpose, encode).await?;
     let content = Content::new(entry.copy_tree()?, None, None);
     let mut info = basic_info(record, version, &content);
     if !content.is_stdio() {
         let (backend, frontend) = endpoints::list_endpoints(cx, record, &content).await?;
         (info["backendEndpoints"], info["frontendEndpoints"]) = (backend.into(), frontend.into());
     }
-    info["allVersions"] = online_versions(record);
+    info["allVersions"] = online_versions_json(record);
     if unset == UnsetFields::Null {
-        nulls::add_detail_nulls(&mut info);
+        nulls::add_unset_detail_fields(&mut info);
     }
-    PartlyCachedJson::new(&entry.encoded, &info)
+    PartiallyCachedJson::new(&entry.encoded, &info)
 }

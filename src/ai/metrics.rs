@@ -73,10 +73,10 @@ pub(crate) fn count_cache_miss() {
     METRICS.cache_misses.inc();
 }
 
-pub(crate) fn count_scan() {
+pub(crate) fn count_versions_file_scan() {
     METRICS.scans.inc();
 }
 
-pub(crate) fn count_unreadable() {
+pub(crate) fn count_unreadable_record() {
     METRICS.unreadable.inc();
 }

@@ -19,20 +19,20 @@ const KEY: &str = "promptKey";
 pub struct Prompt;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Content {
+pub struct PromptContent {
     template: String,
-    variables: Vec<Variable>,
+    variables: Vec<TemplateVariable>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Variable {
+struct TemplateVariable {
     name: String,
     default_value: Option<String>,
     description: Option<String>,
 }
 
-impl Content {
+impl PromptContent {
     fn to_json(&self, record: &Record, version: &Version) -> Value {
         json!({
             "promptKey": record.name,
@@ -52,41 +52,42 @@ pub fn routes() -> Vec<Route> {
     let page = "pageNo:i pageSize:i";
     let content = "&variables &commitMsg &description &bizTags";
     let named = [
-        Route::client(Get, "/prompt", read::get_prompt).parameters("promptKey! version label md5"),
-        Route::admin(Delete, "/prompt", write::delete).parameters("promptKey!"),
-        Route::admin(Get, "/prompt/governance", read::describe_prompt).parameters("promptKey!"),
+        Route::client_api(Get, "/prompt", read::get_prompt)
+            .with_params("promptKey! version label md5"),
+        Route::admin(Delete, "/prompt", write::delete).with_params("promptKey!"),
+        Route::admin(Get, "/prompt/governance", read::describe_prompt).with_params("promptKey!"),
         Route::admin(Get, "/prompt/versions", read::list_versions)
-            .parameters(format!("promptKey! {page}").leak()),
-        Route::admin(Get, "/prompt/version", read::get_version).parameters("promptKey! version"),
-        Route::admin(Get, "/prompt/version/download", read::download)
-            .parameters("promptKey! version"),
-        Route::admin(Post, "/prompt/draft", write::create_draft).large_body().parameters(
+            .with_params(format!("promptKey! {page}").leak()),
+        Route::admin(Get, "/prompt/version", read::get_version).with_params("promptKey! version"),
+        Route::admin(Get, "/prompt/version/download", read::download_as_markdown)
+            .with_params("promptKey! version"),
+        Route::admin(Post, "/prompt/draft", write::create_draft).allow_large_body().with_params(
             format!("&promptKey! &template {content} &basedOnVersion &targetVersion").leak(),
         ),
         Route::admin(Put, "/prompt/draft", write::update_draft)
-            .large_body()
-            .parameters(format!("&promptKey! &template! {content} &version").leak()),
+            .allow_large_body()
+            .with_params(format!("&promptKey! &template! {content} &version").leak()),
         // Routes of Nacos 3.2.0 that work without drafts.
         Route::admin_only(Post, "/prompt", write::publish)
-            .large_body()
-            .parameters(format!("&promptKey! &version! &template! {content}").leak()),
-        Route::admin_only(Get, "/prompt/metadata", read::describe_prompt).parameters("promptKey!"),
+            .allow_large_body()
+            .with_params(format!("&promptKey! &version! &template! {content}").leak()),
+        Route::admin_only(Get, "/prompt/metadata", read::describe_prompt).with_params("promptKey!"),
         Route::admin_only(Put, "/prompt/metadata", write::update_metadata)
-            .parameters("promptKey! description bizTags"),
+            .with_params("promptKey! description bizTags"),
         Route::admin_only(Get, "/prompt/detail", read::get_detail)
-            .parameters("promptKey! version label"),
+            .with_params("promptKey! version label"),
         Route::admin_only(Put, "/prompt/label", write::bind_label)
-            .parameters("promptKey! label! version!"),
+            .with_params("promptKey! label! version!"),
         Route::admin_only(Delete, "/prompt/label", write::unbind_label)
-            .parameters("promptKey! label!"),
+            .with_params("promptKey! label!"),
     ];
     let mut routes = vec![
-        Route::client(Get, "/prompt/search", read::search)
+        Route::client_api(Get, "/prompt/search", read::search_prompts)
             .authn_only()
-            .parameters(format!("query tagsAll {page}").leak()),
-        Route::admin(Get, "/prompt/list", read::list)
+            .with_params(format!("query tagsAll {page}").leak()),
+        Route::admin(Get, "/prompt/list", read::list_prompts)
             .authn_only()
-            .parameters(format!("promptKey search bizTags {page}").leak()),
+            .with_params(format!("promptKey search bizTags {page}").leak()),
     ];
     routes.extend(named.map(|route| route.name_param(KEY)));
     routes.extend(lifecycle::routes::<Prompt>());
@@ -99,7 +100,7 @@ fn latest_version_key(record: &Record) -> Key {
 }
 
 impl ResourceType for Prompt {
-    type Content = Content;
+    type Content = PromptContent;
     const KIND: &'static str = "prompt";
     const PATH: &'static str = "/prompt";
     const NAME_FIELD: &'static str = KEY;
@@ -107,7 +108,7 @@ impl ResourceType for Prompt {
     fn version_files(
         record: &Record,
         version: &Version,
-        content: &Content,
+        content: &PromptContent,
     ) -> Result<Vec<ConfigFile>> {
         let group = layout::version_group("prompt__", &record.name, &version.version);
         let json = content.to_json(record, version).to_string();
@@ -118,8 +119,8 @@ impl ResourceType for Prompt {
         vec![latest_version_key(record)]
     }
 
-    fn index_files(record: &Record, latest: Option<&Content>) -> Result<Vec<ConfigFile>> {
-        let mirror = |(version, content): (&Version, &Content)| {
+    fn index_files(record: &Record, latest: Option<&PromptContent>) -> Result<Vec<ConfigFile>> {
+        let mirror = |(version, content): (&Version, &PromptContent)| {
             ConfigFile::json(
                 latest_version_key(record),
                 content.to_json(record, version).to_string(),
@@ -136,6 +137,6 @@ mod tests {
     #[test]
     fn prompt_content_round_trips_through_json() {
         let fixture: Value = serde_json::from_str(include_str!("testdata/prompt.json")).unwrap();
-        assert_eq!(json!(Content::deserialize(&fixture).unwrap()), fixture);
+        assert_eq!(json!(PromptContent::deserialize(&fixture).unwrap()), fixture);
     }
 }

@@ -63,7 +63,7 @@ impl Status {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Transition {
+pub enum StatusChange {
     Submit,
     Publish,
     ForcePublish,
@@ -72,7 +72,7 @@ pub enum Transition {
     Offline,
 }
 
-impl Transition {
+impl StatusChange {
     /// The last path segment of the transition's route.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -154,7 +154,7 @@ impl From<&FixedAddressService> for ServiceRef {
 /// Config updates and cleanup left to do after a record was committed. Any later write does them.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct PendingWork {
+pub struct PendingSync {
     /// Versions whose Nacos-format configs may be out of date.
     pub versions: BTreeSet<String>,
     pub retired: Vec<RetiredVersion>,
@@ -164,7 +164,7 @@ pub struct PendingWork {
     pub stale_services: BTreeSet<ServiceRef>,
 }
 
-impl PendingWork {
+impl PendingSync {
     pub fn merge(&mut self, other: &Self) {
         self.versions.extend(other.versions.iter().cloned());
         self.stale.extend(other.stale.iter().cloned());
@@ -201,7 +201,7 @@ pub struct Record {
     pub create_time: u64,
     pub update_time: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub pending: Option<PendingWork>,
+    pub pending: Option<PendingSync>,
 }
 
 impl Record {
@@ -212,13 +212,13 @@ impl Record {
     pub fn parse(json: &str) -> Result<Self, String> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
-        struct Header {
+        struct SchemaHeader {
             schema_version: u32,
         }
         let parsed = serde_json::from_str::<Self>(json);
         let schema_version = match &parsed {
             Ok(record) => Some(record.schema_version),
-            Err(_) => serde_json::from_str::<Header>(json).ok().map(|it| it.schema_version),
+            Err(_) => serde_json::from_str::<SchemaHeader>(json).ok().map(|it| it.schema_version),
         };
         match schema_version.filter(|actual| *actual != SCHEMA_VERSION) {
             Some(actual) => Err(format!("schema version {actual}, expected {SCHEMA_VERSION}")),
@@ -228,7 +228,7 @@ impl Record {
 
     /// A copy for size checks: it has no pending work, and the longest encoding that disabling or
     /// hiding the resource, or taking versions offline, can produce.
-    pub fn with_largest_encoding(&self) -> Self {
+    pub fn with_longest_encoded_state(&self) -> Self {
         let mut largest = self.clone();
         (largest.revision, largest.enabled, largest.scope) = (u64::MAX, false, Scope::Private);
         largest.pending = None;
@@ -237,7 +237,7 @@ impl Record {
         largest
     }
 
-    pub fn is_absent(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.versions.is_empty()
     }
 
@@ -264,7 +264,7 @@ impl Record {
         self.versions.iter().find(|it| it.status == Status::Draft)
     }
 
-    pub fn reviewing_version(&self) -> Option<&Version> {
+    pub fn version_under_review(&self) -> Option<&Version> {
         self.versions.iter().find(|it| matches!(it.status, Status::Reviewing | Status::Reviewed))
     }
 
@@ -285,7 +285,7 @@ impl Record {
     }
 
     /// The next patch version after the highest existing semantic version.
-    pub fn next_version(&self) -> String {
+    pub fn next_patch(&self) -> String {
         let greatest =
             self.versions.iter().filter_map(|it| version::semver_core(&it.version)).max();
         let [major, minor, patch] = greatest.unwrap_or_default();
@@ -293,7 +293,7 @@ impl Record {
     }
 
     fn push_version(&mut self, version: &str, status: Status) -> Result<&mut Version> {
-        check_name("version", version)?;
+        check_printable_name("version", version)?;
         if self.version(version).is_some() {
             let message = format!("version {version} of {} already exists", self.name);
             return Err(Error::conflict(message));
@@ -329,7 +329,7 @@ impl Record {
     }
 
     /// Returns the draft's version. Fails if there is no draft, or if it differs from `version`.
-    pub fn require_draft(&self, version: Option<&str>) -> Result<String> {
+    pub fn require_draft_version(&self, version: Option<&str>) -> Result<String> {
         let draft = self.draft().map(|draft| draft.version.as_str());
         match (draft, version) {
             (None, _) => Err(Error::not_found(format!("{} has no draft", self.name))),
@@ -344,11 +344,11 @@ impl Record {
         self.require_version(version)?;
         self.versions.retain(|it| it.version != version);
         self.labels.retain(|_, target| target != version);
-        self.repair_latest();
+        self.repair_latest_label();
         Ok(())
     }
 
-    pub fn set_latest(&mut self, version: &str) -> Result<()> {
+    pub fn set_latest_label(&mut self, version: &str) -> Result<()> {
         if self.require_version(version)?.status != Status::Online {
             return Err(Error::invalid(format!("version {version} is not online")));
         }
@@ -357,12 +357,13 @@ impl Record {
     }
 
     /// If the `latest` label's version is not online, moves it to the highest online version.
-    fn repair_latest(&mut self) {
+    fn repair_latest_label(&mut self) {
         if self.latest().is_some_and(|latest| latest.status == Status::Online) {
             return;
         }
         let online = self.online_versions().map(|it| it.version.as_str());
-        match online.max_by(|left, right| version::compare(left, right)).map(str::to_owned) {
+        match online.max_by(|left, right| version::compare_versions(left, right)).map(str::to_owned)
+        {
             Some(greatest) => self.labels.insert(LATEST.to_owned(), greatest),
             None => self.labels.remove(LATEST),
         };
@@ -376,7 +377,7 @@ impl Record {
             return Err(Error::invalid(format!("a resource has at most {LABELS_MAX} labels")));
         }
         for (label, version) in &labels {
-            check_name("label", label)?;
+            check_printable_name("label", label)?;
             if !self.require_version(version)?.status.is_published() {
                 let message = format!("label {label}: version {version} is not published");
                 return Err(Error::invalid(message));
@@ -389,7 +390,7 @@ impl Record {
 
     /// Changes the status of a version (default: the unpublished one) and returns that version.
     /// Repeating a transition succeeds, so a client can retry after a timeout.
-    pub fn apply(&mut self, transition: Transition, version: Option<&str>) -> Result<String> {
+    pub fn apply(&mut self, transition: StatusChange, version: Option<&str>) -> Result<String> {
         let entry = match version {
             Some(version) => self.require_version(version)?,
             None => self
@@ -408,15 +409,15 @@ impl Record {
         if let Some(entry) = self.version_mut(&version) {
             entry.status = target;
         }
-        if target == Status::Online && (status != target || transition == Transition::Online) {
+        if target == Status::Online && (status != target || transition == StatusChange::Online) {
             self.labels.insert(LATEST.to_owned(), version.clone());
         }
-        self.repair_latest();
+        self.repair_latest_label();
         Ok(version)
     }
 }
 
-fn check_name(field: &str, name: &str) -> Result<()> {
+fn check_printable_name(field: &str, name: &str) -> Result<()> {
     let is_valid = !name.trim().is_empty()
         && name.chars().count() <= NAME_CHARS_MAX
         && !name.chars().any(char::is_control);
@@ -448,10 +449,10 @@ mod tests {
     }
 
     #[test]
-    fn the_number_of_versions_is_limited() {
+    fn the_number_of_versions_per_ai_resource_is_limited() {
         let mut record = Record::new("r");
         for _ in 0..VERSIONS_MAX {
-            let version = record.next_version();
+            let version = record.next_patch();
             record.add_online(&version, true).unwrap();
         }
         assert!(record.add_draft("2.0.0").unwrap_err().message.contains("the maximum"));

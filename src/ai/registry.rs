@@ -6,7 +6,7 @@ mod secrets;
 pub(crate) mod server_json;
 
 use crate::Verb::Get;
-use crate::lifecycle::Resources;
+use crate::lifecycle::Repository;
 use crate::mcp::{self, Mcp};
 use crate::record::{Record, Scope, Version};
 use crate::{Context, Error, Response, Result, Route, work};
@@ -34,13 +34,13 @@ pub fn routes() -> Vec<Route> {
     }
     let routes = |(prefix, api): (&str, Api)| {
         let path = |rest: &str| format!("{prefix}/servers{rest}");
-        let list = async move |cx: &Context| list(cx, api).await;
+        let list = async move |cx: &Context| list_servers(cx, api).await;
         let versions = async move |cx: &Context| list_versions(cx, api).await;
         let version = async move |cx: &Context| get_version(cx, api).await;
         [
-            Route::registry(Get, &path(""), list),
-            Route::registry(Get, &path("/{name}/versions"), versions),
-            Route::registry(Get, &path("/{name}/versions/{version}"), version),
+            Route::registry_api(Get, &path(""), list),
+            Route::registry_api(Get, &path("/{name}/versions"), versions),
+            Route::registry_api(Get, &path("/{name}/versions/{version}"), version),
         ]
     };
     [("/v0", Api::Nacos), ("/v0.1", Api::Official)].into_iter().flat_map(routes).collect()
@@ -51,7 +51,7 @@ fn requested_namespaces(cx: &Context) -> Vec<String> {
     if cx.param("namespaceId").is_some() {
         return vec![cx.namespace().to_owned()];
     }
-    let mut namespaces = mcp::published_namespaces(cx.store());
+    let mut namespaces = mcp::namespaces_with_servers(cx.store());
     namespaces.sort_by_cached_key(|namespace| (namespace != "public", namespace.clone()));
     namespaces
 }
@@ -69,7 +69,7 @@ async fn encode_entry(
 ) -> Result<Option<Box<RawValue>>> {
     let cx = &cx.in_namespace(&record.namespace);
     work::check_memory()?;
-    let content = mcp::outline(cx, record, version).await?;
+    let content = mcp::content_without_tools(cx, record, version).await?;
     // By default, `updated_since` includes deleted versions, so that syncing clients see deletions.
     let has_deleted =
         cx.bool_param("include_deleted")?.unwrap_or(cx.param("updated_since").is_some());
@@ -77,7 +77,8 @@ async fn encode_entry(
         return Ok(None);
     }
     let (backend, frontend) = mcp::endpoints::list_endpoints(cx, record, &content).await?;
-    let mut entry = server_json::registry_entry(record, version, &content, &backend, &frontend);
+    let mut entry =
+        server_json::registry_entry_json(record, version, &content, &backend, &frontend);
     if api == Api::Official {
         schema::apply_schema_limits(&mut entry["server"]);
     }
@@ -87,7 +88,7 @@ async fn encode_entry(
 async fn served_records(cx: &Context, name_filter: impl Fn(&str) -> bool) -> Result<Vec<Record>> {
     let mut records = Vec::new();
     for namespace in requested_namespaces(cx) {
-        let listed = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).list().await?;
+        let listed = Repository::<Mcp>::new(&cx.in_namespace(&namespace)).list().await?;
         records.extend(listed.into_iter().filter(|it| is_served(it) && name_filter(&it.name)));
     }
     Ok(records)
@@ -108,7 +109,7 @@ fn updated_since_ms(cx: &Context) -> Result<Option<i64>> {
     Ok(time.map(|time| time.timestamp_millis()))
 }
 
-async fn list(cx: &Context, api: Api) -> Result<Response> {
+async fn list_servers(cx: &Context, api: Api) -> Result<Response> {
     let limit = cx.int_param("limit")?.unwrap_or(LIMIT_DEFAULT);
     if limit < 1 {
         return Err(Error::invalid("`limit` must be at least 1"));
@@ -120,19 +121,19 @@ async fn list(cx: &Context, api: Api) -> Result<Response> {
             Some("latest") => mcp::is_latest(record, version),
             requested => requested.is_none_or(|requested| requested == version.version),
         };
-        let updated_ms = server_json::updated_ms(record, version) as i64;
+        let updated_ms = server_json::last_modified_ms(record, version) as i64;
         has_version && since_ms.is_none_or(|since_ms| updated_ms >= since_ms)
     };
     let search = cx.param("search").unwrap_or_default().to_lowercase();
     let has_text = |name: &str| name.to_lowercase().contains(&search);
     let name_matches = |name: &str| {
-        has_text(name) || api == Api::Official && has_text(&schema::qualified_name(name))
+        has_text(name) || api == Api::Official && has_text(&schema::qualified_server_name(name))
     };
     let (mut records, mut names) = (served_records(cx, name_matches).await?, HashSet::new());
     // Of MCP servers with the same name, keep the first, which a lookup by name also finds.
     records.retain(|record| match api {
         Api::Nacos => names.insert(record.name.clone()),
-        Api::Official => names.insert(schema::qualified_name(&record.name)),
+        Api::Official => names.insert(schema::qualified_server_name(&record.name)),
     });
     let versions =
         |record| versions_newest_first(record).into_iter().map(move |version| (record, version));
@@ -171,30 +172,31 @@ fn cursor_index(cursor: Option<&str>, entries: &[(&Record, &Version)]) -> Result
 
 fn page_response(servers: Vec<Box<RawValue>>, metadata: Value) -> Response {
     #[derive(Serialize)]
-    struct Page {
+    struct ServerPage {
         metadata: Value,
         servers: Vec<Box<RawValue>>,
     }
-    Response::json(Page { metadata, servers })
+    Response::json(ServerPage { metadata, servers })
 }
 
-fn not_found() -> Error {
+fn server_not_found() -> Error {
     Error::not_found("Server not found")
 }
 
 async fn find_served_record(cx: &Context) -> Result<Record> {
     let name = cx.required("name")?;
     for namespace in requested_namespaces(cx) {
-        let record = Resources::<Mcp>::new(&cx.in_namespace(&namespace)).find(name).await?;
+        let record = Repository::<Mcp>::new(&cx.in_namespace(&namespace)).find(name).await?;
         if let Some(record) = record.filter(is_served) {
             return Ok(record);
         }
     }
     if !name.starts_with(schema::LOCAL_PREFIX) {
-        return Err(not_found());
+        return Err(server_not_found());
     }
-    let candidates = served_records(cx, |stored| schema::qualified_name(stored) == name).await?;
-    candidates.into_iter().next().ok_or_else(not_found)
+    let candidates =
+        served_records(cx, |stored| schema::qualified_server_name(stored) == name).await?;
+    candidates.into_iter().next().ok_or_else(server_not_found)
 }
 
 async fn list_versions(cx: &Context, api: Api) -> Result<Response> {
@@ -203,12 +205,12 @@ async fn list_versions(cx: &Context, api: Api) -> Result<Response> {
         servers.extend(encode_entry(cx, api, &record, version).await?);
     }
     let metadata = json!({"count": servers.len()});
-    if servers.is_empty() { Err(not_found()) } else { Ok(page_response(servers, metadata)) }
+    if servers.is_empty() { Err(server_not_found()) } else { Ok(page_response(servers, metadata)) }
 }
 
 async fn get_version(cx: &Context, api: Api) -> Result<Response> {
     let record = find_served_record(cx).await?;
     let requested = cx.param("version").filter(|version| *version != "latest");
-    let version = record.resolve_online(requested, None).ok_or_else(not_found)?;
-    encode_entry(cx, api, &record, version).await?.map(Response::json).ok_or_else(not_found)
+    let version = record.resolve_online(requested, None).ok_or_else(server_not_found)?;
+    encode_entry(cx, api, &record, version).await?.map(Response::json).ok_or_else(server_not_found)
 }

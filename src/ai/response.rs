@@ -16,15 +16,15 @@ const JSON: &str = "application/json";
 pub const ENVELOPE: &[u8] = br#"{"code":0,"message":"success","data":"#;
 
 #[derive(Debug)]
-pub struct PartlyCachedJson {
+pub struct PartiallyCachedJson {
     cached: Bytes,
     uncached: Vec<u8>,
 }
 
-impl PartlyCachedJson {
+impl PartiallyCachedJson {
     /// Joins two JSON objects that have no field in common. `uncached` must not be empty.
     pub fn new(cached: &Bytes, uncached: &Value) -> Result<Self> {
-        let mut uncached = work::encode(b"", uncached, b"")?;
+        let mut uncached = work::encode_json_between(b"", uncached, b"")?;
         if cached.len() <= "{}".len() {
             return Ok(Self { cached: Bytes::new(), uncached });
         }
@@ -61,7 +61,7 @@ impl Response {
     }
 
     pub fn data(data: impl Serialize) -> Self {
-        Self::from_encoded(work::encode(ENVELOPE, &data, b"}"))
+        Self::from_encoded(work::encode_json_between(ENVELOPE, &data, b"}"))
     }
 
     pub fn ok() -> Self {
@@ -69,7 +69,7 @@ impl Response {
     }
 
     pub fn json(value: impl Serialize) -> Self {
-        Self::from_encoded(work::encode(b"", &value, b""))
+        Self::from_encoded(work::encode_json_between(b"", &value, b""))
     }
 
     fn from_encoded(json: Result<Vec<u8>>) -> Self {
@@ -93,17 +93,18 @@ impl Response {
     }
 
     pub fn error(error: &Error) -> Self {
-        if status_code(error) == StatusCode::NOT_MODIFIED {
+        if error_status_code(error) == StatusCode::NOT_MODIFIED {
             return Self::not_modified();
         }
-        let reply = extension::error_envelope(status_code(error), error.code, Some(&error.message));
+        let reply =
+            extension::error_envelope(error_status_code(error), error.code, Some(&error.message));
         let body = Bytes::copy_from_slice(reply.body().bytes());
         Self::new(reply, body)
     }
 
     pub fn registry_error(error: &Error) -> Self {
         let body = json!({ "error": error.message }).to_string();
-        Self { status: status_code(error), ..Self::bytes(JSON, body) }
+        Self { status: error_status_code(error), ..Self::bytes(JSON, body) }
     }
 
     /// Gzips the body if `Accept-Encoding` allows it, to keep that work off the request's core.
@@ -158,6 +159,6 @@ impl Response {
     }
 }
 
-fn status_code(error: &Error) -> StatusCode {
+fn error_status_code(error: &Error) -> StatusCode {
     StatusCode::from_u16(error.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }

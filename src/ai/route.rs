@@ -3,7 +3,7 @@
 use crate::context::{AuthorizedRequest, Caller};
 use crate::parameters::Parameters;
 use crate::worker::Session;
-use crate::{Action, Context, Error, PartlyCachedJson, Response, Result, Verb, settings, work};
+use crate::{Action, Context, Error, PartiallyCachedJson, Response, Result, Verb, settings, work};
 use nacre_api::http_api::extension::{self, HttpRequest};
 use nacre_api::http_api::operation::{Operation, Requirement, Target};
 use nacre_api::http_api::route::{self as http, Scope};
@@ -71,7 +71,7 @@ impl Route {
         }
     }
 
-    pub fn client(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
+    pub fn client_api(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         Self::new(&[ApiKind::Client], verb, path, handler)
     }
 
@@ -88,7 +88,7 @@ impl Route {
     }
 
     /// Defines a route on the AI registry's own port, where every caller is anonymous.
-    pub fn registry(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
+    pub fn registry_api(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         let route = Self::new(&[ApiKind::Registry], verb, path, handler);
         Self { requirement: Requirement::Nothing, ..route }
     }
@@ -98,12 +98,12 @@ impl Route {
         Self { name_field, ..self }
     }
 
-    pub fn parameters(self, parameters: &'static str) -> Self {
-        Self { parameters, ..self }
+    pub fn with_params(self, with_params: &'static str) -> Self {
+        Self { parameters: with_params, ..self }
     }
 
-    pub fn action(self, action: Action) -> Self {
-        Self { action, ..self }
+    pub fn with_action(self, with_action: Action) -> Self {
+        Self { action: with_action, ..self }
     }
 
     pub fn allow_anonymous(self) -> Self {
@@ -116,7 +116,7 @@ impl Route {
         Self { requirement: Requirement::Authentication, ..self }
     }
 
-    pub fn resource(self, name: String) -> Self {
+    pub fn with_resource(self, name: String) -> Self {
         Self { resource: Some(name.leak()), ..self }
     }
 
@@ -125,7 +125,7 @@ impl Route {
         Self { is_ephemeral: true, ..self }
     }
 
-    pub fn large_body(self) -> Self {
+    pub fn allow_large_body(self) -> Self {
         self.body_limit(extension::CONTENT_BYTES_MAX)
     }
 
@@ -150,7 +150,7 @@ impl Route {
         response.into_reply()
     }
 
-    fn authorized_request(
+    fn build_authorized_request(
         &self,
         surface: ApiKind,
         request: HttpRequest<'_>,
@@ -194,7 +194,7 @@ impl Route {
         };
         let path = format!("{prefix}{}", self.path).leak();
         let handler = extension::handler(self.requirement, scope, move |request| {
-            Box::pin(self.serve(surface, self.authorized_request(surface, request)))
+            Box::pin(self.serve(surface, self.build_authorized_request(surface, request)))
         });
         Operation::new(handler)
             .anonymous(self.allows_anonymous)
@@ -256,7 +256,7 @@ impl Rpc {
     ) -> Self {
         let handler = boxed(async move |cx: &Context| {
             let mut members = json!({"resultCode": 200, "errorCode": 0, "success": true});
-            crate::document::merge(&mut members, handler(cx).await?);
+            crate::document::merge_non_null(&mut members, handler(cx).await?);
             Ok(Json::Owned(members.to_string().into_bytes()))
         });
         Self { request, response, action, name_field, is_durable: action == Action::Write, handler }
@@ -267,7 +267,7 @@ impl Rpc {
         [request, response]: [&'static str; 2],
         name_field: &'static str,
         member: &'static str,
-        handler: impl HandlerFn<PartlyCachedJson>,
+        handler: impl HandlerFn<PartiallyCachedJson>,
     ) -> Self {
         let handler =
             boxed(async move |cx: &Context| Ok(handler(cx).await?.into_grpc_json(member)));

@@ -2,7 +2,7 @@
 
 use crate::Verb::Get;
 use crate::agentspec::AgentSpec;
-use crate::lifecycle::{ResourceType, Resources, parse_tags};
+use crate::lifecycle::{Repository, ResourceType, parse_tags};
 use crate::prompt::Prompt;
 use crate::record::Record;
 use crate::skill::Skill;
@@ -17,9 +17,9 @@ const RESULTS_MAX: i64 = 100;
 pub fn routes() -> Vec<Route> {
     let parameters = "query resourceTypes tagsAll capabilitiesAny cursor limit:i";
     vec![
-        Route::client(Get, "/resources/search", search_resources)
+        Route::client_api(Get, "/resources/search", search_resources)
             .authn_only()
-            .parameters(parameters),
+            .with_params(parameters),
     ]
 }
 
@@ -51,7 +51,7 @@ pub async fn filter_records<T: ResourceType>(cx: &Context) -> Result<Vec<Record>
     };
     let tags = cx.param("bizTag").or(cx.param("bizTags")).map(parse_tags).transpose()?;
     let (tags, scope, owner) = (tags.unwrap_or_default(), cx.param("scope"), cx.param("owner"));
-    let mut records = Resources::<T>::new(cx).list().await?;
+    let mut records = Repository::<T>::new(cx).list().await?;
     records.retain(|record| {
         let has_name =
             if is_exact { record.name == name } else { contains_pattern(&record.name, name) };
@@ -74,12 +74,12 @@ pub fn client_description(record: &Record) -> &str {
 /// Searches the visible, enabled records that have an online version. A record matches if it has
 /// every tag in `tagsAll`, and its name, description or tags contain every word of the query.
 pub async fn search_online<T: ResourceType>(cx: &Context, query_name: &str) -> Result<Vec<Record>> {
-    let (query, tags) = (query_param(cx, query_name)?, cx.params("tagsAll"));
+    let (query, tags) = (query_param(cx, query_name)?, cx.param_values("tagsAll"));
     if tags.len() > TAGS_MAX {
         return Err(Error::invalid(format!("tagsAll has more than {TAGS_MAX} values")));
     }
     let query = query.to_lowercase();
-    let mut records = Resources::<T>::new(cx).list().await?;
+    let mut records = Repository::<T>::new(cx).list().await?;
     records.retain(|record| {
         let text =
             format!("{} {} {}", record.name, client_description(record), record.biz_tags.join(" "));
@@ -106,7 +106,7 @@ pub async fn search_page<T: ResourceType>(cx: &Context, query_name: &str) -> Res
     Ok(Response::page(total, page, items))
 }
 
-async fn search_kind(cx: &Context, kind: &str) -> Result<Vec<Record>> {
+async fn search_resource_type(cx: &Context, kind: &str) -> Result<Vec<Record>> {
     match kind {
         "agent" => search_online::<crate::a2a::Agent>(cx, "query").await,
         "agentspec" => search_online::<AgentSpec>(cx, "query").await,
@@ -119,7 +119,7 @@ async fn search_kind(cx: &Context, kind: &str) -> Result<Vec<Record>> {
     }
 }
 
-fn result_item(kind: &str, record: &Record) -> Value {
+fn search_result_json(kind: &str, record: &Record) -> Value {
     json!({
         "namespaceId": record.namespace,
         "resourceType": kind,
@@ -147,7 +147,7 @@ async fn search_resources(cx: &Context) -> Result<Response> {
         None => ("", ""),
     };
     let mut kinds: Vec<_> =
-        cx.params("resourceTypes").into_iter().flat_map(|list| list.split(',')).collect();
+        cx.param_values("resourceTypes").into_iter().flat_map(|list| list.split(',')).collect();
     kinds.retain(|kind| !kind.is_empty());
     if kinds.is_empty() {
         kinds = vec!["agent", "agentspec", "mcp", "prompt", "skill"];
@@ -156,7 +156,7 @@ async fn search_resources(cx: &Context) -> Result<Response> {
     kinds.dedup();
     let mut results = Vec::new();
     for kind in kinds {
-        let records = search_kind(cx, kind).await?.into_iter();
+        let records = search_resource_type(cx, kind).await?.into_iter();
         let records = records.filter(|record| (kind, record.name.as_str()) > after);
         results.extend(records.map(|record| (kind, record)));
     }
@@ -164,6 +164,7 @@ async fn search_resources(cx: &Context) -> Result<Response> {
     results.truncate(limit as usize);
     let last = results.last().filter(|_| has_more);
     let cursor = last.map(|(kind, record)| format!("{kind}/{}", record.name));
-    let items: Vec<_> = results.iter().map(|(kind, record)| result_item(kind, record)).collect();
+    let items: Vec<_> =
+        results.iter().map(|(kind, record)| search_result_json(kind, record)).collect();
     Ok(Response::data(json!({"items": items, "nextCursor": cursor})))
 }

@@ -37,7 +37,7 @@ impl Default for Settings {
     }
 }
 
-pub fn set(settings: &Settings) -> bool {
+pub fn try_init(settings: &Settings) -> bool {
     SETTINGS.set(settings.clone()).is_ok()
 }
 

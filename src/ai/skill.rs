@@ -7,7 +7,7 @@ use crate::Verb::{Get, Post};
 use crate::bundle::archive::Files;
 use crate::bundle::content::VersionSummary;
 use crate::bundle::{self, Bundle, BundleType, Manifest, layout, read};
-use crate::lifecycle::{ResourceType, Resources};
+use crate::lifecycle::{Repository, ResourceType};
 use crate::record::{Record, Scope, Version};
 use crate::store::{ConfigFile, Key};
 use crate::{Context, Error, Response, Result, Route, search};
@@ -27,35 +27,36 @@ pub struct Skill;
 pub fn routes() -> Vec<Route> {
     let limit = bundle::body_limit::<Skill>();
     let mut routes = vec![
-        Route::client(Get, "/skills", download)
+        Route::client_api(Get, "/skills", download_skill)
             .name_param("name")
             .allow_anonymous()
-            .parameters("name! version label md5"),
-        Route::client(Get, "/skills/search", search)
+            .with_params("name! version label md5"),
+        Route::client_api(Get, "/skills/search", search_skills)
             .authn_only()
-            .parameters("query tagsAll pageNo:i pageSize:i"),
-        Route::admin(Post, "/skills/upload/precheck", bundle::precheck::<Skill>)
+            .with_params("query tagsAll pageNo:i pageSize:i"),
+        Route::admin(Post, "/skills/upload/precheck", bundle::precheck_batch::<Skill>)
             .authn_only()
             .body_limit(limit)
-            .parameters("%file!"),
+            .with_params("%file!"),
         Route::admin(Post, "/skills/upload/batch", bundle::upload_batch::<Skill>)
             .authn_only()
             .body_limit(limit)
-            .parameters("%file! overwrite:b commitMsg"),
+            .with_params("%file! overwrite:b commitMsg"),
     ];
     routes.extend(bundle::routes::<Skill>());
     routes.extend(well_known::routes());
     routes
 }
 
-async fn download(cx: &Context) -> Result<Response> {
-    let record = Resources::<Skill>::new(cx).get(cx.required("name")?).await?;
+async fn download_skill(cx: &Context) -> Result<Response> {
+    let record = Repository::<Skill>::new(cx).get(cx.required("name")?).await?;
     let version = read::resolve_version(cx, &record)?;
     let headers = ["x-nacos-skill-md5", "x-nacos-skill-resolved-version"];
-    read::respond_if_changed(cx, version, headers, read::zip::<Skill>(cx, &record, version)).await
+    read::respond_if_changed(cx, version, headers, read::as_zip::<Skill>(cx, &record, version))
+        .await
 }
 
-async fn search(cx: &Context) -> Result<Response> {
+async fn search_skills(cx: &Context) -> Result<Response> {
     search::search_page::<Skill>(cx, "query").await
 }
 
@@ -104,7 +105,7 @@ impl ResourceType for Skill {
 }
 
 /// Reads the version from `_meta.json`, which some skill marketplaces add.
-fn meta_version(files: &Files) -> Option<String> {
+fn version_from_meta_json(files: &Files) -> Option<String> {
     let file = files.get("_meta.json").filter(|file| file.bytes.len() <= META_BYTES_MAX)?;
     let meta: Value = serde_json::from_slice(&extension::decode_bom(&file.bytes)).ok()?;
     match meta.get("version")? {
@@ -146,7 +147,8 @@ impl BundleType for Skill {
         };
         let description = present(front.description)
             .ok_or_else(|| Error::invalid("SKILL.md has no description in its front matter"))?;
-        let versions = [front.version, front.metadata.and_then(|m| m.version), meta_version(files)];
+        let versions =
+            [front.version, front.metadata.and_then(|m| m.version), version_from_meta_json(files)];
         let versions = versions.into_iter().filter_map(present).collect();
         Ok(Manifest { name: present(front.name), description, versions, tags: Vec::new() })
     }

@@ -18,14 +18,14 @@ pub fn routes() -> Vec<Route> {
     const KEY: &str = "groupName! dataId!";
     let routes = [
         Route::admin_only(Get, "/storage/list", list)
-            .parameters("groupName! excludeDeleted:b pageNo:i pageSize:i"),
-        Route::admin_only(Get, "/storage", get).parameters(KEY),
-        Route::admin_only(Delete, "/storage", remove).parameters(KEY),
+            .with_params("groupName! excludeDeleted:b pageNo:i pageSize:i"),
+        Route::admin_only(Get, "/storage", get).with_params(KEY),
+        Route::admin_only(Delete, "/storage", remove).with_params(KEY),
         Route::admin_only(Post, "/storage", put)
-            .large_body()
-            .parameters("&groupName! &dataId! &content! &type &appName &configTags @casMd5"),
+            .allow_large_body()
+            .with_params("&groupName! &dataId! &content! &type &appName &configTags @casMd5"),
     ];
-    routes.map(|route| route.resource(RESOURCE.to_owned())).into()
+    routes.map(|route| route.with_resource(RESOURCE.to_owned())).into()
 }
 
 fn key_from_params(cx: &Context) -> Result<Key> {
@@ -69,7 +69,7 @@ async fn list(cx: &Context) -> Result<Response> {
         // Search the text first, to avoid parsing large records that cannot be tombstones.
         let is_tombstone = |record: &str| {
             record.contains(r#""versions":[]"#)
-                && Record::parse(record).is_ok_and(|it| it.is_absent())
+                && Record::parse(record).is_ok_and(|it| it.is_empty())
         };
         keys.retain(|key| store.get(namespace, key).is_some_and(|it| !is_tombstone(&it.content)));
     }

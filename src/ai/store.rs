@@ -112,7 +112,7 @@ async fn catch_up(session: &Session) -> Result<()> {
 impl Store {
     /// Validates a request's namespace on the request's core. For a write or a linearizable read,
     /// also waits until the tables are current. Returns a closure that builds the request's store.
-    pub async fn begin(
+    pub async fn prepare_for_request(
         session: &Session,
         namespace: &str,
         is_write: bool,
@@ -155,7 +155,7 @@ impl Store {
 
     /// Whether the tables may lack acknowledged writes even after [`Store::catch_up`]. Nodes poll
     /// an external database, so only a CAS proves that a config is current.
-    pub fn may_lag(&self) -> bool {
+    pub fn may_lag_behind_writes(&self) -> bool {
         self.has_database
     }
 
@@ -297,7 +297,7 @@ impl Store {
         nacre_node::hooks::hash_content(&mut request).await;
         let call =
             ConfigCall::RegistryPublish { request: Box::new(request), source: self.write_source() };
-        self.commit(Call::Config(call)).await?;
+        self.commit_write(Call::Config(call)).await?;
         self.remove_grays(namespace, &file.key).await
     }
 
@@ -305,7 +305,7 @@ impl Store {
     pub async fn remove(&self, namespace: &str, key: &Key) -> Result<()> {
         self.remove_grays(namespace, key).await?;
         let request = remove_request(namespace, key, None);
-        self.commit(Call::Config(ConfigCall::RegistryRemove {
+        self.commit_write(Call::Config(ConfigCall::RegistryRemove {
             request,
             source: self.write_source(),
         }))
@@ -319,7 +319,7 @@ impl Store {
         let Some(entry) = entry else { return Ok(()) };
         for gray in &*entry.grays {
             let request = remove_request(namespace, key, Some(&gray.name));
-            self.commit(Call::Config(ConfigCall::RemoveGray {
+            self.commit_write(Call::Config(ConfigCall::RemoveGray {
                 request,
                 source: self.write_source(),
             }))
@@ -351,7 +351,7 @@ impl Store {
         }
     }
 
-    async fn commit(&self, call: Call) -> Result<()> {
+    async fn commit_write(&self, call: Call) -> Result<()> {
         match self.call_shard(call).await? {
             CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
             CallResult::Proposed(Ok(Decision::Rejected(rejection))) => Err(match rejection.code {
@@ -371,7 +371,7 @@ fn unexpected_response() -> Error {
 
 fn parse_variant_json(formal: &Variant) -> Result<Value> {
     let _reservation = work::reserve(formal.escaped.len())?;
-    Ok(work::parse(formal.content().as_bytes())?.unwrap_or_default())
+    Ok(work::parse_json(formal.content().as_bytes())?.unwrap_or_default())
 }
 
 fn variant_md5(formal: &Variant) -> String {

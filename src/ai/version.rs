@@ -5,11 +5,11 @@ enum VersionRank<'a> {
     Text,
     Numbered(u64),
     /// A semantic version: its `x.y.z`, whether it is a release, and its pre-release identifiers.
-    Semantic([u64; 3], bool, Vec<Identifier<'a>>),
+    Semantic([u64; 3], bool, Vec<PreReleaseId<'a>>),
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-enum Identifier<'a> {
+enum PreReleaseId<'a> {
     Numeric(u64),
     Text(&'a str),
 }
@@ -34,12 +34,13 @@ fn rank(version: &str) -> VersionRank<'_> {
     };
     let pre_release = version.split('+').next().and_then(|rest| rest.split_once('-'));
     let identifiers = pre_release.into_iter().flat_map(|(_, suffix)| suffix.split('.'));
-    let identifier = |text| parse_number(text).map_or(Identifier::Text(text), Identifier::Numeric);
+    let identifier =
+        |text| parse_number(text).map_or(PreReleaseId::Text(text), PreReleaseId::Numeric);
     VersionRank::Semantic(core, pre_release.is_none(), identifiers.map(identifier).collect())
 }
 
 /// Orders versions: semantic versions above `vN`, and `vN` above any other string.
-pub fn compare(left: &str, right: &str) -> Ordering {
+pub fn compare_versions(left: &str, right: &str) -> Ordering {
     rank(left).cmp(&rank(right)).then_with(|| left.cmp(right))
 }
 
@@ -52,7 +53,7 @@ mod tests {
         let ascending =
             ["1.0", "beta", "v2", "v10", "1.0.0-2", "1.0.0-10", "1.0.0-rc", "1.0.0", "1.10.0"];
         for pair in ascending.windows(2) {
-            assert_eq!(compare(pair[0], pair[1]), Ordering::Less, "{pair:?}");
+            assert_eq!(compare_versions(pair[0], pair[1]), Ordering::Less, "{pair:?}");
         }
     }
 }

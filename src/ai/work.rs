@@ -36,7 +36,7 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 pub struct KeyedLocks<T>(RefCell<HashMap<String, Weak<Mutex<T>>>>);
 
 impl<T: Default> KeyedLocks<T> {
-    pub fn get(&self, key: &str) -> Rc<Mutex<T>> {
+    pub fn get_or_create(&self, key: &str) -> Rc<Mutex<T>> {
         let mut locks = self.0.borrow_mut();
         locks.get(key).and_then(Weak::upgrade).unwrap_or_else(|| {
             locks.retain(|_, lock| lock.strong_count() > 0);
@@ -53,7 +53,7 @@ thread_local! {
 
 /// Runs a background job, one per tenant at a time, so that one tenant cannot fill the job queue.
 pub async fn run_job<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'static) -> Result<R> {
-    let lock = TENANT_LOCKS.with(|locks| locks.get(&format!("{:?}", Tenant::current())));
+    let lock = TENANT_LOCKS.with(|locks| locks.get_or_create(&format!("{:?}", Tenant::current())));
     let _guard = with_timeout(QUEUE_TIMEOUT, lock.lock()).await.ok_or_else(|| {
         metrics::count_limit_reached("job_wait");
         JobError::WaitTimeout
@@ -113,12 +113,12 @@ fn string_end(json: &[u8], mut at: usize) -> usize {
 }
 
 /// Parses JSON if [`TREE_COPIES_MAX`] parsed copies fit in memory. Inner errors are syntax errors.
-pub fn parse<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> {
+pub fn parse_json<T: DeserializeOwned>(json: &[u8]) -> Result<serde_json::Result<T>> {
     let _reservation = reserve(estimate_tree_bytes(json).saturating_mul(TREE_COPIES_MAX))?;
     Ok(serde_json::from_slice(json))
 }
 
-pub fn encode(before: &[u8], value: &impl Serialize, after: &[u8]) -> Result<Vec<u8>> {
+pub fn encode_json_between(before: &[u8], value: &impl Serialize, after: &[u8]) -> Result<Vec<u8>> {
     let mut buffer = BudgetedBuffer(before.to_vec(), None);
     let written = serde_json::to_writer(&mut buffer, value).map_err(io::Error::from);
     match (written.and_then(|()| buffer.write_all(after)), buffer) {

@@ -39,7 +39,7 @@ pub struct Session {
 }
 
 impl Session {
-    pub async fn check_policy(
+    pub async fn check_access(
         &self,
         action: Action,
         resource: &Resource<'_>,
@@ -74,7 +74,7 @@ fn cancelled_error() -> Error {
 }
 
 /// Runs a handler on the `ai` thread, and executes its [`CoreHandle`] calls on this core.
-pub async fn run<T: Send + 'static>(
+pub async fn run_on_ai_thread<T: Send + 'static>(
     session: Session,
     handler: Box<dyn FnOnce(CoreHandle) -> LocalBoxFuture<'static, Result<T>> + Send>,
 ) -> Result<T> {

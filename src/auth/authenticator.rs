@@ -29,7 +29,7 @@ use nacre_shards::home::requests;
 use nacre_shards::home::requests::config_batch_listen;
 use nacre_shards::time::Now;
 use revocation::RevocationWatchers;
-use shared_check::PendingChecks;
+use shared_check::PendingPasswordChecks;
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -49,7 +49,7 @@ struct AuthenticatorInner {
     tables: Arc<Tables>,
     state: RefCell<State>,
     watchers: RevocationWatchers,
-    checks: PendingChecks,
+    checks: PendingPasswordChecks,
     /// Backs [`AuthCounters::baselines_full`]. Kept outside `state`, which is borrowed on updates.
     baselines_full: Cell<u64>,
 }
@@ -133,7 +133,7 @@ impl From<Denial> for AuthorizeError {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Login {
+pub struct Grant {
     pub token: String,
     pub ttl_s: u64,
     pub is_administrator: bool,
@@ -172,7 +172,7 @@ impl Authenticator {
         let ext_authz = policy.ext_authz.clone().map(|it| ExtAuthz::new(it, tables.clone()));
         let checks_clients = policy.clients || ext_authz.is_some();
         let (state, watchers) = (RefCell::new(state), RevocationWatchers::default());
-        let (checks, baselines_full) = (PendingChecks::default(), Cell::new(0));
+        let (checks, baselines_full) = (PendingPasswordChecks::default(), Cell::new(0));
         let inner = AuthenticatorInner {
             policy,
             authorizes_clients: checks_clients,
@@ -342,7 +342,7 @@ impl Authenticator {
     ) -> Result<NamespaceAccess, Denial> {
         let Some(service) = &self.0.ext_authz else { return Ok(NamespaceAccess::default()) };
         let caller = policy_principal(claims, &self.identities().load());
-        NamespaceAccess::query(service, &caller, (from, protocol), actions).await
+        NamespaceAccess::query_policy_service(service, &caller, (from, protocol), actions).await
     }
 
     /// The permissions that apply until [`Authenticator::namespace_access`] is called. They deny
@@ -370,7 +370,7 @@ impl Authenticator {
                 Err(TokenError::Denied(denial)) => Err(denial.into()),
             };
         }
-        match self.identify(credentials, now)? {
+        match self.identify_from_cache(credentials, now)? {
             IdentifyOutcome::User(claims) => Ok(Rc::new(VerifiedToken::new(claims))),
             IdentifyOutcome::NeedsPasswordCheck | IdentifyOutcome::NeedsKeyRefresh => {
                 Err(AuthorizeError::NeedsPasswordCheck)
@@ -379,7 +379,7 @@ impl Authenticator {
     }
 
     /// Identifies a user by a token, or else by a password that is in the cache.
-    pub fn identify(
+    pub fn identify_from_cache(
         &self,
         credentials: &Credentials<'_>,
         now: Now,
@@ -399,7 +399,7 @@ impl Authenticator {
         if let Some(name) =
             state.passwords.get((user, password), identities.fingerprint(user), now.tick_ms)
         {
-            let claims = Claims::from_password(identities.subject(name));
+            let claims = Claims::for_password_login(identities.subject(name));
             state.counts.correct += 1;
             return Ok(IdentifyOutcome::User(Rc::new(claims)));
         }
@@ -427,7 +427,7 @@ impl Authenticator {
             true => Claims::from_api_token(token, identities, now_s),
             false => self.bind_credential(self.verify_token(state, token, now)?, identities),
         };
-        Ok(state.tokens.add(token, claims.map_err(TokenError::Denied)?))
+        Ok(state.tokens.add_verified(token, claims.map_err(TokenError::Denied)?))
     }
 
     /// Verifies a token issued by this server or by the OpenID Connect provider.
@@ -469,7 +469,7 @@ impl Authenticator {
         };
         if !is_unchanged {
             state.tokens.clear();
-            let configured = keys.configured().map(ActiveKey::Configured);
+            let configured = keys.configured_signer().map(ActiveKey::Configured);
             state.active_key = configured.or_else(shared).unwrap_or(ActiveKey::Unset);
         }
     }
@@ -497,7 +497,7 @@ impl Authenticator {
             from,
             now_ms,
         };
-        let result = self.check_password_shared(attempt, credential).await;
+        let result = self.check_password_coalesced(attempt, credential).await;
         let (mut state, identities) = (self.0.state.borrow_mut(), self.identities().load());
         let (count, outcome) = match result {
             // The password may have been reset during the comparison.
@@ -518,13 +518,13 @@ impl Authenticator {
         let user: Box<str> = outcome?;
         let subject = identities.subject(&user);
         // The cache TTL starts now: the LDAP request may have taken longer than the TTL.
-        let now_ms = state.clock.tick().now.tick_ms;
+        let now_ms = state.clock.start_iteration().now.tick_ms;
         state.passwords.add((name, password), credential, user, now_ms);
         Ok(subject)
     }
 
     fn ldap_user_name(&self, user: &str) -> Box<str> {
-        self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.local_name(user).into())
+        self.0.policy.directory.as_ref().map_or(user.into(), |ldap| ldap.account_name(user).into())
     }
 
     /// Hashes a password on the password thread. Fails with `Denial::Busy` if the queue is full.
@@ -539,12 +539,12 @@ impl Authenticator {
         &self,
         credentials: &Credentials<'_>,
         from: IpAddr,
-    ) -> Result<Login, Denial> {
+    ) -> Result<Grant, Denial> {
         let ttl_s = self.0.policy.token_ttl_s;
         if !self.0.policy.is_enabled() {
             let user = credentials.username.unwrap_or_default().to_owned();
             let token = DISABLED_TOKEN.to_owned();
-            return Ok(Login { token, ttl_s, is_administrator: false, user, is_stored: false });
+            return Ok(Grant { token, ttl_s, is_administrator: false, user, is_stored: false });
         }
         let claims = match self.verify_credentials(credentials, from).await {
             // A client may send its old token along with the new password.
@@ -571,17 +571,17 @@ impl Authenticator {
         self.issue_login(&claims.user, until_s)
     }
 
-    fn issue_login(&self, user: &Subject, until_s: u64) -> Result<Login, Denial> {
+    fn issue_login(&self, user: &Subject, until_s: u64) -> Result<Grant, Denial> {
         let is_administrator = self.is_administrator(user);
         let now_s = self.now().unix_ms / 1_000;
         let expires_s = self.0.policy.token_expiry_s(now_s).min(until_s);
         let token = self.issue_token(user, expires_s)?;
         let is_stored = user.credential.is_some_and(|it| it != Fingerprint::ABSENT);
         let (ttl_s, user) = (expires_s.saturating_sub(now_s), user.name.to_string());
-        Ok(Login { token, ttl_s, is_administrator, user, is_stored })
+        Ok(Grant { token, ttl_s, is_administrator, user, is_stored })
     }
 
-    pub async fn exchange_code(&self, grant: CodeGrant, from: IpAddr) -> Result<Login, Denial> {
+    pub async fn exchange_code(&self, grant: CodeGrant, from: IpAddr) -> Result<Grant, Denial> {
         let now_ms = self.now().tick_ms;
         match self.run_on_worker(AuthJob::Exchange { grant, from, now_ms }).await {
             Some(JobResult::Exchanged(Ok(claims))) => self.issue_login(&claims.user, u64::MAX),
@@ -599,7 +599,7 @@ impl Authenticator {
         oidc.metadata().ok_or(Denial::IdpUnreachable)
     }
 
-    /// Like [`Authenticator::identify`], but also verifies passwords that are not cached.
+    /// Like [`Authenticator::identify_from_cache`], but also verifies passwords that are not cached.
     pub async fn verify_credentials(
         &self,
         credentials: &Credentials<'_>,
@@ -608,18 +608,18 @@ impl Authenticator {
         if !self.0.tables.is_ready() {
             return Err(Denial::Starting);
         }
-        match self.identify(credentials, self.now())? {
+        match self.identify_from_cache(credentials, self.now())? {
             IdentifyOutcome::User(claims) => Ok(claims),
             IdentifyOutcome::NeedsPasswordCheck => {
                 let user = credentials.username.unwrap_or_default();
                 let password = credentials.password.unwrap_or_default();
-                Ok(Rc::new(Claims::from_password(
+                Ok(Rc::new(Claims::for_password_login(
                     self.verify_password(user, password, from).await?,
                 )))
             }
             IdentifyOutcome::NeedsKeyRefresh => {
                 self.run_on_worker(AuthJob::RefreshKeys).await.ok_or(Denial::Busy)?;
-                match self.identify(credentials, self.now())? {
+                match self.identify_from_cache(credentials, self.now())? {
                     IdentifyOutcome::User(claims) => Ok(claims),
                     _ => Err(Denial::InvalidToken),
                 }
@@ -645,8 +645,8 @@ impl Authenticator {
     }
 
     /// Whether this is an LDAP or OpenID user, who has no local password.
-    pub fn is_external(&self, user: &str) -> bool {
-        self.0.policy.is_external(user)
+    pub fn is_external_user(&self, user: &str) -> bool {
+        self.0.policy.is_external_user(user)
     }
 
     pub fn is_ldap_user(&self, user: &str) -> bool {
@@ -695,10 +695,10 @@ impl Authenticator {
 
     /// Wakes the tasks that wait for a worker's result or an identity table change, and returns
     /// their number. Called once per event-loop iteration.
-    pub fn wake_tasks(&self) -> usize {
+    pub fn wake_waiting_tasks(&self) -> usize {
         let mut woken = self.wake_watchers();
         let mut state = self.0.state.borrow_mut();
-        if state.client.is_idle() {
+        if state.client.has_no_unread_results() {
             return woken;
         }
         let mut wakers = Vec::new();
@@ -714,12 +714,12 @@ impl Authenticator {
         woken
     }
 
-    pub fn is_idle(&self) -> bool {
-        self.0.state.borrow().client.is_idle()
+    pub fn has_no_worker_jobs(&self) -> bool {
+        self.0.state.borrow().client.has_no_unread_results()
     }
 
     pub fn now(&self) -> Now {
-        self.0.state.borrow_mut().clock.tick().now
+        self.0.state.borrow_mut().clock.start_iteration().now
     }
 }
 

@@ -53,13 +53,13 @@ impl BootstrapToken {
         if read_token_file(&self.path).is_some_and(|saved| saved == self.text) {
             return Ok(());
         }
-        self.remove();
+        self.remove_file();
         let mut options = OpenOptions::new();
         let mut file = options.write(true).create_new(true).mode(0o600).open(&self.path)?;
         writeln!(file, "{}", self.text)
     }
 
-    pub fn remove(&self) {
+    pub fn remove_file(&self) {
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -79,7 +79,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
-    fn token_is_saved_with_mode_600_and_reloaded() {
+    fn bootstrap_token_is_saved_with_mode_600_and_reloaded() {
         let data = std::env::temp_dir().join(format!("nacre-first-{}", std::process::id()));
         let _ = fs::remove_dir_all(&data);
         fs::create_dir(&data).unwrap();
@@ -100,7 +100,7 @@ mod tests {
             !BootstrapToken::load_or_generate(&data).matches("cut"),
             "a malformed file is ignored"
         );
-        first.remove();
+        first.remove_file();
         assert!(!first.path().exists());
         fs::remove_dir_all(&data).unwrap();
     }

@@ -140,7 +140,7 @@ impl ExtAuthz {
         protocol: Protocol,
     ) -> Result<(), Denial> {
         let _permit = self.acquire_permit(1)?;
-        self.check_with_sources(authz, from, protocol).await
+        self.check_resource_and_linked_sources(authz, from, protocol).await
     }
 
     /// Runs a request's checks concurrently and returns each decision. `None` entries are allowed.
@@ -160,7 +160,9 @@ impl ExtAuthz {
                 let service = self.clone();
                 spawn(async move {
                     match authz {
-                        Some(authz) => service.check_with_sources(&authz, from, protocol).await,
+                        Some(authz) => {
+                            service.check_resource_and_linked_sources(&authz, from, protocol).await
+                        }
                         None => Ok(()),
                     }
                 })
@@ -187,7 +189,7 @@ impl ExtAuthz {
         Ok(Permit(in_flight, checks))
     }
 
-    async fn check_with_sources(
+    async fn check_resource_and_linked_sources(
         &self,
         authz: &AuthzCheck,
         from: IpAddr,
@@ -224,7 +226,7 @@ impl ExtAuthz {
                     false => counts.denied += 1,
                 });
                 if let Some(until) = now().checked_add(rules.cache_ttl) {
-                    cache.borrow_mut().add(&message, allows, until);
+                    cache.borrow_mut().insert_decision(&message, allows, until);
                 }
                 allows
             }
@@ -257,7 +259,7 @@ impl NamespaceAccess {
     ///
     /// # Errors
     /// Too many checks are in flight.
-    pub async fn query(
+    pub async fn query_policy_service(
         service: &ExtAuthz,
         caller: &Rc<Principal>,
         (from, protocol): (IpAddr, Protocol),

@@ -26,7 +26,7 @@ impl TokenKeys {
         Self { configured, saved, ..Self::default() }
     }
 
-    pub fn configured(&self) -> Option<Arc<TokenSigner>> {
+    pub fn configured_signer(&self) -> Option<Arc<TokenSigner>> {
         self.configured.load_full()
     }
 
@@ -40,7 +40,7 @@ impl TokenKeys {
     }
 
     /// Replaces the configured key. Tokens signed with the previous one become invalid.
-    pub fn set_configured(&self, signer: TokenSigner) {
+    pub fn set_configured_signer(&self, signer: TokenSigner) {
         self.configured.store(Some(Arc::new(signer)));
         self.accepted.fetch_add(1, Ordering::Relaxed);
         self.invalidate_tokens();
@@ -52,11 +52,11 @@ impl TokenKeys {
     }
 
     /// Counts a changed setting that is not a valid key; the previous key stays in use.
-    pub fn count_rejected(&self) {
+    pub fn count_rejected_key(&self) {
         self.rejected.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub fn change_counts(&self) -> (u64, u64) {
+    pub fn accepted_and_rejected_changes(&self) -> (u64, u64) {
         (self.accepted.load(Ordering::Relaxed), self.rejected.load(Ordering::Relaxed))
     }
 
@@ -72,21 +72,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_key_increments_the_version() {
+    fn new_token_key_increments_the_key_version() {
         let signer = |byte| TokenSigner::new(&[byte; 32]).unwrap();
         let keys = TokenKeys::new(None, None);
-        assert!(!keys.is_configured() && keys.configured().is_none());
-        keys.set_configured(signer(1));
+        assert!(!keys.is_configured() && keys.configured_signer().is_none());
+        keys.set_configured_signer(signer(1));
         assert_eq!(
-            keys.configured().unwrap().issue(&"u".into(), 1),
+            keys.configured_signer().unwrap().issue(&"u".into(), 1),
             signer(1).issue(&"u".into(), 1)
         );
-        keys.count_rejected();
-        assert_eq!((keys.change_counts(), keys.version()), ((1, 1), 1));
+        keys.count_rejected_key();
+        assert_eq!((keys.accepted_and_rejected_changes(), keys.version()), ((1, 1), 1));
     }
 
     #[test]
-    fn saved_key_is_proposed_if_the_state_has_none() {
+    fn saved_token_key_is_proposed_or_else_a_random_one() {
         assert_eq!(TokenKeys::new(None, Some(vec![3; 40])).key_to_propose(), [3; 40]);
         let empty = TokenKeys::default();
         assert_eq!(empty.key_to_propose().len(), GENERATED_KEY_BYTES);

@@ -21,7 +21,7 @@ pub struct KnownPasswords(ArcSwap<Vec<Subject>>);
 
 impl KnownPasswords {
     /// The names of users with a well-known password, except those who have since changed it.
-    pub fn users(&self, identities: &Identities) -> Vec<String> {
+    pub fn affected_users(&self, identities: &Identities) -> Vec<String> {
         let subjects = self.0.load();
         subjects
             .iter()

@@ -88,7 +88,7 @@ impl LdapDirectory {
                     return if is_valid { LdapOutcome::Accepted } else { LdapOutcome::Rejected };
                 }
                 Err(DirectoryError::Down(error)) => {
-                    if self.start_backoff(&self.skip_until_ms[index]) {
+                    if self.try_start_backoff(&self.skip_until_ms[index]) {
                         tracing::warn!(
                             target: "nacre::auth",
                             %server,
@@ -98,7 +98,7 @@ impl LdapDirectory {
                     }
                 }
                 Err(DirectoryError::Inconclusive(error)) => {
-                    if self.start_backoff(&self.quiet_until_ms) {
+                    if self.try_start_backoff(&self.quiet_until_ms) {
                         tracing::warn!(target: "nacre::auth", %server, %error, "LDAP login failed");
                     }
                 }
@@ -107,7 +107,7 @@ impl LdapDirectory {
         LdapOutcome::Unreachable
     }
 
-    fn start_backoff(&self, until_ms: &AtomicU64) -> bool {
+    fn try_start_backoff(&self, until_ms: &AtomicU64) -> bool {
         let now_ms = self.epoch.elapsed_ms();
         let later = |until_ms| (until_ms <= now_ms).then_some(now_ms + DIRECTORY_BACKOFF_MS);
         until_ms.fetch_update(Relaxed, Relaxed, later).is_ok()
@@ -138,7 +138,7 @@ impl LoginPermit {
         let outcome = panic::isolate("ldap", || runtime.block_on(check));
         // Do not drop the runtime: that would wait for any hung DNS query.
         runtime.shutdown_background();
-        if matches!(outcome, Ok(Err(_))) && self.0.start_backoff(&self.0.quiet_until_ms) {
+        if matches!(outcome, Ok(Err(_))) && self.0.try_start_backoff(&self.0.quiet_until_ms) {
             tracing::warn!(target: "nacre::auth", ?deadline, "LDAP login timed out");
         }
         outcome.ok().and_then(Result::ok).unwrap_or(LdapOutcome::Unreachable)

@@ -77,7 +77,7 @@ pub enum TokenError {
 
 impl OidcProvider {
     pub fn new(settings: OidcSettings) -> Self {
-        crypto::install_provider();
+        crypto::install_crypto_provider();
         let next_fetch_ms = AtomicU64::new(0);
         Self { settings, metadata: ArcSwapOption::empty(), next_fetch_ms }
     }
@@ -101,7 +101,7 @@ impl OidcProvider {
         );
         match result {
             Ok(payload) => {
-                claims::from_payload(&payload, &self.settings).map_err(TokenError::Denied)
+                claims::extract_user(&payload, &self.settings).map_err(TokenError::Denied)
             }
             Err(TokenError::UnknownKey) => Err(self.unknown_key_error(now, Denial::InvalidToken)),
             Err(denied) => Err(denied),

@@ -8,10 +8,10 @@ use std::collections::HashMap;
 #[derive(Default)]
 pub struct PasswordCache {
     hashers: [ahash::RandomState; 2],
-    entries: HashMap<u128, Entry, ahash::RandomState>,
+    entries: HashMap<u128, VerifiedLogin, ahash::RandomState>,
 }
 
-struct Entry {
+struct VerifiedLogin {
     /// Fingerprint of the user's stored credential when the password was verified.
     credential: Fingerprint,
     until_ms: u64,
@@ -45,7 +45,7 @@ impl PasswordCache {
                 self.entries.clear();
             }
         }
-        let entry = Entry { credential, until_ms: now_ms + PASSWORD_CACHE_MS, user };
+        let entry = VerifiedLogin { credential, until_ms: now_ms + PASSWORD_CACHE_MS, user };
         self.entries.insert(self.digest(login), entry);
     }
 }
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn entry_expires_with_its_credential_or_ttl() {
+    fn cached_login_expires_on_credential_change_or_after_the_ttl() {
         let (mut cache, hash) = (PasswordCache::default(), Fingerprint(1));
         cache.add(("u", "p"), hash, "LDAP_u".into(), 0);
         assert_eq!(cache.get(("u", "p"), hash, 1), Some("LDAP_u"));

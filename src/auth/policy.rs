@@ -61,7 +61,7 @@ impl AuthPolicy {
     }
 
     /// Whether a user name belongs to the configured LDAP directory or identity provider.
-    pub fn is_external(&self, user: &str) -> bool {
+    pub fn is_external_user(&self, user: &str) -> bool {
         self.directory.is_some() && user.starts_with(ldap::PREFIX)
             || self.oidc.is_some() && user.starts_with(oidc::PREFIX)
     }
@@ -86,7 +86,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn token_cache_keeps_the_expiry_for_nine_tenths_of_the_ttl() {
+    fn cached_token_keeps_its_expiry_for_nine_tenths_of_the_ttl() {
         let plain = AuthPolicy { token_ttl_s: 100, ..AuthPolicy::default() };
         assert_eq!(plain.token_expiry_s(7), 107);
         let cached = AuthPolicy { token_cache: true, ..plain };

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// Failure counters in a table of fixed size; keys with the same hash share an entry.
 #[derive(Debug)]
-struct FailureTable {
+struct LoginFailureTable {
     /// Per hash slot, the monotonic time at which its recorded login failures have all expired.
     until_ms: Box<[AtomicU64]>,
     failure_ttl_ms: u64,
@@ -18,7 +18,7 @@ struct FailureTable {
     allowed: u64,
 }
 
-impl FailureTable {
+impl LoginFailureTable {
     fn new(allowed: u64, each_ms: u64) -> Self {
         Self {
             until_ms: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
@@ -45,16 +45,16 @@ impl FailureTable {
 
 #[derive(Debug)]
 pub struct LoginThrottle {
-    users: FailureTable,
-    addresses: FailureTable,
+    users: LoginFailureTable,
+    addresses: LoginFailureTable,
     hasher: RandomState,
 }
 
 impl Default for LoginThrottle {
     fn default() -> Self {
         Self {
-            users: FailureTable::new(USER_FAILURES, USER_FAILURE_MS),
-            addresses: FailureTable::new(ADDRESS_FAILURES, ADDRESS_FAILURE_MS),
+            users: LoginFailureTable::new(USER_FAILURES, USER_FAILURE_MS),
+            addresses: LoginFailureTable::new(ADDRESS_FAILURES, ADDRESS_FAILURE_MS),
             hasher: RandomState::new(),
         }
     }
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn user_is_throttled_across_addresses() {
+    fn failed_logins_for_one_user_are_throttled_across_addresses() {
         let throttle = LoginThrottle::default();
         let mut tried = 0;
         for at in 0..600 {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn address_is_throttled_across_users() {
+    fn failed_logins_from_one_address_are_throttled_across_users() {
         let throttle = LoginThrottle::default();
         let mut tried = 0;
         for at in 0..600 {

@@ -89,7 +89,7 @@ pub struct Claims {
 }
 
 impl Claims {
-    pub fn from_password(user: Subject) -> Self {
+    pub fn for_password_login(user: Subject) -> Self {
         Self { user, expires_s: u64::MAX }
     }
 
@@ -107,7 +107,7 @@ impl Claims {
 }
 
 #[derive(Serialize)]
-struct Payload<'a> {
+struct IssuedPayload<'a> {
     sub: &'a str,
     exp: u64,
     /// The user's roles, if the user comes from an external identity provider.
@@ -131,7 +131,7 @@ struct ParsedPayload {
 }
 
 #[derive(Deserialize)]
-struct Header {
+struct JwtHeader {
     alg: String,
     /// Whether the JWT header lists critical extensions. nacre supports none of them.
     #[serde(default, deserialize_with = "is_present")]
@@ -178,7 +178,7 @@ impl TokenSigner {
     pub fn issue(&self, user: &Subject, expires_s: u64) -> String {
         let nacre_cred = user.credential.map(|Fingerprint(number)| format!("{number:016x}"));
         let payload =
-            Payload { sub: &user.name, exp: expires_s, nacre_roles: &user.roles, nacre_cred };
+            IssuedPayload { sub: &user.name, exp: expires_s, nacre_roles: &user.roles, nacre_cred };
         let payload = serde_json::to_vec(&payload).expect("text and a number are JSON");
         let mut token = format!("{}.{}", self.header(), URL_SAFE_NO_PAD.encode(payload));
         let signature = self.sign(token.as_bytes());
@@ -193,7 +193,7 @@ impl TokenSigner {
     /// Fails if the token is not signed with this key, has expired, or is not valid yet.
     pub fn verify(&self, token: &str, now_s: u64) -> Result<Claims, Denial> {
         let ParsedPayload { sub, exp, nbf, nacre_roles, nacre_cred } =
-            self.parse_verified(token)?;
+            self.verify_and_parse(token)?;
         // `nbf` and `exp` are both inclusive, as in Nacos.
         if exp < now_s {
             Err(Denial::Expired)
@@ -207,7 +207,7 @@ impl TokenSigner {
         }
     }
 
-    fn parse_verified(&self, token: &str) -> Result<ParsedPayload, Denial> {
+    fn verify_and_parse(&self, token: &str) -> Result<ParsedPayload, Denial> {
         if token.len() > TOKEN_BYTES_MAX {
             return Err(Denial::InvalidToken);
         }
@@ -233,7 +233,7 @@ impl TokenSigner {
             return Ok(());
         }
         let bytes = URL_SAFE_NO_PAD.decode(header).map_err(|_| Denial::BadAlgorithm)?;
-        let header: Header = serde_json::from_slice(&bytes).map_err(|_| Denial::BadAlgorithm)?;
+        let header: JwtHeader = serde_json::from_slice(&bytes).map_err(|_| Denial::BadAlgorithm)?;
         let is_ours = header.alg == self.algorithm() && !header.crit;
         if is_ours { Ok(()) } else { Err(Denial::BadAlgorithm) }
     }

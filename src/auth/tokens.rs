@@ -131,7 +131,7 @@ impl TokenCache {
         Some(verified)
     }
 
-    pub fn add(&mut self, token: &str, claims: Claims) -> Rc<VerifiedToken> {
+    pub fn add_verified(&mut self, token: &str, claims: Claims) -> Rc<VerifiedToken> {
         let verified = Rc::new(VerifiedToken::new(Rc::new(claims)));
         self.insert(token.into(), Rc::clone(&verified));
         verified
@@ -171,9 +171,9 @@ mod tests {
     #[test]
     fn cache_is_bounded_and_keeps_tokens_in_use() {
         let mut tokens = TokenCache::default();
-        tokens.add("mine", claims_for_user("me"));
+        tokens.add_verified("mine", claims_for_user("me"));
         for number in 0..10 * TOKENS_PER_GENERATION_MAX {
-            tokens.add(&number.to_string(), claims_for_user("other"));
+            tokens.add_verified(&number.to_string(), claims_for_user("other"));
             if number % 1_000 == 0 {
                 assert_eq!(cached_user(&mut tokens, "mine"), Some("me".into()));
             }
@@ -188,7 +188,7 @@ mod tests {
     fn tokens_with_the_same_suffix_are_distinguished() {
         let mut tokens = TokenCache::default();
         for (token, user) in [("a.b.0123456789abcdef", "one"), ("c.d.0123456789abcdef", "two")] {
-            tokens.add(token, claims_for_user(user));
+            tokens.add_verified(token, claims_for_user(user));
         }
         assert_eq!(cached_user(&mut tokens, "a.b.0123456789abcdef"), Some("one".into()));
         assert_eq!(cached_user(&mut tokens, "c.d.0123456789abcdef"), Some("two".into()));

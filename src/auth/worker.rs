@@ -113,7 +113,7 @@ impl JobSender {
 
 impl JobQueue {
     /// Calls `handle` with each job, and with `None` at the start and after each `idle` period.
-    fn serve(&self, idle: Duration, mut handle: impl FnMut(Option<Job>)) {
+    fn process_jobs(&self, idle: Duration, mut handle: impl FnMut(Option<Job>)) {
         handle(None);
         loop {
             match self.0.recv_timeout(idle) {
@@ -133,8 +133,8 @@ pub fn run_password_worker(
     interval: Duration,
     mut housekeeping: impl FnMut(),
 ) {
-    let mut recent = RecentComparisons::default();
-    inbox.serve(interval, |job| {
+    let mut recent = PasswordCheckCache::default();
+    inbox.process_jobs(interval, |job| {
         if let Some(job) = job {
             execute_password_job(job, throttle, directory, &mut recent);
         }
@@ -143,8 +143,8 @@ pub fn run_password_worker(
 }
 
 #[cfg(test)]
-pub(crate) fn run_queued(inbox: &JobQueue, throttle: &Arc<LoginThrottle>) -> usize {
-    let recent = &mut RecentComparisons::default();
+pub(crate) fn run_queued_jobs(inbox: &JobQueue, throttle: &Arc<LoginThrottle>) -> usize {
+    let recent = &mut PasswordCheckCache::default();
     inbox.0.try_iter().fold(0, |count, job| {
         execute_password_job(job, throttle, None, recent);
         count + 1
@@ -155,7 +155,7 @@ fn execute_password_job(
     Job { ticket, work, results }: Job,
     throttle: &Arc<LoginThrottle>,
     directory: Option<&Arc<LdapDirectory>>,
-    recent: &mut RecentComparisons,
+    recent: &mut PasswordCheckCache,
 ) {
     match work {
         AuthJob::Hash(Password(password)) => {
@@ -173,14 +173,14 @@ fn execute_password_job(
 
 /// Caches recent password comparisons, so that a burst of identical checks runs bcrypt once.
 #[derive(Default)]
-struct RecentComparisons {
+struct PasswordCheckCache {
     hashers: [ahash::RandomState; 2],
     /// For each recent attempt: its keyed digest, its time, and whether the password matched.
     results: VecDeque<([u64; 2], u64, bool)>,
 }
 
-impl RecentComparisons {
-    fn matches(&mut self, attempt: &PasswordAttempt, compare: impl FnOnce() -> bool) -> bool {
+impl PasswordCheckCache {
+    fn verify(&mut self, attempt: &PasswordAttempt, compare: impl FnOnce() -> bool) -> bool {
         let PasswordAttempt { user, password: Password(password), hash, now_ms, .. } = attempt;
         let digest = self.hashers.each_ref().map(|hasher| hasher.hash_one((user, password, hash)));
         let mut same = self.results.iter().filter(|(known, ..)| *known == digest);
@@ -198,14 +198,14 @@ impl RecentComparisons {
 fn check_password(
     attempt: &PasswordAttempt,
     throttle: &LoginThrottle,
-    recent: &mut RecentComparisons,
+    recent: &mut PasswordCheckCache,
 ) -> JobResult {
     let compare = || password::matches(&attempt.password.0, attempt.hash.as_deref());
     if !throttle.is_user_below_limit(&attempt.user, attempt.now_ms) {
         JobResult::Throttled
     } else if !throttle.allows(&attempt.user, attempt.from, attempt.now_ms) {
         JobResult::AddressThrottled
-    } else if recent.matches(attempt, compare) {
+    } else if recent.verify(attempt, compare) {
         JobResult::PasswordCorrect
     } else {
         JobResult::PasswordWrong
@@ -255,10 +255,10 @@ pub fn run_oidc_worker(
     mut provider: OidcClient,
     interval: Duration,
 ) {
-    inbox.serve(interval, |job| {
+    inbox.process_jobs(interval, |job| {
         match job {
             Some(Job { ticket, work: AuthJob::RefreshKeys, results }) => {
-                provider.refresh_unless_recent();
+                provider.refresh_keys_unless_recent();
                 results.send(ticket, JobResult::KeysRefreshed);
             }
             Some(Job { ticket, work: AuthJob::Exchange { grant, from, now_ms }, results }) => {
@@ -267,7 +267,7 @@ pub fn run_oidc_worker(
             }
             _ => {}
         }
-        provider.refresh_if_due();
+        provider.refresh_keys_if_due();
     });
 }
 
@@ -328,7 +328,7 @@ impl WorkerClient {
         Some(result)
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub fn has_no_unread_results(&self) -> bool {
         self.results.finished.load(Ordering::Acquire) == self.received_count
     }
 }
@@ -337,13 +337,13 @@ impl WorkerClient {
 mod tests {
     use super::*;
 
-    fn client_and_queue() -> (WorkerClient, JobQueue) {
+    fn worker_client_and_queue() -> (WorkerClient, JobQueue) {
         let (counter, inbox) = password_queue();
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         (WorkerClient::new(counter, core_waker), inbox)
     }
 
-    fn verify_job(password: &str, hash: Option<&str>, now_ms: u64) -> AuthJob {
+    fn password_job(password: &str, hash: Option<&str>, now_ms: u64) -> AuthJob {
         AuthJob::Check(password_attempt(password, hash, now_ms))
     }
 
@@ -359,26 +359,30 @@ mod tests {
 
     #[test]
     fn full_queue_rejects_jobs_immediately() {
-        let (mut client, inbox) = client_and_queue();
+        let (mut client, inbox) = worker_client_and_queue();
         for _ in 0..PASSWORD_JOBS_MAX {
-            assert!(client.submit(verify_job("p", None, 0)).is_some());
+            assert!(client.submit(password_job("p", None, 0)).is_some());
         }
-        assert_eq!(client.submit(verify_job("p", None, 0)), None);
+        assert_eq!(client.submit(password_job("p", None, 0)), None);
         drop(inbox);
-        assert_eq!(client.submit(verify_job("p", None, 0)), None, "also when the thread has ended");
+        assert_eq!(
+            client.submit(password_job("p", None, 0)),
+            None,
+            "also when the thread has ended"
+        );
     }
 
     #[test]
     fn job_results_carry_the_ticket_of_their_job() {
-        let (mut client, inbox) = client_and_queue();
+        let (mut client, inbox) = worker_client_and_queue();
         let hashed = password::hash("right").unwrap();
         let tickets = [
-            client.submit(verify_job("right", Some(&hashed), 0)),
-            client.submit(verify_job("wrong", Some(&hashed), 0)),
-            client.submit(verify_job("right", None, 0)),
+            client.submit(password_job("right", Some(&hashed), 0)),
+            client.submit(password_job("wrong", Some(&hashed), 0)),
+            client.submit(password_job("right", None, 0)),
             client.submit(AuthJob::Hash(Password(" ".into()))),
         ];
-        assert!(client.is_idle());
+        assert!(client.has_no_unread_results());
         let WorkerClient {
             jobs,
             results,
@@ -402,35 +406,35 @@ mod tests {
             JobResult::Hashed(None),
         ];
         for (ticket, expected) in tickets.into_iter().zip(expected) {
-            assert!(!client.is_idle());
+            assert!(!client.has_no_unread_results());
             assert_eq!(client.try_recv_result(), Some((ticket.unwrap(), expected)));
         }
-        assert!(client.is_idle() && client.try_recv_result().is_none());
+        assert!(client.has_no_unread_results() && client.try_recv_result().is_none());
     }
 
     #[test]
     fn identical_concurrent_jobs_run_bcrypt_once() {
-        let mut recent = RecentComparisons::default();
-        assert!(recent.matches(&password_attempt("p", Some("hash"), 5), || true));
+        let mut recent = PasswordCheckCache::default();
+        assert!(recent.verify(&password_attempt("p", Some("hash"), 5), || true));
         for (password, hash, now_ms, is_reused) in [
             ("q", "hash", 5, false),
             ("p", "new hash", 5, false),
             ("p", "hash", 4, true),
             ("p", "hash", 5 + PASSWORD_DEDUP_MS, false),
         ] {
-            let matches = recent.matches(&password_attempt(password, Some(hash), now_ms), || false);
+            let matches = recent.verify(&password_attempt(password, Some(hash), now_ms), || false);
             assert_eq!(matches, is_reused, "{password} {hash} {now_ms}");
         }
     }
 
     #[test]
-    fn throttling_also_applies_to_the_correct_password() {
+    fn login_throttling_also_blocks_the_correct_password() {
         let throttle = LoginThrottle::default();
         for _ in 0..super::super::limits::USER_FAILURES {
             throttle.record_failure("u", IpAddr::from([192, 0, 2, 1]), 0);
         }
         let hashed = password::hash("right").unwrap();
-        let recent = &mut RecentComparisons::default();
+        let recent = &mut PasswordCheckCache::default();
         let early = check_password(&password_attempt("right", Some(&hashed), 0), &throttle, recent);
         assert_eq!(early, JobResult::Throttled);
         let later =

@@ -83,7 +83,7 @@ pub fn run_lock(
 }
 
 fn init_log(environment: &Environment, default_filter: &str) -> Result<(), FatalError> {
-    let filter = variable::get(environment, "NACRE_LOG").unwrap_or(default_filter);
+    let filter = variable::get_variable(environment, "NACRE_LOG").unwrap_or(default_filter);
     log::init_with_writer(Some(filter), false, || LogWriter)
         .map_err(|error| FatalError::new(exit::SETTINGS, format!("NACRE_LOG: {error}")))
 }

@@ -5,7 +5,7 @@ use crate::startup::version;
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 use nacre_api::local_admin::wire::ROWS_DEFAULT;
-use nacre_remote::args::{Connection, RemoteCommand};
+use nacre_remote::args::{ConnectionArgs, RemoteCommand};
 use std::path::PathBuf;
 
 /// The parsed command line. See [`crate::cli::load::load_settings`] for how it is used.
@@ -80,7 +80,7 @@ pub enum Tool {
     Remote(Box<RemoteCommand>),
     #[cfg(feature = "migrate")]
     #[command(flatten)]
-    Migration(Box<super::migrate::Migration>),
+    Migration(Box<super::migrate::MigrationCommand>),
     /// Register an application that has no SDK, keep its config files up to date, and serve
     /// discovery locally
     #[cfg(feature = "agent")]
@@ -150,13 +150,13 @@ pub enum NodeCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        connection: Box<Connection>,
+        connection: Box<ConnectionArgs>,
     },
     /// Show services, clients, configs or backups; without a subcommand, show the store's log,
     /// vote, members, sizes and ids
     Inspect {
         #[command(subcommand)]
-        action: Option<Inspect>,
+        action: Option<InspectAction>,
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
@@ -164,7 +164,7 @@ pub enum NodeCommand {
     /// Show the notifications sent to each client and their acknowledgements
     Trace {
         #[command(subcommand)]
-        action: Trace,
+        action: TraceAction,
         /// Print JSON
         #[arg(long, global = true)]
         json: bool,
@@ -187,17 +187,17 @@ pub enum NodeCommand {
     /// Add and remove users, set passwords
     User {
         #[command(subcommand)]
-        action: User,
+        action: UserAction,
     },
     /// Manage the members and the leader of the cluster, or recover it from quorum loss
     Cluster {
         #[command(subcommand)]
-        action: Cluster,
+        action: ClusterAction,
     },
     /// Manage the Kubernetes sync; run it on the leader
     Kubernetes {
         #[command(subcommand)]
-        action: Kubernetes,
+        action: KubernetesAction,
     },
     /// Write a consistent backup to a new directory; the node may be running. Exit code 7: the
     /// backup was written, but may lack acknowledged writes
@@ -218,7 +218,7 @@ pub enum NodeCommand {
 
 /// The subcommands of `nacre inspect`.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum Inspect {
+pub enum InspectAction {
     /// List services, with their instances and subscribers (running node)
     Services(ListOptions),
     /// List connected clients (running node)
@@ -251,7 +251,7 @@ pub struct ListOptions {
 
 /// The subcommands of `nacre trace`.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum Trace {
+pub enum TraceAction {
     /// Show the notifications to a service's subscribers
     Service {
         /// Service name
@@ -279,7 +279,7 @@ pub enum Trace {
 /// Changes of users. Passwords are read from the terminal without echo, or as a line of standard
 /// input. They are never flags, because every user of the machine can read a command line.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum User {
+pub enum UserAction {
     /// Create the first administrator, `nacos`
     Admin(PasswordSource),
     /// Add a user without permissions
@@ -311,14 +311,14 @@ pub enum User {
 
 /// Operations on the Kubernetes sync.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum Kubernetes {
+pub enum KubernetesAction {
     /// Resume the paused deletions of imported and published services that `nacre status` reports
     ConfirmDeletions,
 }
 
 /// Changes of the cluster's members.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum Cluster {
+pub enum ClusterAction {
     /// Show the members, as `nacre status` does
     Status,
     /// Allow a node to join. Start it afterwards with an empty data directory, and a member list
@@ -418,7 +418,7 @@ fn long_help() -> String {
         help.push_str("\n      ");
         help.push_str(key.help);
         help.push_str(" (");
-        help.push_str(&key.value_type.allowed());
+        help.push_str(&key.value_type.describe());
         help.push_str(")\n");
     }
     help.push_str(SOURCES_HELP);

@@ -86,7 +86,7 @@ fn read_sources_and_settings(
     let working = file.is_none().then(|| PathBuf::from("conf"));
     let searched: Vec<_> = directories.iter().cloned().chain(working).collect();
     sources.unread_files = unread::find_ignored_files(&searched, file);
-    let unread = match read_member_files(directories) {
+    let unread = match read_cluster_confs(directories) {
         Ok(files) => {
             sources.member_files = files;
             None
@@ -130,7 +130,7 @@ fn is_not_found(kind: io::ErrorKind) -> bool {
     matches!(kind, io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
 }
 
-fn read_member_files(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, FatalError> {
+fn read_cluster_confs(directories: Vec<PathBuf>) -> Result<Vec<(PathBuf, String)>, FatalError> {
     let mut files = Vec::new();
     for directory in directories {
         let path = directory.join(MEMBERS_FILE);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_explicit_file_can_change_the_data_directory() {
+    fn only_a_file_passed_with_config_flag_can_change_the_data_directory() {
         let scratch = TempDir::new("moves");
         let text = "nacre.data=/elsewhere";
         scratch.write("data/conf/application.properties", text);

@@ -19,12 +19,12 @@ pub fn write_man_pages(directory: &Path) -> io::Result<()> {
     fs::create_dir_all(directory)?;
     let mut command = Command::command().disable_help_subcommand(true);
     command.build();
-    write_pages(&command, directory)
+    write_command_pages(&command, directory)
 }
 
-fn write_pages(command: &clap::Command, directory: &Path) -> io::Result<()> {
+fn write_command_pages(command: &clap::Command, directory: &Path) -> io::Result<()> {
     for tool in command.get_subcommands() {
-        write_pages(tool, directory)?;
+        write_command_pages(tool, directory)?;
     }
     let version = concat!("nacre ", env!("CARGO_PKG_VERSION"));
     let page = Man::new(command.clone()).source(version).manual("nacre");

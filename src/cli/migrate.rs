@@ -8,11 +8,11 @@ use clap::{Args, Subcommand, ValueEnum};
 use nacre_api::local_admin::wire::CommandError;
 use nacre_migrate::configs::Name;
 use nacre_migrate::copy_configs::ConflictPolicy;
-use nacre_migrate::http::{HttpClient, HttpError, Limits, Login};
+use nacre_migrate::http::{Auth, ClientLimits, HttpClient, HttpError};
 use nacre_migrate::import::{Import, ImportOptions};
 use nacre_migrate::parallel::JOBS_MAX;
 use nacre_migrate::side::{PUBLIC, Server};
-use nacre_migrate::source::{Archive, Source};
+use nacre_migrate::source::{ExportArchive, Source};
 use nacre_migrate::state::{StateDirectory, StateError};
 use nacre_migrate::users::TargetNode;
 use nacre_proto::list;
@@ -35,7 +35,7 @@ const DELETIONS_MAX: usize = 10;
 
 /// Tools to move from a running Nacos.
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
-pub enum Migration {
+pub enum MigrationCommand {
     /// Copy namespaces, configs, persistent services, users and permissions from a running Nacos
     /// 1.x, 2.x or 3.x, or from a zip file of configs, into a running nacre; exit code 0: complete,
     /// 1: an item differs or was rejected, 2: a server is unreachable
@@ -69,7 +69,7 @@ pub struct ImportCommand {
     /// Address of the old server, such as http://old:8848, or an exported zip file
     pub source: String,
     #[command(flatten)]
-    pub servers: Servers,
+    pub servers: ServerAccess,
     /// List what would and would not be imported, and write nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -97,7 +97,7 @@ pub struct ImportCommand {
 /// The new server's address, and credentials for both servers. Passwords are never flags, because
 /// every local user can read a command line.
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Servers {
+pub struct ServerAccess {
     /// Address of the new server
     #[arg(long, value_name = "ADDRESS", default_value = DEFAULT_TARGET)]
     pub to: String,
@@ -184,28 +184,28 @@ impl From<Error> for CommandError {
     }
 }
 
-type Environment = [(String, String)];
+type EnvVars = [(String, String)];
 
 /// Runs a migration tool. `data` is the data directory of a local node, if there is one.
 pub fn run(
-    migration: &Migration,
+    migration: &MigrationCommand,
     data: &Path,
-    environment: &Environment,
+    environment: &EnvVars,
 ) -> Result<(String, u8), Error> {
     match migration {
-        Migration::Import(command) => import(command, data, environment),
-        Migration::Bridge(command) => bridge::run(command, data, environment),
-        Migration::BridgeResolve(command) => bridge::resolve_conflicts(command),
+        MigrationCommand::Import(command) => import(command, data, environment),
+        MigrationCommand::Bridge(command) => bridge::run_bridge(command, data, environment),
+        MigrationCommand::BridgeResolve(command) => bridge::resolve_conflicts(command),
     }
 }
 
 fn import(
     command: &ImportCommand,
     data: &Path,
-    environment: &Environment,
+    environment: &EnvVars,
 ) -> Result<(String, u8), Error> {
     let clock = Epoch::now();
-    let limits = Limits { connections: usize::from(command.jobs), timeout: IMPORT_TIMEOUT };
+    let limits = ClientLimits { connections: usize::from(command.jobs), timeout: IMPORT_TIMEOUT };
     let namespaces =
         command.namespace.iter().flat_map(|ids| list::words_or_whole_input(ids)).map(str::to_owned);
     let options = ImportOptions {
@@ -226,9 +226,9 @@ fn import(
     };
     let login = command.servers.target_login(environment)?;
     let target = Server::connect(HttpClient::new(&command.servers.to, login, limits, clock))?;
-    let node = TargetNode::find(data, target.http.base());
-    let from = source.server().map_or("file", |side| side.http.base());
-    let bases = [from, target.http.base()];
+    let node = TargetNode::find_by_data_directory(data, target.http.base_url());
+    let from = source.as_server().map_or("file", |side| side.http.base_url());
+    let bases = [from, target.http.base_url()];
     let state = match command.servers.state_directory(bases, data, environment, options.dry_run) {
         // Go on without a state directory (e.g. in a read-only container); the plan mentions it.
         Err(_) if command.servers.state.is_none() => None,
@@ -237,7 +237,7 @@ fn import(
     let (source, target, options, state) = (&source, &target, &options, state.as_ref());
     let import = Import { source, target, options, node, state, is_stopped: &|| false, clock };
     let plan = import.plan()?;
-    print!("{}", nacre_runtime::escape::output(&import.render_plan(&plan)));
+    print!("{}", nacre_runtime::escape::multiline(&import.render_plan(&plan)));
     if plan.has_conflicts() && options.policy == ConflictPolicy::Abort {
         let text = "nothing was written: --conflict skip keeps what the new server has, --conflict \
                     overwrite replaces it\n";
@@ -266,7 +266,7 @@ fn import(
 }
 
 /// Reads an exported zip file into a single namespace, `public` by default.
-fn read_archive(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
+fn read_archive(path: &Path, namespaces: &[String]) -> Result<ExportArchive, Error> {
     let failed = |reason: String| Error::cannot_run(format!("{}: {reason}", path.display()));
     let namespace = match namespaces {
         [] => PUBLIC,
@@ -278,17 +278,17 @@ fn read_archive(path: &Path, namespaces: &[String]) -> Result<Archive, Error> {
         return Err(failed(format!("the file has {bytes} bytes; the limit is {FILE_BYTES_MAX}")));
     }
     let bytes = fs::read(path).map_err(|error| failed(error.to_string()))?;
-    Archive::read(&bytes, namespace).map_err(|error| failed(error.to_string()))
+    ExportArchive::read(&bytes, namespace).map_err(|error| failed(error.to_string()))
 }
 
-impl Servers {
+impl ServerAccess {
     /// The state directory for two base URLs: that of `--state`, or the first default that exists
     /// or can be created. A dry run creates none.
     fn state_directory(
         &self,
         [old, new]: [&str; 2],
         data: &Path,
-        environment: &Environment,
+        environment: &EnvVars,
         dry_run: bool,
     ) -> Result<StateDirectory, StateError> {
         let create = |it: StateDirectory| if dry_run { Ok(it) } else { it.create().map(|()| it) };
@@ -307,12 +307,12 @@ impl Servers {
         existing.or_else(created).map_or_else(|| create(below(data)), Ok)
     }
 
-    fn source_login(&self, environment: &Environment) -> Result<Login, Error> {
+    fn source_login(&self, environment: &EnvVars) -> Result<Auth, Error> {
         let files = (self.password_file.as_deref(), self.token_file.as_deref());
         login(self.user.as_deref(), files, "NACRE_FROM_PASSWORD", "the old server", environment)
     }
 
-    fn target_login(&self, environment: &Environment) -> Result<Login, Error> {
+    fn target_login(&self, environment: &EnvVars) -> Result<Auth, Error> {
         let files = (self.to_password_file.as_deref(), self.to_token_file.as_deref());
         login(self.to_user.as_deref(), files, "NACRE_TO_PASSWORD", "the new server", environment)
     }
@@ -323,12 +323,12 @@ fn login(
     (password, token): (Option<&Path>, Option<&Path>),
     variable: &str,
     server: &str,
-    environment: &Environment,
-) -> Result<Login, Error> {
+    environment: &EnvVars,
+) -> Result<Auth, Error> {
     if let Some(token) = token {
-        return Ok(Login::Token(read_secret(token)?));
+        return Ok(Auth::Token(read_secret(token)?));
     }
-    let Some(user) = user else { return Ok(Login::None) };
+    let Some(user) = user else { return Ok(Auth::None) };
     let from_env = environment.iter().find(|(name, _)| name == variable);
     let password = match (password, from_env) {
         (Some(file), _) => read_secret(file)?,
@@ -339,7 +339,7 @@ fn login(
             })?
         }
     };
-    Ok(Login::Password { user: user.to_owned(), password })
+    Ok(Auth::Password { user: user.to_owned(), password })
 }
 
 fn read_secret(path: &Path) -> Result<String, Error> {

@@ -2,8 +2,8 @@
 //! none does, they read its files while holding the directory's lock.
 
 use crate::cli::command::{
-    Cluster, Command, Inspect, Kubernetes, ListOptions, NodeCommand, PasswordSource, Tool, Trace,
-    User,
+    ClusterAction, Command, InspectAction, KubernetesAction, ListOptions, NodeCommand,
+    PasswordSource, Tool, TraceAction, UserAction,
 };
 use crate::cli::ownership::LockedDirectory;
 use crate::cli::{check_config, load, manual, prompt, remote};
@@ -59,7 +59,7 @@ pub fn run(
             let (page, is_tuned) = tuning::render_report(&tuning::HostInfo::from_host(), &target);
             Ok((page, u8::from(!is_tuned)))
         }
-        Tool::Tls { directory, names } => create_certificates(directory, &split_lists(names)),
+        Tool::Tls { directory, names } => create_certificates(directory, &split_list_flags(names)),
         #[cfg(feature = "migrate")]
         Tool::Migration(migration) => {
             let data = load::data_directory(command, environment.clone())?;
@@ -86,16 +86,16 @@ pub fn run(
         Tool::Node(tool) => {
             let path = load::data_directory(command, environment.clone())?;
             let kms = || load::load_settings(command, environment).map(|settings| settings.kms);
-            silence_check_panics();
+            silence_file_check_panics();
             run_node_command(tool, &path, kms)
         }
     };
     let (text, exit) = result.map_err(|failure| FatalError::new(failure.exit, failure.text))?;
-    print!("{}", nacre_runtime::escape::output(&text));
+    print!("{}", nacre_runtime::escape::multiline(&text));
     Ok(ExitCode::from(exit))
 }
 
-fn split_lists(values: &[String]) -> Vec<String> {
+fn split_list_flags(values: &[String]) -> Vec<String> {
     values.iter().flat_map(|value| list::words_or_whole_input(value)).map(str::to_owned).collect()
 }
 
@@ -178,32 +178,34 @@ fn run_node_command(
     let is_about_backups = matches!(
         tool,
         NodeCommand::Verify { backup: Some(_) }
-            | NodeCommand::Inspect { action: Some(Inspect::Backups { .. }), .. }
+            | NodeCommand::Inspect { action: Some(InspectAction::Backups { .. }), .. }
     );
     if !is_about_backups {
         check_data_dir_exists(path)?;
     }
     match tool {
         NodeCommand::Status { json, .. } => {
-            let (_, status) = collect_response(path, &Request::Status)?;
+            let (_, status) = collect_parts(path, &Request::Status)?;
             let exit = if status["fine"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
-            Ok((render(*json, &status, || status::format_text(&status)), exit))
+            Ok((to_output(*json, &status, || status::format_text(&status)), exit))
         }
-        NodeCommand::Inspect { action: None, json } => show_store(path, *json),
-        NodeCommand::Inspect { action: Some(action), json } => show_list(path, action, *json),
+        NodeCommand::Inspect { action: None, json } => show_store_state(path, *json),
+        NodeCommand::Inspect { action: Some(action), json } => {
+            show_inspection_list(path, action, *json)
+        }
         NodeCommand::Trace { action, json } => {
-            let (parts, head) = collect_response(path, &Request::Trace(trace_target(action)))?;
+            let (parts, head) = collect_parts(path, &Request::Trace(trace_target(action)))?;
             let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
             let output = trace::format_json(&parts, &head);
-            Ok((render(*json, &output, || trace::format_text(&parts, &head)), exit))
+            Ok((to_output(*json, &output, || trace::format_text(&parts, &head)), exit))
         }
         NodeCommand::Events { namespaces, kinds, after, json } => {
-            let (namespaces, kinds) = (split_lists(namespaces), kinds.clone());
+            let (namespaces, kinds) = (split_list_flags(namespaces), kinds.clone());
             watch_events(path, EventSelection { namespaces, kinds, resume: after.clone() }, *json)
         }
         NodeCommand::User { action } => run_user_command(path, action),
         NodeCommand::Cluster { action } => run_cluster_command(action, path, kms),
-        NodeCommand::Kubernetes { action: Kubernetes::ConfirmDeletions } => {
+        NodeCommand::Kubernetes { action: KubernetesAction::ConfirmDeletions } => {
             send_write_request(path, &Request::ConfirmKubernetesDeletions)
         }
         NodeCommand::Backup { directory, json } => run_backup(path, directory, *json),
@@ -221,27 +223,27 @@ fn run_node_command(
 }
 
 fn run_cluster_command(
-    action: &Cluster,
+    action: &ClusterAction,
     path: &Path,
     kms: impl FnOnce() -> Result<Option<Kms>, CommandError>,
 ) -> ToolResult {
     let change = match action.clone() {
-        Cluster::Status => {
-            let (_, status) = collect_response(path, &Request::Status)?;
+        ClusterAction::Status => {
+            let (_, status) = collect_parts(path, &Request::Status)?;
             return Ok((status::format_members(&status), EXIT_OK));
         }
-        Cluster::Add { address } => MemberChange::Add { address, replaces: None },
-        Cluster::Replace { member, address } => {
+        ClusterAction::Add { address } => MemberChange::Add { address, replaces: None },
+        ClusterAction::Replace { member, address } => {
             MemberChange::Add { address, replaces: Some(member) }
         }
-        Cluster::Remove { address } => MemberChange::Remove { address },
-        Cluster::TransferLeader { address } => MemberChange::TransferLeader { address },
-        Cluster::UnblockLocks => return send_write_request(path, &Request::UnblockLocks),
-        Cluster::Recover => {
+        ClusterAction::Remove { address } => MemberChange::Remove { address },
+        ClusterAction::TransferLeader { address } => MemberChange::TransferLeader { address },
+        ClusterAction::UnblockLocks => return send_write_request(path, &Request::UnblockLocks),
+        ClusterAction::Recover => {
             let data = lock_directory(path)?;
             return Ok((recover::recover(data.path(), clock::wall_ms())?, EXIT_OK));
         }
-        Cluster::Reset => {
+        ClusterAction::Reset => {
             let (kms, data) = (kms()?, lock_directory(path)?);
             return Ok((reset::reset(data.path(), kms.as_ref(), clock::wall_ms())?, EXIT_OK));
         }
@@ -249,7 +251,7 @@ fn run_cluster_command(
     send_write_request(path, &Request::Member(change))
 }
 
-fn render(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> String {
+fn to_output(as_json: bool, value: &Value, text: impl FnOnce() -> String) -> String {
     if as_json { format!("{value:#}\n") } else { text() }
 }
 
@@ -279,7 +281,7 @@ fn send_request(
     offline::handle(data.path(), request, sink)
 }
 
-fn collect_response(path: &Path, request: &Request) -> Result<(Vec<Value>, Value), CommandError> {
+fn collect_parts(path: &Path, request: &Request) -> Result<(Vec<Value>, Value), CommandError> {
     let mut parts = Vec::new();
     let result = send_request(path, request, &mut parts)?;
     Ok((parts, result))
@@ -295,28 +297,30 @@ fn watch_events(path: &Path, selection: EventSelection, as_json: bool) -> ToolRe
 }
 
 /// Shows the store's state, as reported by the running node or read from a stopped node's files.
-fn show_store(path: &Path, as_json: bool) -> ToolResult {
+fn show_store_state(path: &Path, as_json: bool) -> ToolResult {
     let running = client::connect(path).ok().flatten();
     let Some(stream) = running else {
         let data = lock_directory(path)?;
         return Ok(inspect::inspect(&data.path().join(DIR), as_json));
     };
     let store = client::call(stream, &Request::Store, &mut Vec::new())?;
-    Ok((render(as_json, &store, || inspect::to_text(&store)), EXIT_OK))
+    Ok((to_output(as_json, &store, || inspect::to_text(&store)), EXIT_OK))
 }
 
-fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
+fn show_inspection_list(path: &Path, action: &InspectAction, as_json: bool) -> ToolResult {
     let (name, rows, request) = match action {
-        Inspect::Services(rows) => ("services", rows, Request::Services(list_request(rows))),
-        Inspect::Clients(rows) => ("clients", rows, Request::Clients(list_request(rows))),
-        Inspect::Configs(rows) => ("configs", rows, Request::Configs(list_request(rows))),
-        Inspect::Backups { directory } => {
+        InspectAction::Services(rows) => {
+            ("services", rows, Request::Services(to_list_request(rows)))
+        }
+        InspectAction::Clients(rows) => ("clients", rows, Request::Clients(to_list_request(rows))),
+        InspectAction::Configs(rows) => ("configs", rows, Request::Configs(to_list_request(rows))),
+        InspectAction::Backups { directory } => {
             let rows = backup::list_backups(directory)?;
             let all = serde_json::json!({ "backups": rows });
-            return Ok((render(as_json, &all, || backup::format_table(&rows)), EXIT_OK));
+            return Ok((to_output(as_json, &all, || backup::format_table(&rows)), EXIT_OK));
         }
     };
-    let (parts, done) = collect_response(path, &request)?;
+    let (parts, done) = collect_parts(path, &request)?;
     let text = match as_json {
         true => format!("{:#}\n", lists::format_json(name, parts, &done)),
         false if parts.is_empty() && rows.namespace.is_some() => {
@@ -329,49 +333,49 @@ fn show_list(path: &Path, action: &Inspect, as_json: bool) -> ToolResult {
 }
 
 fn send_write_request(path: &Path, request: &Request) -> ToolResult {
-    let (_, result) = collect_response(path, request)?;
+    let (_, result) = collect_parts(path, request)?;
     Ok((format!("{}\n", result["done"].as_str().unwrap_or_default()), EXIT_OK))
 }
 
-fn list_request(rows: &ListOptions) -> ListRequest {
+fn to_list_request(rows: &ListOptions) -> ListRequest {
     let ListOptions { namespace, name, limit, from } = rows.clone();
     ListRequest { namespace, name, limit, from }
 }
 
-fn trace_target(action: &Trace) -> TraceTarget {
+fn trace_target(action: &TraceAction) -> TraceTarget {
     match action.clone() {
-        Trace::Service { name, group, namespace } => {
+        TraceAction::Service { name, group, namespace } => {
             TraceTarget::Service { namespace, group, name }
         }
-        Trace::Config { data_id, group, namespace } => {
+        TraceAction::Config { data_id, group, namespace } => {
             TraceTarget::Config { namespace, group, data_id }
         }
     }
 }
 
-fn run_user_command(path: &Path, action: &User) -> ToolResult {
+fn run_user_command(path: &Path, action: &UserAction) -> ToolResult {
     let (change, generated) = match action {
-        User::List { json } => {
-            let (parts, _) = collect_response(path, &Request::Users)?;
+        UserAction::List { json } => {
+            let (parts, _) = collect_parts(path, &Request::Users)?;
             let all: Value = parts.iter().filter_map(Value::as_array).flatten().cloned().collect();
             let all = serde_json::json!({ "users": all });
-            return Ok((render(*json, &all, || users::format_table(&parts)), EXIT_OK));
+            return Ok((to_output(*json, &all, || users::format_table(&parts)), EXIT_OK));
         }
-        User::Remove { name } => (UserChange::Remove { name: name.clone() }, None),
-        User::Admin(source) => {
+        UserAction::Remove { name } => (UserChange::Remove { name: name.clone() }, None),
+        UserAction::Admin(source) => {
             let (hash, generated) = obtain_password(*source)?;
             (UserChange::Admin { hash }, generated)
         }
-        User::Add { name, password_source: source } => {
+        UserAction::Add { name, password_source: source } => {
             let (hash, generated) = obtain_password(*source)?;
             (UserChange::Add { name: name.clone(), hash }, generated)
         }
-        User::Password { name, password_source: source } => {
+        UserAction::Password { name, password_source: source } => {
             let (hash, generated) = obtain_password(*source)?;
             (UserChange::Password { name: name.clone(), hash }, generated)
         }
     };
-    let (_, result) = collect_response(path, &Request::User(change))?;
+    let (_, result) = collect_parts(path, &Request::User(change))?;
     let mut text = format!(
         "{}: {}\n",
         result["user"].as_str().unwrap_or_default(),
@@ -404,7 +408,7 @@ fn run_backup(path: &Path, directory: &Path, as_json: bool) -> ToolResult {
     let manifest = writer.finish(&done, clock::wall_ms(), database_marker::read(path))?;
     let value = serde_json::to_value(&manifest).unwrap_or_default();
     Ok((
-        render(as_json, &value, || backup::summary_text(&manifest, directory)),
+        to_output(as_json, &value, || backup::summary_text(&manifest, directory)),
         manifest.exit_code(),
     ))
 }
@@ -416,7 +420,7 @@ fn run_restore(backup: &Path, path: &Path, options: restore::RestoreOptions<'_>)
 }
 
 /// Suppresses the messages of panics caused by corrupt files, which the file check reports itself.
-fn silence_check_panics() {
+fn silence_file_check_panics() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if check::current_file().is_none() {

@@ -4,8 +4,8 @@ use crate::cli::command::Command;
 use crate::cli::prompt;
 use nacre_node::hooks::format;
 use nacre_node::jobs::Deadline;
-use nacre_remote::args::{Connection, RemoteCommand};
-use nacre_remote::http::Login;
+use nacre_remote::args::{ConnectionArgs, RemoteCommand};
+use nacre_remote::http::Auth;
 use nacre_remote::variable::{self, Environment};
 use nacre_remote::{Context, Error};
 use nacre_runtime::process::failure::FatalError;
@@ -23,31 +23,31 @@ pub fn run(
 ) -> Result<ExitCode, FatalError> {
     let needs_password = matches!(tool, RemoteCommand::Login { .. });
     let context = build_context(tool.connection(), needs_password, command, environment);
-    exit_code(context.and_then(|context| nacre_remote::run(tool, &context)))
+    into_exit_code(context.and_then(|context| nacre_remote::run(tool, &context)))
 }
 
 /// Returns true if `nacre status` should query remote servers instead of the local node.
 pub fn is_remote_status(
-    connection: &Connection,
+    connection: &ConnectionArgs,
     command: &Command,
     environment: &Environment,
 ) -> bool {
-    let is_set = |name| variable::get(environment, name).is_some();
+    let is_set = |name| variable::get_variable(environment, name).is_some();
     let is_local = command.data.is_some() || is_set("NACRE_DATA");
-    *connection != Connection::default() || is_set(variable::SERVER) && !is_local
+    *connection != ConnectionArgs::default() || is_set(variable::SERVER) && !is_local
 }
 
 pub fn run_status(
-    connection: &Connection,
+    connection: &ConnectionArgs,
     json: bool,
     command: &Command,
     environment: &Environment,
 ) -> Result<ExitCode, FatalError> {
     let context = build_context(connection, false, command, environment);
-    exit_code(context.and_then(|context| nacre_remote::status(connection, json, &context)))
+    into_exit_code(context.and_then(|context| nacre_remote::status(connection, json, &context)))
 }
 
-fn exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
+fn into_exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
     match result {
         Ok(code) => Ok(code.into()),
         // The reader of the pipe, such as `head`, has exited.
@@ -57,7 +57,7 @@ fn exit_code(result: Result<u8, Error>) -> Result<ExitCode, FatalError> {
 }
 
 fn build_context<'a>(
-    connection: &Connection,
+    connection: &ConnectionArgs,
     needs_password: bool,
     command: &Command,
     environment: &'a Environment,
@@ -67,36 +67,36 @@ fn build_context<'a>(
         return Err(Error::Input(text.to_owned()));
     }
     let login = resolve_login(connection, needs_password, environment)?;
-    Ok(Context { environment, login, check_format })
+    Ok(Context { environment, login, check_format: find_format_problems })
 }
 
-fn check_format(config_type: &str, content: &str) -> Vec<String> {
+fn find_format_problems(config_type: &str, content: &str) -> Vec<String> {
     let problems = format::problems(config_type, content, Deadline::after(FORMAT_TIMEOUT));
     problems.iter().map(ToString::to_string).collect()
 }
 
 fn resolve_login(
-    connection: &Connection,
+    connection: &ConnectionArgs,
     needs_password: bool,
     environment: &Environment,
-) -> Result<Login, Error> {
-    let get = |name| variable::get(environment, name).map(str::to_owned);
+) -> Result<Auth, Error> {
+    let get = |name| variable::get_variable(environment, name).map(str::to_owned);
     let read = |path: &Path| prompt::read_secret_file(path).map_err(Error::Input);
     if let Some(path) = &connection.token_file {
-        return Ok(Login::Token(read(path)?));
+        return Ok(Auth::Token(read(path)?));
     }
     let user = connection.user.clone().or_else(|| get(variable::USER));
     let password = connection.password_file.as_deref().map(read).transpose()?;
     let password = password.or_else(|| get(variable::PASSWORD));
     let token = get(variable::TOKEN).filter(|_| !needs_password && connection.user.is_none());
     match (user, password, token) {
-        (Some(user), Some(password), _) => Ok(Login::Password { user, password }),
-        (_, _, Some(token)) => Ok(Login::Token(token)),
+        (Some(user), Some(password), _) => Ok(Auth::Password { user, password }),
+        (_, _, Some(token)) => Ok(Auth::Token(token)),
         // Prompt only at a terminal: piped standard input may be the content of a config.
         (Some(user), None, None) if io::stdin().is_terminal() => {
             let password = prompt::prompt_existing_password(&user)
                 .map_err(|error| Error::Input(format!("failed to read the password: {error}")))?;
-            Ok(Login::Password { user, password })
+            Ok(Auth::Password { user, password })
         }
         (Some(user), None, None) => Err(Error::Input(format!(
             "no password for {user}: use --password-file or NACRE_PASSWORD"
@@ -104,6 +104,6 @@ fn resolve_login(
         (None, Some(_), None) => {
             Err(Error::Input("a password needs a user: use --user or NACRE_USER".to_owned()))
         }
-        (None, None, None) => Ok(Login::None),
+        (None, None, None) => Ok(Auth::None),
     }
 }

@@ -33,7 +33,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 #[derive(Debug)]
-pub enum NameState {
+pub enum LookupState {
     Pending,
     Service(ServiceRecords),
     /// No service has this name. `has_children` is set if it is the parent of other names.
@@ -48,7 +48,7 @@ pub enum NameState {
 
 struct Entry {
     label: ServiceLabels,
-    state: NameState,
+    state: LookupState,
     /// When a result that is not watched expires, in monotonic ms.
     until_ms: u64,
     /// Number of refreshes since the name was last queried.
@@ -99,14 +99,14 @@ impl NameCache {
     }
 
     /// Calls `read` with the state of a name. An uncached name starts a lookup and is
-    /// [`NameState::Pending`], or [`NameState::Failed`] if the cache is full.
+    /// [`LookupState::Pending`], or [`LookupState::Failed`] if the cache is full.
     pub fn with_state<T>(
         self: &Rc<Self>,
         label: &ServiceLabels,
-        read: impl FnOnce(&NameState) -> T,
+        read: impl FnOnce(&LookupState) -> T,
     ) -> T {
         let mut names = self.names.borrow_mut();
-        if let Some(at) = names.by_key.get(label.key()).copied() {
+        if let Some(at) = names.by_key.get(label.cache_key()).copied() {
             let entry = &mut names.entries[at];
             entry.idle_refreshes = 0;
             if entry.until_ms > self.now_ms() {
@@ -116,13 +116,13 @@ impl NameCache {
         }
         if names.entries.len() >= NAMES_MAX && !names.evict_one() {
             self.metrics.inc(Counter::LimitDnsNames);
-            return read(&NameState::Failed);
+            return read(&LookupState::Failed);
         }
         let (cache, label) = (Rc::clone(self), *label);
         let index = Rc::new(Cell::new(0));
         let task_index = Rc::clone(&index);
         let task = spawn(async move { cache.maintain_entry(task_index.get(), label).await });
-        let (state, until_ms, waiters) = (NameState::Pending, u64::MAX, Vec::new());
+        let (state, until_ms, waiters) = (LookupState::Pending, u64::MAX, Vec::new());
         let at = names.entries.insert(Entry {
             label,
             state,
@@ -132,18 +132,18 @@ impl NameCache {
             _task: task,
         });
         index.set(at);
-        names.by_key.insert(label.key().into(), at);
+        names.by_key.insert(label.cache_key().into(), at);
         self.metrics.set_gauge(Gauge::DnsNames, names.entries.len() as u64);
-        read(&NameState::Pending)
+        read(&LookupState::Pending)
     }
 
     /// Waits until the lookup of a name completes, at most [`LOOKUP_TIMEOUT`].
     pub async fn wait_resolved(&self, label: &ServiceLabels) {
         let resolved = poll_fn(|cx| {
             let mut names = self.names.borrow_mut();
-            let at = names.by_key.get(label.key()).copied();
+            let at = names.by_key.get(label.cache_key()).copied();
             let entry = at.map(|at| &mut names.entries[at]);
-            match entry.filter(|entry| matches!(entry.state, NameState::Pending)) {
+            match entry.filter(|entry| matches!(entry.state, LookupState::Pending)) {
                 Some(entry) => {
                     entry.waiters.push(cx.waker().clone());
                     Poll::Pending
@@ -165,22 +165,22 @@ impl NameCache {
                     match self.watch_service(index, &key, after).await {
                         Some(revision) => {
                             last = Some((key, revision));
-                            if self.tick_idle(index) {
+                            if self.count_idle_refresh(index) {
                                 return self.evict(index);
                             }
                             continue;
                         }
-                        None => NameState::Failed,
+                        None => LookupState::Failed,
                     }
                 }
-                Ok(ServiceLookup::None { has_children }) => NameState::Absent { has_children },
+                Ok(ServiceLookup::None { has_children }) => LookupState::Absent { has_children },
                 Ok(ServiceLookup::Ambiguous(keys)) => {
-                    self.log_collision(&keys);
-                    NameState::Ambiguous
+                    self.log_name_collision(&keys);
+                    LookupState::Ambiguous
                 }
-                Err(()) => NameState::Failed,
+                Err(()) => LookupState::Failed,
             };
-            let is_failed = matches!(state, NameState::Failed);
+            let is_failed = matches!(state, LookupState::Failed);
             if is_failed && last.is_some() {
                 // Keep serving the last known records until the next lookup.
                 sleep(Duration::from_millis(ABSENT_CACHE_MS)).await;
@@ -225,14 +225,14 @@ impl NameCache {
         let name = RawName { namespace, group, service };
         match self.shard_client.call(Call::FindByLabels { name }).await {
             CallResult::Services { mut services, .. } => {
-                services.retain(|it| !self.is_private(it));
+                services.retain(|it| !self.is_private_service(it));
                 Ok(services)
             }
             _ => Err(()),
         }
     }
 
-    fn is_private(&self, key: &ServiceKey) -> bool {
+    fn is_private_service(&self, key: &ServiceKey) -> bool {
         self.tables
             .as_ref()
             .is_some_and(|it| it.identities().load().is_private_ai_resource(&for_service(key)))
@@ -252,18 +252,18 @@ impl NameCache {
             let next = self.shard_client.call_cancellable(call, Call::CancelWatch);
             match future::or(async { Some(next.await) }, timeout.as_mut()).await {
                 None => return Some(after),
-                Some(_) if self.is_private(key) => return Some(after),
+                Some(_) if self.is_private_service(key) => return Some(after),
                 Some(CallResult::View(view)) => {
                     after = view.revision;
                     let records = parse_records(view).await?;
-                    self.set_state(at, NameState::Service(records), u64::MAX);
+                    self.set_state(at, LookupState::Service(records), u64::MAX);
                 }
                 Some(_) => return None,
             }
         }
     }
 
-    fn set_state(&self, at: u32, state: NameState, until_ms: u64) {
+    fn set_state(&self, at: u32, state: LookupState, until_ms: u64) {
         let mut names = self.names.borrow_mut();
         let Some(entry) = names.entries.get_mut(at) else { return };
         (entry.state, entry.until_ms) = (state, until_ms);
@@ -273,7 +273,7 @@ impl NameCache {
     }
 
     /// Counts one refresh of a cached name. Returns true if it has had too many without a query.
-    fn tick_idle(&self, at: u32) -> bool {
+    fn count_idle_refresh(&self, at: u32) -> bool {
         let mut names = self.names.borrow_mut();
         let Some(entry) = names.entries.get_mut(at) else { return true };
         entry.idle_refreshes += 1;
@@ -286,7 +286,7 @@ impl NameCache {
         self.metrics.set_gauge(Gauge::DnsNames, names.entries.len() as u64);
     }
 
-    fn log_collision(&self, keys: &[ServiceKey]) {
+    fn log_name_collision(&self, keys: &[ServiceKey]) {
         let (now_ms, last_ms) = (self.now_ms(), self.logged_ms.get());
         if last_ms > 0 && now_ms < last_ms + LOG_INTERVAL_MS {
             return;
@@ -306,7 +306,7 @@ enum ServiceLookup {
 impl NameTable {
     fn remove(&mut self, at: u32) {
         if let Some(entry) = self.entries.remove(at) {
-            self.by_key.remove(entry.label.key());
+            self.by_key.remove(entry.label.cache_key());
         }
     }
 
@@ -317,8 +317,8 @@ impl NameTable {
             self.eviction_cursor = (self.eviction_cursor + 1) % end;
             let at = self.eviction_cursor;
             match self.entries.get(at) {
-                None | Some(Entry { state: NameState::Pending, .. }) => {}
-                Some(Entry { state: NameState::Service(_), idle_refreshes: 0, .. }) => {
+                None | Some(Entry { state: LookupState::Pending, .. }) => {}
+                Some(Entry { state: LookupState::Service(_), idle_refreshes: 0, .. }) => {
                     _ = fallback.get_or_insert(at)
                 }
                 Some(_) => {

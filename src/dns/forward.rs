@@ -11,7 +11,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 /// Tries the upstream servers in order, and returns the length of the response in `out`.
-pub async fn resolve(
+pub async fn forward(
     dns: &Dns,
     (query, _from, edns_at): (&[u8], IpAddr, Option<usize>),
     transport: Transport,

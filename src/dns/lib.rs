@@ -225,19 +225,19 @@ impl Dns {
     }
 
     /// Takes a permit for a query that must wait. Returns `None` if too many are waiting.
-    fn try_defer(self: &Rc<Self>) -> Option<DeferPermit> {
+    fn try_defer_query(self: &Rc<Self>) -> Option<DeferredQueryPermit> {
         if self.deferred.get() >= DEFERRED_MAX {
             self.metrics.inc(Counter::LimitDnsWaiting);
             return None;
         }
         self.deferred.set(self.deferred.get() + 1);
-        Some(DeferPermit(Rc::clone(self)))
+        Some(DeferredQueryPermit(Rc::clone(self)))
     }
 }
 
-struct DeferPermit(Rc<Dns>);
+struct DeferredQueryPermit(Rc<Dns>);
 
-impl Drop for DeferPermit {
+impl Drop for DeferredQueryPermit {
     fn drop(&mut self) {
         self.0.deferred.set(self.0.deferred.get() - 1);
     }

@@ -39,12 +39,12 @@ impl DomainName {
     }
 
     /// Returns the name in wire format: length-prefixed labels, ending with the empty root label.
-    pub fn wire(&self) -> &[u8] {
+    pub fn wire_bytes(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
     }
 
     pub fn labels(&self) -> impl Iterator<Item = &[u8]> {
-        labels(self.wire())
+        labels(self.wire_bytes())
     }
 }
 
@@ -229,7 +229,7 @@ mod tests {
         b"\x12\x34\x01\x20\0\x01\0\0\0\0\0\x01\x06orders\x05NACOS\0\0\x01\0\x01\
                             \0\0\x29\x04\xd0\0\0\0\0\0\0";
 
-    fn query_with_byte(at: usize, byte: u8) -> Vec<u8> {
+    fn patched_query(at: usize, byte: u8) -> Vec<u8> {
         let mut bytes = SAMPLE_QUERY.to_vec();
         bytes[at] = byte;
         bytes
@@ -239,7 +239,7 @@ mod tests {
     fn parses_a_query() {
         let query = parse(SAMPLE_QUERY).unwrap();
         assert_eq!(query.header, Header { id: 0x1234, flags: RECURSION_DESIRED });
-        assert_eq!(query.name.wire(), b"\x06orders\x05nacos\0");
+        assert_eq!(query.name.wire_bytes(), b"\x06orders\x05nacos\0");
         assert_eq!(query.name.labels().collect::<Vec<_>>(), [&b"orders"[..], b"nacos"]);
         assert_eq!((query.kind, query.class), (1, 1));
         assert_eq!(query.question, b"\x06orders\x05NACOS\0\0\x01\0\x01");
@@ -261,8 +261,8 @@ mod tests {
                 other => panic!("{cut} bytes: {other:?}"),
             }
         }
-        assert_eq!(parse(&query_with_byte(2, 0x81)).unwrap_err(), ParseError::Ignore, "an answer");
-        assert_eq!(malformed(&query_with_byte(2, 0x28)), Rcode::NotImp, "an update");
+        assert_eq!(parse(&patched_query(2, 0x81)).unwrap_err(), ParseError::Ignore, "an answer");
+        assert_eq!(malformed(&patched_query(2, 0x28)), Rcode::NotImp, "an update");
         for (at, byte, what) in [
             (5, 0, "no question"),
             (5, 2, "two questions"),
@@ -272,18 +272,17 @@ mod tests {
             (30, 1, "EDNS with a name"),
             (11, 2, "a record that is not there"),
         ] {
-            assert_eq!(malformed(&query_with_byte(at, byte)), Rcode::FormErr, "{what}");
+            assert_eq!(malformed(&patched_query(at, byte)), Rcode::FormErr, "{what}");
         }
-        let mut twice = query_with_byte(11, 2);
+        let mut twice = patched_query(11, 2);
         twice.extend_from_slice(&SAMPLE_QUERY[30..]);
         assert_eq!(malformed(&twice), Rcode::FormErr, "EDNS twice");
     }
 
     #[test]
-    fn edns_options_must_fill_their_record() {
-        let query = |data: &[u8]| {
-            [&query_with_byte(SAMPLE_QUERY.len() - 1, data.len() as u8), data].concat()
-        };
+    fn edns_option_lengths_must_add_up_to_the_record_length() {
+        let query =
+            |data: &[u8]| [&patched_query(SAMPLE_QUERY.len() - 1, data.len() as u8), data].concat();
         assert!(parse(&query(b"\0\x0a\0\x01a\0\x0c\0\0")).is_ok());
         for data in [&b"\0\x0a\0\x09a"[..], b"\0\x0a\0\0a"] {
             let error = parse(&query(data)).unwrap_err();
@@ -299,7 +298,7 @@ mod tests {
             bytes.extend_from_slice(b"\0\0\x01\0\x01");
             bytes
         };
-        assert_eq!(parse(&query(127)).unwrap().name.wire().len(), 255);
+        assert_eq!(parse(&query(127)).unwrap().name.wire_bytes().len(), 255);
         assert!(parse(&query(128)).is_err());
     }
 
@@ -316,8 +315,8 @@ mod tests {
             let mut bytes = SAMPLE_QUERY.to_vec();
             changes.iter().for_each(|(at, byte)| bytes[*at] = *byte);
             if let Ok(query) = parse(&bytes) {
-                prop_assert!(query.name.wire().len() <= NAME_BYTES_MAX);
-                prop_assert!(query.name.wire().ends_with(b"\0"));
+                prop_assert!(query.name.wire_bytes().len() <= NAME_BYTES_MAX);
+                prop_assert!(query.name.wire_bytes().ends_with(b"\0"));
             }
         }
     }

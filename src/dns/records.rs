@@ -20,26 +20,26 @@ pub struct ServiceRecords {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SrvRecord {
-    pub target: Target,
+    pub target: SrvTarget,
     pub port: u16,
     pub weight: u16,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Target {
+pub enum SrvTarget {
     Address(IpAddr),
     /// A host name in wire format.
     Host(Box<[u8]>),
 }
 
-impl Target {
-    pub fn write(&self, zone: &Zone, mut push: impl FnMut(u8)) {
+impl SrvTarget {
+    pub fn write_name(&self, zone: &Zone, mut push: impl FnMut(u8)) {
         match self {
-            Target::Address(ip) => {
+            SrvTarget::Address(ip) => {
                 write_address_labels(*ip, &mut push);
-                zone.wire().iter().for_each(|byte| push(*byte));
+                zone.wire_name().iter().for_each(|byte| push(*byte));
             }
-            Target::Host(wire) => wire.iter().for_each(|byte| push(*byte)),
+            SrvTarget::Host(wire) => wire.iter().for_each(|byte| push(*byte)),
         }
     }
 }
@@ -124,7 +124,7 @@ impl ServiceRecords {
                 Some(IpAddr::V6(ip)) => v6.push((u64::from(weight), ip.octets())),
                 None => {}
             }
-            let target = ip.map(Target::Address).or_else(|| parse_host_name(&host.ip));
+            let target = ip.map(SrvTarget::Address).or_else(|| parse_host_name(&host.ip));
             if let (Some(target), Ok(port)) = (target, u16::try_from(host.port)) {
                 servers.push((u64::from(weight), SrvRecord { target, port, weight }));
             }
@@ -144,9 +144,9 @@ impl ServiceRecords {
 
 /// Parses an instance address as a host name. Rejects strings of only digits and dots, such as
 /// `127.000.0.010`, which are malformed IP addresses.
-fn parse_host_name(text: &str) -> Option<Target> {
+fn parse_host_name(text: &str) -> Option<SrvTarget> {
     let is_numeric = text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
-    encode_name(text).filter(|_| !is_numeric).map(|wire| Target::Host(wire.into()))
+    encode_name(text).filter(|_| !is_numeric).map(|wire| SrvTarget::Host(wire.into()))
 }
 
 #[cfg(test)]
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn weights_keep_their_ratio() {
+    fn srv_weights_keep_the_ratio_of_instance_weights() {
         for (weights, expected) in [
             ([1.0, 2.5], [100, 250]),
             ([2_500.0, 10_000.0], [16_384, 65_535]),

@@ -51,16 +51,16 @@ impl Sockets {
         let open = Rc::new(Cell::new(0));
         for socket in self.udp {
             let dns = Rc::clone(&dns);
-            spawn(async move { log_error(udp::serve(dns, socket).await) }).detach();
+            spawn(async move { log_poll_error(udp::serve(dns, socket).await) }).detach();
         }
         for listener in self.tcp {
             let (dns, open) = (Rc::clone(&dns), Rc::clone(&open));
-            spawn(async move { log_error(tcp::serve(dns, listener, open).await) }).detach();
+            spawn(async move { log_poll_error(tcp::serve(dns, listener, open).await) }).detach();
         }
     }
 }
 
-fn log_error(result: io::Result<()>) {
+fn log_poll_error(result: io::Result<()>) {
     if let Err(error) = result {
         tracing::error!(target: "nacre::dns::sockets", %error, "failed to poll a DNS socket");
     }

@@ -95,10 +95,10 @@ async fn respond(dns: &Rc<Dns>, query: &[u8], from: IpAddr, out: &mut [u8]) -> i
     let aborted = || io::Error::from(ErrorKind::ConnectionAborted);
     let mut step = dns.respond((query, from), Transport::Tcp, false, out);
     if let QueryAction::Wait(_) | QueryAction::Forward(_) = step {
-        let _waiting = dns.try_defer().ok_or_else(aborted)?;
+        let _waiting = dns.try_defer_query().ok_or_else(aborted)?;
         match step {
             QueryAction::Forward(edns_at) => {
-                return Ok(forward::resolve(dns, (query, from, edns_at), Transport::Tcp, out).await);
+                return Ok(forward::forward(dns, (query, from, edns_at), Transport::Tcp, out).await);
             }
             QueryAction::Wait(label) => dns.wait_until_cached(&label).await,
             _ => {}

@@ -28,7 +28,7 @@ fn test_settings() -> DnsSettings {
     }
 }
 
-fn dns_with_client(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
+fn dns_and_shard_client(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
     let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
     let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
     let epoch = Epoch::now();
@@ -64,7 +64,7 @@ fn rcode_and_answers(response: &[u8]) -> (u8, u8) {
 
 #[test]
 fn serves_ns_soa_and_address_records_of_the_zone() {
-    let (dns, _) = dns_with_client(test_settings());
+    let (dns, _) = dns_and_shard_client(test_settings());
     let ns = respond_udp(&dns, &encode_query("nacos", TYPE_NS), "127.0.0.1").unwrap();
     let head = b"\0\x07\x85\0\0\x01\0\x01\0\0\0\0\x05nacos\0\0\x02\0\x01";
     let record = b"\xc0\x0c\0\x02\0\x01\0\0\0\x1e\0\x0c\x03127\x010\x010\x011\xc0\x0c";
@@ -79,7 +79,7 @@ fn serves_ns_soa_and_address_records_of_the_zone() {
 
 #[test]
 fn disallowed_clients_get_short_rate_limited_refusals() {
-    let (dns, _) = dns_with_client(test_settings());
+    let (dns, _) = dns_and_shard_client(test_settings());
     let mut request = encode_query("nacos", TYPE_SOA);
     request[11] = 1;
     request.extend_from_slice(b"\0\0\x29\x04\xd0\0\0\0\0\0\0");
@@ -106,7 +106,7 @@ fn disallowed_clients_get_short_rate_limited_refusals() {
 fn only_listed_namespaces_are_served() {
     let served = Some(vec!["Space_1".to_owned()]);
     run(async {
-        let (dns, _) = dns_with_client(DnsSettings { namespaces: served, ..test_settings() });
+        let (dns, _) = dns_and_shard_client(DnsSettings { namespaces: served, ..test_settings() });
         let asked = respond_udp(&dns, &encode_query("a.b.space_1.nacos", TYPE_A), "127.0.0.1");
         let Err(Some(label)) = asked else { panic!("{asked:?}") };
         assert_eq!(label.parts().unwrap(), ["a", "b", "Space_1"]);
@@ -123,7 +123,8 @@ fn a_node_with_incomplete_lists_responds_with_servfail() {
     let readiness = Readiness::new();
     readiness.set_impairment(Impairment::IncompleteView, true);
     readiness.set_replacement(message::reset::ServerAddr::from_member("127.0.0.1:8848"));
-    let dns = Rc::into_inner(dns_with_client(test_settings()).0).unwrap().with_readiness(readiness);
+    let dns =
+        Rc::into_inner(dns_and_shard_client(test_settings()).0).unwrap().with_readiness(readiness);
     let response = respond_udp(&dns, &encode_query("orders.nacos", TYPE_A), "127.0.0.1").unwrap();
     assert_eq!(rcode_and_answers(&response), (2, 0));
 }
@@ -141,9 +142,9 @@ async fn mock_shard(shard_client: ShardClient, calls: Rc<Cell<usize>>) {
 }
 
 #[test]
-fn absent_names_are_evicted_when_the_cache_is_full() {
+fn nonexistent_names_are_evicted_when_the_dns_cache_is_full() {
     let result = run(async {
-        let (dns, shard_client) = dns_with_client(test_settings());
+        let (dns, shard_client) = dns_and_shard_client(test_settings());
         let asked = Rc::new(Cell::new(0));
         let shard = spawn(mock_shard(shard_client, Rc::clone(&asked)));
         let mut last = 0;
@@ -171,7 +172,7 @@ proptest! {
         is_dns in any::<bool>(),
     ) {
         run(async {
-            let (dns, _) = dns_with_client(test_settings());
+            let (dns, _) = dns_and_shard_client(test_settings());
             let mut bytes = bytes.clone();
             if is_dns && bytes.len() > 12 {
                 bytes[2..12].copy_from_slice(b"\x01\0\0\x01\0\0\0\0\0\0");

@@ -39,13 +39,13 @@ fn respond_deferred(
     step: QueryAction,
 ) {
     // Drop the query if too many others are already waiting; DNS clients retry.
-    let Some(permit) = dns.try_defer() else { return };
+    let Some(permit) = dns.try_defer_query() else { return };
     let (dns, socket, query) = (Rc::clone(dns), Rc::clone(socket), query.to_vec());
     spawn(async move {
         let mut out = [0; DATAGRAM_BYTES_MAX];
         let length = match step {
             QueryAction::Forward(edns_at) => {
-                forward::resolve(&dns, (&query, from.ip(), edns_at), Transport::Udp, &mut out).await
+                forward::forward(&dns, (&query, from.ip(), edns_at), Transport::Udp, &mut out).await
             }
             QueryAction::Wait(label) => {
                 dns.wait_until_cached(&label).await;

@@ -81,27 +81,27 @@ impl ServiceLabels {
 
     /// Replaces the namespace label with `namespace`, the spelling used in the settings.
     pub fn with_namespace(mut self, namespace: &str) -> Self {
-        let dots = self.key().iter().enumerate().filter(|(_, byte)| **byte == b'.');
+        let dots = self.cache_key().iter().enumerate().filter(|(_, byte)| **byte == b'.');
         let start = dots.map(|(at, _)| at + 1).nth(1).unwrap_or_default();
         self.len = start as u8;
         namespace.bytes().take(LABEL_BYTES_MAX).for_each(|byte| self.push(byte));
         self
     }
 
-    pub fn key(&self) -> &[u8] {
+    pub fn cache_key(&self) -> &[u8] {
         &self.bytes[..usize::from(self.len)]
     }
 
     /// Splits into service, group and namespace. Returns `None` if the namespace is not UTF-8.
     pub fn parts(&self) -> Option<[&str; 3]> {
-        let mut parts = str::from_utf8(&self.key()[1..]).ok()?.splitn(3, '.');
+        let mut parts = str::from_utf8(&self.cache_key()[1..]).ok()?.splitn(3, '.');
         Some([parts.next()?, parts.next()?, parts.next()?])
     }
 }
 
 impl PartialEq for ServiceLabels {
     fn eq(&self, other: &Self) -> bool {
-        self.key() == other.key()
+        self.cache_key() == other.cache_key()
     }
 }
 
@@ -123,13 +123,13 @@ impl Zone {
         Self { defaults: [Cow::Owned(group), Cow::Owned(namespace)], ..self }
     }
 
-    pub fn wire(&self) -> &[u8] {
+    pub fn wire_name(&self) -> &[u8] {
         &self.wire
     }
 
     /// The length in bytes of the labels before the zone; `None` if `name` is outside the zone.
     pub fn prefix_len(&self, name: &DomainName) -> Option<usize> {
-        let wire = name.wire();
+        let wire = name.wire_bytes();
         let at = wire.len().checked_sub(self.wire.len())?;
         let mut start = 0;
         while start < at {
@@ -142,7 +142,7 @@ impl Zone {
         let Some(bytes) = self.prefix_len(name) else { return NameKind::OutsideZone };
         let mut found: [&[u8]; 6] = [b""; 6];
         let mut count = 0;
-        for label in labels(&name.wire()[..bytes]) {
+        for label in labels(&name.wire_bytes()[..bytes]) {
             let Some(slot) = found.get_mut(count) else { return NameKind::Invalid };
             *slot = label;
             count += 1;
@@ -251,7 +251,7 @@ mod tests {
         message::parse(&query).unwrap().name
     }
 
-    fn classify_service(text: &str) -> Option<(String, bool)> {
+    fn parse_service_name(text: &str) -> Option<(String, bool)> {
         match Zone::parse("nacos").unwrap().classify(&parse_name(text)) {
             NameKind::Service(ServiceQuery { label, srv_only, .. }) => {
                 Some((label.parts().unwrap().join(" "), srv_only))
@@ -273,12 +273,12 @@ mod tests {
             ("_tcp._x.nacos", "_x default-group public", true),
             ("_x.nacos", "_x default-group public", false),
         ] {
-            assert_eq!(classify_service(text), Some((expected.to_owned(), srv_only)), "{text}");
+            assert_eq!(parse_service_name(text), Some((expected.to_owned(), srv_only)), "{text}");
         }
     }
 
     #[test]
-    fn classifies_names_that_are_not_services() {
+    fn classifies_apex_address_invalid_and_out_of_zone_names() {
         let zone = Zone::parse("Nacos.Example").unwrap();
         for (text, expected) in [
             ("nacos.example", NameKind::Apex),

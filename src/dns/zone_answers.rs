@@ -1,7 +1,7 @@
-use super::cache::NameState;
+use super::cache::LookupState;
 use super::limits::{NEGATIVE_TTL_S, TTL_MAX_S, TTL_MIN_S};
 use super::message::{Query, Rcode};
-use super::records::{ServiceRecords, SrvRecord, Target, WeightedItems};
+use super::records::{ServiceRecords, SrvRecord, SrvTarget, WeightedItems};
 use super::response_writer::{
     AMBIGUOUS, BUSY, ExtendedError, INCOMPLETE, NOT_READY, NOT_SERVED, ResponseWriter, Section,
     TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_NS, TYPE_SOA, TYPE_SRV, compression_pointer,
@@ -25,7 +25,7 @@ fn push_all(push: &mut dyn FnMut(u8), bytes: &[u8]) {
     bytes.iter().for_each(|byte| push(*byte));
 }
 
-pub(super) fn write_ip(
+pub(super) fn write_addr(
     response: &mut ResponseWriter<'_>,
     section: Section,
     at: usize,
@@ -82,7 +82,7 @@ impl Dns {
             }
             NameKind::Address(ip) => {
                 let mut write = |octets: &[u8]| {
-                    write_ip(&mut response, Section::Answer, QNAME_OFFSET, TTL_MAX_S, octets);
+                    write_addr(&mut response, Section::Answer, QNAME_OFFSET, TTL_MAX_S, octets);
                 };
                 match ip {
                     IpAddr::V4(ip) if kind(TYPE_A) => write(&ip.octets()),
@@ -92,7 +92,7 @@ impl Dns {
                 self.respond_noerror(query, response, transport, TTL_MAX_S)
             }
             NameKind::Service(service) => {
-                let Some(label) = self.served_label(&service.label) else {
+                let Some(label) = self.with_served_namespace(&service.label) else {
                     // QNAME minimization queries a name's parents, so they must exist (RFC 8020).
                     if service.has_addresses_below || self.ends_with_namespace(&service.label) {
                         return self.respond_noerror(query, response, transport, NEGATIVE_TTL_S);
@@ -104,8 +104,8 @@ impl Dns {
                 }
                 let may_be_alias = !service.srv_only && query.kind != TYPE_SRV;
                 let flow = self.cache.with_state(&label, |state| match state {
-                    NameState::Pending if !has_waited => Break(QueryAction::Wait(label)),
-                    NameState::Service(records)
+                    LookupState::Pending if !has_waited => Break(QueryAction::Wait(label)),
+                    LookupState::Service(records)
                         if may_be_alias && records.has_only_host_names() =>
                     {
                         Continue((self.choose_cname(records), response))
@@ -129,7 +129,7 @@ impl Dns {
     }
 
     /// Returns `label` with its namespace spelled as configured; `None` for an unserved namespace.
-    pub(super) fn served_label(&self, label: &ServiceLabels) -> Option<ServiceLabels> {
+    pub(super) fn with_served_namespace(&self, label: &ServiceLabels) -> Option<ServiceLabels> {
         if self.settings.namespaces.is_none() {
             return Some(*label);
         }
@@ -147,27 +147,31 @@ impl Dns {
         &self,
         query: &Query<'_>,
         service: ServiceQuery,
-        state: &NameState,
+        state: &LookupState,
         mut response: ResponseWriter<'_>,
         transport: Transport,
     ) -> QueryAction {
         match state {
-            NameState::Pending | NameState::Failed if self.is_warming_up() => {
+            LookupState::Pending | LookupState::Failed if self.is_warming_up() => {
                 self.reject(response, Rcode::ServFail, NOT_READY)
             }
-            NameState::Pending | NameState::Failed => self.reject(response, Rcode::ServFail, BUSY),
-            NameState::Ambiguous => self.reject(response, Rcode::ServFail, AMBIGUOUS),
-            NameState::Absent { .. } if self.is_warming_up() => {
+            LookupState::Pending | LookupState::Failed => {
+                self.reject(response, Rcode::ServFail, BUSY)
+            }
+            LookupState::Ambiguous => self.reject(response, Rcode::ServFail, AMBIGUOUS),
+            LookupState::Absent { .. } if self.is_warming_up() => {
                 self.reject(response, Rcode::ServFail, NOT_READY)
             }
-            NameState::Absent { has_children } if *has_children || service.has_addresses_below => {
+            LookupState::Absent { has_children }
+                if *has_children || service.has_addresses_below =>
+            {
                 self.respond_noerror(query, response, transport, NEGATIVE_TTL_S)
             }
-            NameState::Absent { .. } => self.respond_nxdomain(query, response),
-            NameState::Service(records) if records.is_empty() && self.is_warming_up() => {
+            LookupState::Absent { .. } => self.respond_nxdomain(query, response),
+            LookupState::Service(records) if records.is_empty() && self.is_warming_up() => {
                 self.reject(response, Rcode::ServFail, NOT_READY)
             }
-            NameState::Service(records) => {
+            LookupState::Service(records) => {
                 let ttl_s = self.ttl_s(records);
                 let kind = if service.srv_only && query.kind != TYPE_SRV { 0 } else { query.kind };
                 let all_fit = match kind {
@@ -208,7 +212,7 @@ impl Dns {
         ttl_s: u32,
     ) -> bool {
         let mut ips = ips.weighted_rotation(self.secure_random());
-        ips.all(|ip| write_ip(response, Section::Answer, QNAME_OFFSET, ttl_s, ip))
+        ips.all(|ip| write_addr(response, Section::Answer, QNAME_OFFSET, ttl_s, ip))
     }
 
     /// Writes SRV records, and as many of their targets' addresses as fit.
@@ -225,7 +229,7 @@ impl Dns {
                 push_all(push, &[0, 0]);
                 push_all(push, &weight.to_be_bytes());
                 push_all(push, &port.to_be_bytes());
-                target.write(&self.settings.zone, push);
+                target.write_name(&self.settings.zone, push);
             })
         };
         let count =
@@ -233,20 +237,20 @@ impl Dns {
         let (mut at, mut last) = (start, None);
         for SrvRecord { target, .. } in servers.weighted_rotation(random).take(count) {
             let mut bytes = 0;
-            target.write(&self.settings.zone, |_| bytes += 1);
+            target.write_name(&self.settings.zone, |_| bytes += 1);
             let target_at = at + TARGET_OFFSET;
             let fits = match target {
                 // The target is out of reach of a 14-bit compression pointer.
                 _ if target_at > 0x3fff => false,
                 // Skip duplicate addresses; instances on the same host are adjacent.
                 _ if last.replace(target) == Some(target) => true,
-                Target::Address(IpAddr::V4(ip)) => {
-                    write_ip(response, Section::Additional, target_at, TTL_MAX_S, &ip.octets())
+                SrvTarget::Address(IpAddr::V4(ip)) => {
+                    write_addr(response, Section::Additional, target_at, TTL_MAX_S, &ip.octets())
                 }
-                Target::Address(IpAddr::V6(ip)) => {
-                    write_ip(response, Section::Additional, target_at, TTL_MAX_S, &ip.octets())
+                SrvTarget::Address(IpAddr::V6(ip)) => {
+                    write_addr(response, Section::Additional, target_at, TTL_MAX_S, &ip.octets())
                 }
-                Target::Host(_) => true,
+                SrvTarget::Host(_) => true,
             };
             if !fits {
                 break;

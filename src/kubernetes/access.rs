@@ -156,7 +156,7 @@ fn parse_url(text: &str, schemes: &[&str]) -> Option<http::Uri> {
 mod tests {
     use super::*;
 
-    fn load(cluster: &str, user: &str) -> Result<Config, AccessError> {
+    fn load_kubeconfig(cluster: &str, user: &str) -> Result<Config, AccessError> {
         let text = format!(
             "current-context: c\ncontexts: [{{name: c, context: {{cluster: k, user: u}}}}]\n\
              clusters: [{{name: k, cluster: {{{cluster}}}}}]\n\
@@ -167,12 +167,13 @@ mod tests {
 
     #[test]
     fn empty_kubeconfig_options_are_treated_as_unset() {
-        let config = load(r#"server: "https://k", tls-server-name: """#, r#"as: """#).unwrap();
+        let config =
+            load_kubeconfig(r#"server: "https://k", tls-server-name: """#, r#"as: """#).unwrap();
         assert_eq!((config.tls_server_name, config.auth_info.impersonate), (None, None));
     }
 
     #[test]
-    fn unsupported_options_are_rejected_without_quoting_credentials() {
+    fn unsupported_kubeconfig_options_are_rejected_without_quoting_credentials() {
         let server = "server: \"https://k\"";
         for (cluster, user, expected) in [
             ("server: k", "", "invalid server"),
@@ -181,7 +182,7 @@ mod tests {
             (server, "auth-provider: {name: gcp}", "auth-provider"),
             (server, "token: secret, as: [", "YAML"),
         ] {
-            let error = load(cluster, user).unwrap_err().to_string();
+            let error = load_kubeconfig(cluster, user).unwrap_err().to_string();
             assert!(error.contains(expected) && !error.contains("secret"), "{error}");
         }
     }

@@ -34,18 +34,25 @@ impl Api {
 
     /// Fails with 409 if the object already exists.
     pub fn create(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
-        self.send(collection_request(kind, namespace).create(&PostParams::default(), body(object)))
+        self.send(
+            collection_request(kind, namespace).create(&PostParams::default(), encode(object)),
+        )
     }
 
     /// Replaces an object. Fails with 409 unless its UID and resource version are current.
     pub fn replace(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
         let (collection, params) = (collection_request(kind, namespace), PostParams::default());
-        self.send(collection.replace(name(object), &params, body(object)))
+        self.send(collection.replace(name_of(object), &params, encode(object)))
     }
 
     pub fn replace_status(&self, kind: Kind, namespace: &str, object: &Value) -> Result<Value> {
         let (collection, params) = (collection_request(kind, namespace), PostParams::default());
-        self.send(collection.replace_subresource("status", name(object), &params, body(object)))
+        self.send(collection.replace_subresource(
+            "status",
+            name_of(object),
+            &params,
+            encode(object),
+        ))
     }
 
     /// Deletes an object if it exists. Fails with 409 if its UID or resource version is outdated.
@@ -66,7 +73,7 @@ impl Api {
         let request = request.map_err(|error| ApiError::other(error.to_string()))?;
         let (connection, (sender, receiver)) = (self.connection.clone(), sync_channel(1));
         self.runtime.spawn(async move {
-            let _ = sender.try_send(connection.fetch(request.map(Body::from)).await);
+            let _ = sender.try_send(connection.fetch_body(request.map(Body::from)).await);
         });
         let body = receiver.recv().map_err(|_| ApiError::other("the request was cancelled"))??;
         let parsed = serde_json::from_slice(&body).map(Value::Object);
@@ -78,11 +85,11 @@ fn collection_request(kind: Kind, namespace: &str) -> Request {
     Request::new(kind.collection_path(Some(namespace)))
 }
 
-fn name(object: &Value) -> &str {
+fn name_of(object: &Value) -> &str {
     object["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-fn body(object: &Value) -> Vec<u8> {
+fn encode(object: &Value) -> Vec<u8> {
     object.to_string().into_bytes()
 }
 

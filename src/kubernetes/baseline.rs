@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn format_version_1_is_stable() {
+    fn baseline_format_version_1_is_stable() {
         let stored: Value = serde_json::from_str(include_str!("baseline-v1.json")).unwrap();
         assert_eq!(json!(fixture()), stored);
         assert_eq!(BaselineDocument::decode(&fixture().encode().unwrap()).unwrap(), fixture());
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shorter_log_invalidates_the_baseline() {
+    fn baseline_is_invalid_if_the_raft_log_is_shorter_than_when_it_was_written() {
         let cluster = |session, applied_at_election| {
             let position = LogPosition { session, applied_at_election, ..LogPosition::default() };
             let records = fixture().into_records("prod", &position);
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_tombstones_are_dropped() {
+    fn oldest_baseline_tombstones_are_dropped_beyond_the_limit() {
         let record = |number: usize| {
             let digest = (number == 0).then(|| "live".to_owned());
             let record = Record { synced_ms: number as u64, ..Record::new(CLUSTER, digest) };

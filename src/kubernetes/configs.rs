@@ -1,7 +1,7 @@
 //! Tracks the nacre configs that mirror Kubernetes objects; their group names identify them. A scan
 //! visits only the slots of the config table that have changed.
 
-use super::configurations::{md5, mirrored_object};
+use super::configurations::{md5, parse_mirror_group};
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::text::{Pairs, Text};
 use nacre_shards::config::entry::Variant;
@@ -67,7 +67,7 @@ impl ConfigTracker {
         for entry in slot.entries() {
             let ConfigName { data_id, group, namespace } = entry.key.name();
             let is_tracked =
-                self.namespaces.contains(namespace) && mirrored_object(group).is_some();
+                self.namespaces.contains(namespace) && parse_mirror_group(group).is_some();
             if let Some(formal) = entry.formal.as_ref().filter(|_| is_tracked) {
                 let id = (group.to_owned(), data_id.to_owned());
                 digests.insert((number, namespace.to_owned(), id), md5(&formal.content()));
@@ -84,7 +84,7 @@ impl ConfigTracker {
         self.digests.append(&mut digests);
     }
 
-    pub fn ids(&self, namespace: &str) -> impl Iterator<Item = ConfigId> {
+    pub fn config_ids(&self, namespace: &str) -> impl Iterator<Item = ConfigId> {
         let matching = self.digests.keys().filter(move |(_, other, _)| other == namespace);
         matching.map(|(.., id)| id.clone())
     }
@@ -143,7 +143,7 @@ fn update_request(
     content: String,
     current: Option<&Config>,
 ) -> Box<ConfigPublishRequest<'static>> {
-    let mut request = publish_request(namespace, id, content);
+    let mut request = new_publish_request(namespace, id, content);
     if let Some(details) = current.map(|config| config.variant.details()) {
         let attributes = [
             ("type", details.config_type),
@@ -161,20 +161,20 @@ fn update_request(
 }
 
 /// Builds a call that saves a copy of a value before it is replaced in Kubernetes.
-pub fn backup_call(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
+pub fn backup_config_call(namespace: &str, (group, data_id): &ConfigId, content: String) -> Call {
     let id = (format!("{BACKUP_PREFIX}{group}"), data_id.clone());
-    let request = publish_request(namespace, &id, content);
+    let request = new_publish_request(namespace, &id, content);
     Call::Config(message::config::Call::Publish { request, source: write_source() })
 }
 
-pub fn remove_call(namespace: &str, (group, data_id): &ConfigId) -> Call {
+pub fn remove_config_call(namespace: &str, (group, data_id): &ConfigId) -> Call {
     let [data_id, group, tenant] =
         [data_id.as_str(), group, namespace].map(|part| Some(owned_text(part)));
     let request = Box::new(ConfigRemoveRequest { data_id, group, tenant, tag: None });
     Call::Config(message::config::Call::Remove { request, source: write_source() })
 }
 
-fn publish_request(
+fn new_publish_request(
     namespace: &str,
     (group, data_id): &ConfigId,
     content: String,
@@ -201,7 +201,7 @@ mod tests {
     use nacre_shards::key::ConfigKey;
 
     #[test]
-    fn reverted_change_is_reported_if_it_may_have_been_read() {
+    fn scan_reports_a_reverted_change_if_the_config_was_read_meanwhile() {
         let (tables, mut writer) = (Arc::new(Tables::default()), TablesWriter::default());
         let mut configs = ConfigTracker::new(tables.clone(), ["prod".to_owned()].into());
         let name = ConfigName { data_id: "a", group: "configmap.app", namespace: "prod" };

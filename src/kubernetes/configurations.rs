@@ -23,14 +23,14 @@ pub fn md5(content: &str) -> String {
     String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
 }
 
-pub fn group(kind: Kind, name: &str) -> String {
+pub fn mirror_group_name(kind: Kind, name: &str) -> String {
     match kind {
         Kind::Secret => format!("secret.{name}"),
         _ => format!("configmap.{name}"),
     }
 }
 
-pub fn mirrored_object(group: &str) -> Option<(Kind, &str)> {
+pub fn parse_mirror_group(group: &str) -> Option<(Kind, &str)> {
     let (kind, name) = group.split_once('.')?;
     match kind {
         "configmap" => Some((Kind::ConfigMap, name)),
@@ -103,9 +103,9 @@ mod tests {
         for (kind, name, text) in
             [(Kind::ConfigMap, "a.b", "configmap.a.b"), (Kind::Secret, "c", "secret.c")]
         {
-            assert_eq!(group(kind, name), text);
-            assert_eq!(mirrored_object(text), Some((kind, name)));
+            assert_eq!(mirror_group_name(kind, name), text);
+            assert_eq!(parse_mirror_group(text), Some((kind, name)));
         }
-        assert_eq!(mirrored_object("DEFAULT_GROUP"), None);
+        assert_eq!(parse_mirror_group("DEFAULT_GROUP"), None);
     }
 }

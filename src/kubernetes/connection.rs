@@ -37,7 +37,7 @@ impl ApiConnection {
         Self { server, epoch, clients, not_before_ms: AtomicU64::new(0) }
     }
 
-    pub async fn fetch(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
+    pub async fn fetch_body(&self, request: Request<Body>) -> Result<Bytes, ApiError> {
         let fetch = |client| async move { self.read_body(self.send(client, request).await?).await };
         self.with_client(REQUEST_TIMEOUT, fetch).await
     }

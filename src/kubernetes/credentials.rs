@@ -2,7 +2,7 @@
 
 use super::access::ApiAccess;
 use super::api_error::{ApiError, format_error_chain};
-use super::exec_plugin::{self, Credential};
+use super::exec_plugin::{self, PluginCredential};
 use super::limits::{CONNECT_TIMEOUT, EXEC_RENEWAL_MS, RELOAD_INTERVAL_MS};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,7 +24,7 @@ pub struct ClientCache {
     /// The client, with the settings that it was built from.
     client: Option<(Value, Client)>,
     /// The `exec` plugin's configuration, and the credential that the plugin returned for it.
-    credential: Option<(Value, Credential)>,
+    credential: Option<(Value, PluginCredential)>,
 }
 
 impl ClientCache {
@@ -106,7 +106,7 @@ impl ClientCache {
         Ok(())
     }
 
-    async fn exec_credential(&mut self, exec: &ExecConfig) -> Result<Credential, ApiError> {
+    async fn exec_credential(&mut self, exec: &ExecConfig) -> Result<PluginCredential, ApiError> {
         let (config, renewal_ms) = (json!(exec), self.epoch.unix_ms() + EXEC_RENEWAL_MS);
         if let Some((cached_config, credential)) = &self.credential
             && *cached_config == config

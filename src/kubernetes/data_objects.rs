@@ -3,7 +3,7 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::baseline;
-use super::objects::{KeyValueObject, Kind, decode_base64, encode_base64};
+use super::objects::{ConfigMapOrSecret, Kind, decode_base64, encode_base64};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -25,7 +25,7 @@ pub fn field_selector(kind: Kind) -> String {
 }
 
 /// Returns the reason why an object with this name cannot be synced, or `None` if it can.
-pub fn name_error(name: &str) -> Option<&'static str> {
+pub fn unsyncable_name_reason(name: &str) -> Option<&'static str> {
     let is_label = |label: &str| {
         let is_allowed =
             |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
@@ -49,9 +49,10 @@ pub fn is_valid_key(key: &str) -> bool {
         && !key.starts_with("..")
 }
 
-impl KeyValueObject {
-    pub fn is_synced(&self) -> bool {
-        !EXCLUDED_TYPES.contains(&self.kind.as_str()) && name_error(&self.metadata.name).is_none()
+impl ConfigMapOrSecret {
+    pub fn is_syncable(&self) -> bool {
+        !EXCLUDED_TYPES.contains(&self.kind.as_str())
+            && unsyncable_name_reason(&self.metadata.name).is_none()
     }
 
     /// The value of a key as config content: text, or Base64 for a Secret. A config cannot be
@@ -82,7 +83,7 @@ pub struct DataObject {
     namespace: String,
     manifest: Value,
     /// The parsed object, or `None` if it does not exist.
-    pub data: Option<KeyValueObject>,
+    pub data: Option<ConfigMapOrSecret>,
 }
 
 impl DataObject {
@@ -93,9 +94,9 @@ impl DataObject {
         let list = api.list(kind, namespace, fields.trim_end_matches(','))?;
         let mut items = list["items"].as_array().into_iter().flatten();
         let found = items.find(|item| item["metadata"]["name"] == name);
-        let data = found.map(KeyValueObject::deserialize).transpose();
+        let data = found.map(ConfigMapOrSecret::deserialize).transpose();
         let data = data.map_err(|error| ApiError::other(format!("{namespace}/{name}: {error}")))?;
-        let (mut manifest, data) = match found.zip(data.filter(KeyValueObject::is_synced)) {
+        let (mut manifest, data) = match found.zip(data.filter(ConfigMapOrSecret::is_syncable)) {
             Some((manifest, data)) => (manifest.clone(), Some(data)),
             None => (json!({"metadata": {"namespace": namespace, "name": name}}), None),
         };
@@ -137,10 +138,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_and_keys_are_validated() {
-        assert_eq!(name_error("app.v1-2"), None);
+    fn kubernetes_object_names_and_data_keys_are_validated() {
+        assert_eq!(unsyncable_name_reason("app.v1-2"), None);
         for name in ["", "My_App", "a..b", "-a", "..", "sh.helm.release.v1.shop.v1"] {
-            assert!(name_error(name).is_some(), "{name}");
+            assert!(unsyncable_name_reason(name).is_some(), "{name}");
         }
         assert!(is_valid_key(".App_1.yaml"));
         assert!([".", "..a", "a:b"].iter().all(|key| !is_valid_key(key)));

@@ -20,7 +20,7 @@ impl DeletionGuard {
     /// paused. `deletions` is the part of `batch` that would be deleted. `is_source_empty` means
     /// that the source has none of several expected services and this node has never seen them
     /// there, which suggests that the source was wiped or is the wrong cluster.
-    pub fn filter(
+    pub fn hold_back(
         &mut self,
         batch: &mut Vec<String>,
         deletions: &BTreeSet<String>,
@@ -30,7 +30,7 @@ impl DeletionGuard {
         let mut new = Vec::new();
         for object in batch.iter() {
             if !deletions.contains(object) {
-                self.forget(object);
+                self.forget_deletion(object);
             } else if !self.permitted.contains(object) && !self.paused.contains(object) {
                 new.push(object.clone());
             }
@@ -44,12 +44,12 @@ impl DeletionGuard {
         newly_paused
     }
 
-    pub fn forget(&mut self, object: &str) {
+    pub fn forget_deletion(&mut self, object: &str) {
         self.permitted.remove(object);
         self.paused.remove(object);
     }
 
-    pub fn confirm(&mut self) -> BTreeSet<String> {
+    pub fn permit_all(&mut self) -> BTreeSet<String> {
         self.permitted.extend(self.paused.iter().cloned());
         std::mem::take(&mut self.paused)
     }
@@ -70,7 +70,7 @@ mod tests {
     fn request_deletions(guard: &mut DeletionGuard, numbers: Range<usize>, now_ms: u64) -> usize {
         let deletions: BTreeSet<_> = numbers.map(|number| number.to_string()).collect();
         let mut batch = deletions.iter().cloned().collect();
-        guard.filter(&mut batch, &deletions, false, now_ms);
+        guard.hold_back(&mut batch, &deletions, false, now_ms);
         batch.len()
     }
 
@@ -81,15 +81,15 @@ mod tests {
         assert_eq!(request_deletions(&mut guard, 0..1, 1), 1, "a retry");
         assert_eq!(request_deletions(&mut guard, 100..102, 1), 0);
         assert_eq!(request_deletions(&mut guard, 100..103, WINDOW_MS), 0, "still paused");
-        assert_eq!(guard.confirm().len(), 3);
+        assert_eq!(guard.permit_all().len(), 3);
         assert_eq!(request_deletions(&mut guard, 100..104, WINDOW_MS), 4);
     }
 
     #[test]
     fn paused_deletion_is_cancelled_when_the_service_returns() {
         let (mut guard, service) = (DeletionGuard::default(), || vec!["a".to_owned()]);
-        assert_eq!(guard.filter(&mut service(), &BTreeSet::from_iter(service()), true, 0), 1);
-        guard.filter(&mut service(), &BTreeSet::new(), true, 0);
+        assert_eq!(guard.hold_back(&mut service(), &BTreeSet::from_iter(service()), true, 0), 1);
+        guard.hold_back(&mut service(), &BTreeSet::new(), true, 0);
         assert_eq!(guard.problems().count(), 0);
     }
 }

@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn timestamps_change_only_with_the_status() {
+    fn last_sync_time_changes_only_when_the_status_changes() {
         let mut discovery = ServiceDiscovery::default();
         let status = |ready| ServiceStatus {
             service_name: "a".to_owned(),

@@ -21,7 +21,7 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The `status` of an `ExecCredential`.
 #[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Credential {
+pub struct PluginCredential {
     pub token: Option<String>,
     /// The client certificate in PEM format.
     pub client_certificate_data: Option<String>,
@@ -45,7 +45,7 @@ pub enum ExecError {
     InvalidOutput,
 }
 
-impl Credential {
+impl PluginCredential {
     pub fn is_expired_at(&self, unix_ms: u64) -> bool {
         let expiry = self.expiration_timestamp.as_ref();
         expiry.is_some_and(|time| time.0.as_millisecond() <= unix_ms as i64)
@@ -53,9 +53,9 @@ impl Credential {
 }
 
 /// Kills a still-running credential plugin and its child processes when dropped.
-struct PluginGuard(Child);
+struct PluginKillGuard(Child);
 
-impl Drop for PluginGuard {
+impl Drop for PluginKillGuard {
     fn drop(&mut self) {
         if matches!(self.0.try_wait(), Ok(None)) {
             let _ = kill_process_group(Pid::from_child(&self.0), Signal::KILL);
@@ -64,24 +64,26 @@ impl Drop for PluginGuard {
     }
 }
 
-pub async fn run(config: &ExecConfig) -> Result<Credential, ExecError> {
+pub async fn run(config: &ExecConfig) -> Result<PluginCredential, ExecError> {
     #[derive(Deserialize)]
-    struct Output {
-        status: Credential,
+    struct ExecCredential {
+        status: PluginCredential,
     }
     if config.interactive_mode == Some(ExecInteractiveMode::Always) {
         return Err(ExecError::Interactive);
     }
-    let mut plugin = PluginGuard(command(config).spawn()?);
+    let mut plugin = PluginKillGuard(build_plugin_command(config).spawn()?);
     let stdout = timeout(EXEC_TIMEOUT, read_stdout(&mut plugin.0)).await;
     let stdout = stdout.map_err(|_| ExecError::Timeout)??;
     // Discard the parser's error, which could quote the token.
-    let credential = serde_json::from_slice::<Output>(&stdout).ok().map(|output| output.status);
-    let is_complete = |it: &Credential| it.token.is_some() || it.client_certificate_data.is_some();
+    let credential =
+        serde_json::from_slice::<ExecCredential>(&stdout).ok().map(|output| output.status);
+    let is_complete =
+        |it: &PluginCredential| it.token.is_some() || it.client_certificate_data.is_some();
     credential.filter(is_complete).ok_or(ExecError::InvalidOutput)
 }
 
-fn command(config: &ExecConfig) -> Command {
+fn build_plugin_command(config: &ExecConfig) -> Command {
     let mut info = json!({
         "apiVersion": config.api_version,
         "kind": "ExecCredential",

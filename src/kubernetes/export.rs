@@ -37,7 +37,7 @@ pub struct ExportedSlice {
 
 /// Returns the name of a service's Kubernetes objects: the service name as a DNS label, plus the
 /// group unless it is the default. Several services may map to the same name.
-pub fn name(key: &ServiceKey) -> String {
+pub fn object_name(key: &ServiceKey) -> String {
     let text = match key.group() {
         DEFAULT_GROUP => key.service().to_owned(),
         group => format!("{}-{group}", key.service()),
@@ -143,7 +143,7 @@ impl ServiceExport {
 }
 
 impl ExportedSlice {
-    pub fn matches(&self, slice: &EndpointSlice) -> bool {
+    pub fn matches_existing(&self, slice: &EndpointSlice) -> bool {
         let ports: Vec<_> = slice.ports.iter().map(|port| port.port).collect();
         let is_same = |(desired, existing): (&(IpAddr, String), &Endpoint)| {
             existing.addresses == [desired.0.to_string()]
@@ -205,10 +205,11 @@ mod tests {
             (DEFAULT_GROUP, "é", "s"),
             (DEFAULT_GROUP, &long, &long[..63]),
         ] {
-            assert_eq!(name(&ServiceKey::new("n", group, service).unwrap()), expected);
+            assert_eq!(object_name(&ServiceKey::new("n", group, service).unwrap()), expected);
         }
-        let cut =
-            name(&ServiceKey::new("n", DEFAULT_GROUP, &format!("{}-b", &long[..62])).unwrap());
+        let cut = object_name(
+            &ServiceKey::new("n", DEFAULT_GROUP, &format!("{}-b", &long[..62])).unwrap(),
+        );
         assert_eq!(cut.len(), 62, "no hyphen at the end");
     }
 
@@ -226,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn instances_become_endpoints_by_port_and_family() {
+    fn instances_are_grouped_into_slices_by_port_and_address_family() {
         let mut all = vec![
             instance("10.0.0.2", 80, &[("zone", "a")]),
             instance("10.0.0.1", 80, &[]),
@@ -253,7 +254,7 @@ mod tests {
             let Object::EndpointSlice(read) = Kind::EndpointSlice.parse(&object).unwrap() else {
                 panic!()
             };
-            assert!(slice.matches(&read), "{object}");
+            assert!(slice.matches_existing(&read), "{object}");
         }
         let many: Vec<_> = (0..1_001)
             .map(|it| instance(&format!("10.1.{}.{}", it / 250, it % 250), 80, &[]))

@@ -99,7 +99,7 @@ impl From<Stopped> for ExportError {
 impl Exporter {
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
-            match inbox.recv_timeout(self.wait_timeout()) {
+            match inbox.recv_timeout(self.time_until_next_work()) {
                 Ok(event) => {
                     self.handle_event(event);
                     inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
@@ -107,7 +107,7 @@ impl Exporter {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.cache.is_active(&self.term) && self.reconcile_due().is_err() {
+            if self.cache.is_current(&self.term) && self.reconcile_due().is_err() {
                 return;
             }
         }
@@ -120,8 +120,8 @@ impl Exporter {
         }
     }
 
-    fn wait_timeout(&self) -> Duration {
-        if !self.cache.is_active(&self.term) {
+    fn time_until_next_work(&self) -> Duration {
+        if !self.cache.is_current(&self.term) {
             return IDLE_TIMEOUT;
         }
         let now_ms = self.epoch.elapsed_ms();
@@ -134,7 +134,7 @@ impl Exporter {
     fn reconcile_due(&mut self) -> Result<(), Stopped> {
         let now_ms = self.epoch.elapsed_ms();
         if self.local.next_scan_ms.is_none_or(|at_ms| at_ms <= now_ms) {
-            self.scan_services()?;
+            self.queue_changed_services()?;
             let took_ms = self.epoch.elapsed_ms() - now_ms;
             let pause_ms = SCAN_INTERVAL.as_millis() as u64;
             self.local.next_scan_ms = Some(now_ms + pause_ms.max(took_ms * SCAN_SHARE));
@@ -143,8 +143,8 @@ impl Exporter {
             return Ok(());
         }
         let api = self.api.clone();
-        for object in self.next_batch(now_ms) {
-            if !self.cache.is_active(&self.term) {
+        for object in self.take_due_names(now_ms) {
+            if !self.cache.is_current(&self.term) {
                 self.cache.due.insert(object, 0);
                 continue;
             }
@@ -168,25 +168,26 @@ impl Exporter {
     }
 
     /// Dequeues the Service names that are due for reconciliation. Omits deletions that are paused.
-    fn next_batch(&mut self, now_ms: u64) -> Vec<String> {
-        if self.counts.problems.take_confirmation(SyncJob::Publish) {
-            self.cache.due.extend(self.local.deletions.confirm().into_iter().map(|it| (it, 0)));
+    fn take_due_names(&mut self, now_ms: u64) -> Vec<String> {
+        if self.counts.problems.take_deletion_confirmation(SyncJob::Publish) {
+            self.cache.due.extend(self.local.deletions.permit_all().into_iter().map(|it| (it, 0)));
         }
-        let mut batch = self.cache.take_due(now_ms, BATCH_SERVICES_MAX);
+        let mut batch = self.cache.dequeue_due_objects(now_ms, BATCH_SERVICES_MAX);
         let objects = &self.cache.objects;
         let is_deletion = |object: &&String| {
             objects.service(object).is_some_and(|service| self.is_owned(service))
-                && self.published_key(object).is_none()
-                && self.may_delete(object)
+                && self.pick_service(object).is_none()
+                && self.may_delete_service(object)
         };
         let deletions: BTreeSet<_> = batch.iter().filter(is_deletion).cloned().collect();
         let published = || objects.list(Kind::Service, None).map(|it| it.metadata().key());
         let is_source_empty = !deletions.is_empty()
             && published().nth(1).is_some()
             && published().all(|it| {
-                self.published_key(&it).is_none() && !self.local.fully_registered.contains(&it)
+                self.pick_service(&it).is_none() && !self.local.fully_registered.contains(&it)
             });
-        let paused = self.local.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
+        let paused =
+            self.local.deletions.hold_back(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(
                 target: "nacre::kubernetes::exporter",
@@ -208,7 +209,7 @@ impl Exporter {
         self.cache.due.entry(object).or_insert(self.epoch.elapsed_ms() + backoff_ms(failures));
     }
 
-    fn scan_services(&mut self) -> Result<(), Stopped> {
+    fn queue_changed_services(&mut self) -> Result<(), Stopped> {
         let Some(current) = self.service_revisions()? else { return Ok(()) };
         let previous = std::mem::take(&mut self.local.revisions);
         let has_changed =
@@ -216,7 +217,7 @@ impl Exporter {
         let changed = current.iter().filter(has_changed).map(|(key, _)| key);
         for key in changed.chain(previous.keys().filter(|key| !current.contains_key(key))) {
             let Some(namespace) = self.namespaces.get(key.namespace()) else { continue };
-            let name = format!("{namespace}/{}", export::name(key));
+            let name = format!("{namespace}/{}", export::object_name(key));
             let candidates = self.local.by_name.entry(name.clone()).or_default();
             match current.contains_key(key) {
                 true => _ = candidates.insert(key.clone()),
@@ -281,7 +282,7 @@ impl Exporter {
     }
 
     /// Picks one of the nacre services that map to a Kubernetes name, preferring the exported one.
-    fn published_key(&self, object: &str) -> Option<ServiceKey> {
+    fn pick_service(&self, object: &str) -> Option<ServiceKey> {
         let candidates = self.local.by_name.get(object)?;
         let existing = self.cache.objects.service(object);
         let existing =
@@ -294,7 +295,7 @@ impl Exporter {
 
     /// Fails if several nacre services map to this Kubernetes name, which leaves some unpublished.
     fn check_name_collision(&self, object: &str) -> Result<(), ExportError> {
-        let chosen = self.published_key(object);
+        let chosen = self.pick_service(object);
         let all = self.local.by_name.get(object).into_iter().flatten();
         let others = all.filter(|key| Some(*key) != chosen.as_ref());
         let names: Vec<_> =
@@ -314,7 +315,7 @@ impl Exporter {
 
     fn reconcile(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
         let (namespace, name) = object.split_once('/').unwrap_or_default();
-        let Some(key) = self.published_key(object) else { return self.unpublish(api, object) };
+        let Some(key) = self.pick_service(object) else { return self.unpublish(api, object) };
         let instances = self.healthy_instances(&key)?;
         let export = export::build_export(&key, name, &instances);
         // Create a Service only if it has an endpoint. Otherwise a deleted Service would be
@@ -341,7 +342,7 @@ impl Exporter {
         let mut is_waiting = false;
         for (slice_name, desired) in &export.slices {
             let current = existing.get(slice_name);
-            if current.is_some_and(|slice| desired.matches(slice)) {
+            if current.is_some_and(|slice| desired.matches_existing(slice)) {
                 continue;
             }
             if current.is_some() && !may_shrink {
@@ -366,7 +367,7 @@ impl Exporter {
             }
         }
         if is_waiting {
-            self.requeue_after_reregistration(object);
+            self.requeue_after_grace_period(object);
         }
         Ok(())
     }
@@ -387,7 +388,7 @@ impl Exporter {
         self.local.fully_registered.contains(object)
     }
 
-    fn requeue_after_reregistration(&mut self, object: &str) {
+    fn requeue_after_grace_period(&mut self, object: &str) {
         let at_ms = self.epoch.elapsed_ms() + self.redo.remaining().as_millis() as u64 + 1;
         self.cache.due.entry(object.to_owned()).or_insert(at_ms);
     }
@@ -424,15 +425,15 @@ impl Exporter {
     }
 
     /// Whether an exported Service may be deleted: not while its providers may still re-register.
-    fn may_delete(&self, object: &str) -> bool {
+    fn may_delete_service(&self, object: &str) -> bool {
         self.redo.is_over() || self.local.fully_registered.contains(object)
     }
 
     /// Deletes the Service and EndpointSlices of a name that no nacre service maps to any more.
     fn unpublish(&mut self, api: &Api, object: &str) -> Result<(), ExportError> {
-        if !self.may_delete(object) {
+        if !self.may_delete_service(object) {
             if self.cache.objects.service(object).is_some() {
-                self.requeue_after_reregistration(object);
+                self.requeue_after_grace_period(object);
             }
             return Ok(());
         }

@@ -1,9 +1,9 @@
 //! Checks planned writes to Kubernetes against the config history. A config may be absent or
 //! different because nacre lost data, which the record of the last sync alone cannot reveal.
 
-use super::importer::call_error;
+use super::importer::error_message;
 use super::limits::HISTORY_ROWS_MAX;
-use super::plan::{Action, PlannedKey};
+use super::plan::{PlannedKey, SyncAction};
 use super::shard_calls::{ShardCaller, Stopped};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_shards::durable::history::Operation;
@@ -21,13 +21,13 @@ pub fn check_against_history(
 ) -> Result<(), Stopped> {
     let (mut queried, mut calls) = (Vec::new(), Vec::new());
     for item in items {
-        let is_write = item.action == Action::Write { target: Replica::Remote, forced: false };
+        let is_write = item.action == SyncAction::Write { target: Replica::Remote, forced: false };
         if !is_write || item.observed.remote.digest.is_none() {
             continue;
         }
         let (group, data_id) = &item.id;
         let Ok(key) = ConfigKey::new(ConfigName { data_id, group, namespace }) else {
-            apply_history(item, &[]);
+            check_plan_against_history(item, &[]);
             continue;
         };
         let page = StateQuery::Page { key, number: 1, size: HISTORY_ROWS_MAX };
@@ -36,8 +36,10 @@ pub fn check_against_history(
     }
     for (item, reply) in queried.into_iter().zip(shards.call_all(calls)?) {
         match history_rows(reply) {
-            Ok(rows) => apply_history(item, &rows),
-            Err(error) => item.action = Action::Failed(format!("cannot read the history: {error}")),
+            Ok(rows) => check_plan_against_history(item, &rows),
+            Err(error) => {
+                item.action = SyncAction::Failed(format!("cannot read the history: {error}"))
+            }
         }
     }
     Ok(())
@@ -50,11 +52,11 @@ fn history_rows(answer: CallResult) -> Result<Vec<HistoryRow>, String> {
             StateReply::Failed(error) => Err(error),
             _ => Err("unexpected response".to_owned()),
         },
-        other => Err(call_error(&other, false).unwrap_or_default()),
+        other => Err(error_message(&other, false).unwrap_or_default()),
     }
 }
 
-fn apply_history(item: &mut PlannedKey, rows: &[HistoryRow]) {
+fn check_plan_against_history(item: &mut PlannedKey, rows: &[HistoryRow]) {
     let formal = || rows.iter().filter(|row| row.gray.is_none());
     let replaced = item.observed.remote.digest.as_deref().unwrap_or_default();
     let is_in_history = formal().any(|row| row.md5.eq_hex(replaced));
@@ -66,6 +68,6 @@ fn apply_history(item: &mut PlannedKey, rows: &[HistoryRow]) {
     });
     item.is_in_history = is_in_history;
     if item.deletion_target().is_some() && !is_deleted {
-        item.action = Action::Conflict(Conflict::RolledBack(Replica::Local));
+        item.action = SyncAction::Conflict(Conflict::RolledBack(Replica::Local));
     }
 }

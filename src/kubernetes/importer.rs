@@ -44,13 +44,13 @@ pub struct Importer {
     /// The nacre namespaces that this process has created or found.
     pub namespaces: BTreeSet<String>,
     /// If set, only the services that `ServiceDiscovery` resources select are imported.
-    pub discovery: Option<DiscoveryState>,
+    pub discovery: Option<ServiceDiscoveryState>,
     pub deletions: DeletionGuard,
     /// Whether any service was reconciled in the current leader term.
     pub has_synced: bool,
 }
 
-pub struct DiscoveryState {
+pub struct ServiceDiscoveryState {
     pub api: Api,
     pub status_update_ms: Option<u64>,
     /// The errors of the last status update, by resource. `failures` counts failures in a row.
@@ -62,7 +62,7 @@ pub struct DiscoveryState {
 impl Importer {
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
-            match inbox.recv_timeout(self.wait_timeout()) {
+            match inbox.recv_timeout(self.time_until_next_work()) {
                 Ok(event) => {
                     self.handle_event(event);
                     inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
@@ -72,7 +72,7 @@ impl Importer {
             }
             if self.is_active() {
                 self.queue_drifted_services();
-                if self.reconcile_due().is_err() {
+                if self.reconcile_due_services().is_err() {
                     return;
                 }
                 self.update_statuses_if_due();
@@ -82,10 +82,10 @@ impl Importer {
     }
 
     fn is_active(&self) -> bool {
-        self.cache.is_active(&self.term)
+        self.cache.is_current(&self.term)
     }
 
-    fn wait_timeout(&self) -> Duration {
+    fn time_until_next_work(&self) -> Duration {
         let report_ms = self.discovery.as_ref().and_then(|discovered| discovered.status_update_ms);
         let now_ms = self.epoch.elapsed_ms();
         let next = [self.cache.next_due_ms(), report_ms, Some(now_ms + DRIFT_CHECK_MS)];
@@ -124,7 +124,7 @@ impl Importer {
         }
     }
 
-    fn job(&self) -> SyncJob {
+    fn sync_job(&self) -> SyncJob {
         if self.discovery.is_some() { SyncJob::Discovery } else { SyncJob::Import }
     }
 
@@ -132,18 +132,21 @@ impl Importer {
         let failed = self.cache.failures.keys().map(|object| Problem::error(Kind::Service, object));
         let resources = self.discovery.iter().flat_map(|it| it.problems.iter().cloned());
         let problems = failed.chain(resources).chain(self.deletions.problems());
-        self.counts.problems.report(self.job(), self.cache.term(), problems);
+        self.counts.problems.report(self.sync_job(), self.cache.term(), problems);
     }
 
     /// Dequeues the services that are due for reconciliation, except paused deletions.
-    fn next_batch(&mut self) -> Vec<String> {
-        if self.counts.problems.take_confirmation(self.job()) {
-            self.cache.due.extend(self.deletions.confirm().into_iter().map(|object| (object, 0)));
+    fn take_due_services(&mut self) -> Vec<String> {
+        if self.counts.problems.take_deletion_confirmation(self.sync_job()) {
+            self.cache
+                .due
+                .extend(self.deletions.permit_all().into_iter().map(|object| (object, 0)));
         }
         let now_ms = self.epoch.elapsed_ms();
-        let mut batch = self.cache.take_due(now_ms, BATCH_SERVICES_MAX);
-        let is_deletion =
-            |object: &str| self.selected_service(object).is_none() && self.has_instances(object);
+        let mut batch = self.cache.dequeue_due_objects(now_ms, BATCH_SERVICES_MAX);
+        let is_deletion = |object: &str| {
+            self.selected_service(object).is_none() && self.has_imported_instances(object)
+        };
         let is_source_empty = || {
             let mut imported = self.imported.keys();
             !self.has_synced
@@ -152,7 +155,7 @@ impl Importer {
         };
         let deletions: BTreeSet<_> = batch.iter().filter(|it| is_deletion(it)).cloned().collect();
         let is_source_empty = !deletions.is_empty() && is_source_empty();
-        let paused = self.deletions.filter(&mut batch, &deletions, is_source_empty, now_ms);
+        let paused = self.deletions.hold_back(&mut batch, &deletions, is_source_empty, now_ms);
         if paused > 0 {
             tracing::warn!(
                 target: "nacre::kubernetes::importer",
@@ -163,7 +166,7 @@ impl Importer {
         batch
     }
 
-    fn has_instances(&self, object: &str) -> bool {
+    fn has_imported_instances(&self, object: &str) -> bool {
         let mark = ImportMarker { key: self.rules.mark, source: object };
         self.imported.get(object).into_iter().flatten().any(|key| {
             steps::removal_step(key, mark, self.tables.services().get(key).as_deref()) != Step::Done
@@ -184,7 +187,7 @@ impl Importer {
             let reply = self.shards.call(Call::Config(create))?;
             let exists = matches!(&reply, CallResult::Proposed(Ok(Decision::Rejected(rejection)))
                 if rejection.code == Code::NamespaceAlreadyExist);
-            if let Some(error) = call_error(&reply, false).filter(|_| !exists) {
+            if let Some(error) = error_message(&reply, false).filter(|_| !exists) {
                 tracing::warn!(target: "nacre::kubernetes::importer", namespace = %id, %error, "failed to create the namespace of a Kubernetes service");
                 self.namespaces.remove(&*id);
                 break;
@@ -208,13 +211,13 @@ impl Importer {
         }
     }
 
-    fn reconcile_due(&mut self) -> Result<(), Stopped> {
-        let mut pending = self.next_batch();
+    fn reconcile_due_services(&mut self) -> Result<(), Stopped> {
+        let mut pending = self.take_due_services();
         for _ in 0..STEPS_MAX {
             if pending.is_empty() {
                 return Ok(());
             }
-            pending = self.run_steps(pending)?;
+            pending = self.run_reconcile_steps(pending)?;
         }
         // Services that are still pending are being modified concurrently by another client.
         pending
@@ -224,7 +227,7 @@ impl Importer {
     }
 
     /// Runs one reconciliation step per service. Returns the services that may need another.
-    fn run_steps(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
+    fn run_reconcile_steps(&mut self, pending: Vec<String>) -> Result<Vec<String>, Stopped> {
         let (mut calls, mut in_flight) = (Vec::new(), Vec::new());
         for object in pending {
             match self.next_step(&object) {
@@ -233,7 +236,7 @@ impl Importer {
                     if self.cache.failures.remove(&object).is_some() {
                         self.queue_status_update();
                     }
-                    self.deletions.forget(&object);
+                    self.deletions.forget_deletion(&object);
                     self.has_synced = true;
                 }
                 Step::Rejected(reason) => self.record_failure(object, reason),
@@ -249,7 +252,7 @@ impl Importer {
             calls.iter().map(|call| matches!(call, Call::Create { .. })).collect();
         let replies = self.shards.call_all(calls)?;
         let mut errors =
-            replies.iter().zip(creates).map(|(reply, is_create)| call_error(reply, is_create));
+            replies.iter().zip(creates).map(|(reply, is_create)| error_message(reply, is_create));
         let mut unfinished = Vec::new();
         for (object, count) in in_flight {
             // Consume all of this service's results, to reach those of the next service.
@@ -277,7 +280,7 @@ impl Importer {
         }
         let step = desired.zip(desired_key.clone()).map(|(desired, key)| {
             let entry = self.tables.services().get(&key);
-            steps::import_step(&desired, mark, entry.as_deref())
+            steps::next_import_step(&desired, mark, entry.as_deref())
         });
         remaining.extend(desired_key);
         if !remaining.is_empty() {
@@ -300,7 +303,7 @@ impl Importer {
         let selects = |discovery: &ServiceDiscovery| {
             discovery.metadata.namespace == *namespace && discovery.selects(name, mapped)
         };
-        (self.discovery.is_none() || objects.discoveries().any(selects)).then_some(service)
+        (self.discovery.is_none() || objects.service_discoveries().any(selects)).then_some(service)
     }
 
     fn desired_service(&self, object: &str) -> Option<DesiredService> {
@@ -338,7 +341,7 @@ fn log_changes(object: &str, calls: &[Call]) {
     }
 }
 
-pub fn call_error(reply: &CallResult, is_create: bool) -> Option<String> {
+pub fn error_message(reply: &CallResult, is_create: bool) -> Option<String> {
     let (code, text) = match reply {
         CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => return None,
         CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {

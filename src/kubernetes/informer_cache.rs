@@ -29,12 +29,12 @@ impl InformerCache {
         self.term
     }
 
-    pub fn is_active(&self, leader: &LeaderTerm) -> bool {
-        self.term > 0 && leader.current() == self.term
+    pub fn is_current(&self, leader: &LeaderTerm) -> bool {
+        self.term > 0 && leader.current_term() == self.term
     }
 
     /// Whether the cache has all objects of this namespace.
-    pub fn is_listed(&self, namespace: &str) -> bool {
+    pub fn has_synced(&self, namespace: &str) -> bool {
         self.unlisted.values().all(|scope| scope.as_ref().is_some_and(|name| name != namespace))
     }
 
@@ -42,7 +42,7 @@ impl InformerCache {
     pub fn apply(&mut self, event: WatchEvent, leader: &LeaderTerm, scopes: &[WatchScope]) -> bool {
         // Apply events even while inactive: a leader can lose and regain its quorum in one term
         // without restarting its watches, which do not resend events.
-        if event.term < leader.current().max(self.term) {
+        if event.term < leader.current_term().max(self.term) {
             return false;
         }
         let is_new_term = event.term != self.term;
@@ -71,10 +71,10 @@ impl InformerCache {
         self.due.values().min().copied()
     }
 
-    pub fn take_due(&mut self, now_ms: u64, count: usize) -> Vec<String> {
+    pub fn dequeue_due_objects(&mut self, now_ms: u64, count: usize) -> Vec<String> {
         let due = self.due.extract_if(.., |_, at_ms| *at_ms <= now_ms).take(count);
         let due: Vec<String> = due.map(|(object, _)| object).collect();
-        let is_listed = |key: &String| self.is_listed(key.split('/').next().unwrap_or_default());
+        let is_listed = |key: &String| self.has_synced(key.split('/').next().unwrap_or_default());
         let (ready, deferred): (Vec<_>, Vec<_>) = due.into_iter().partition(is_listed);
         self.deferred.extend(deferred);
         ready
@@ -106,23 +106,23 @@ mod tests {
         let scopes = ["a", "b"].map(|name| (Kind::Service, Some(name.to_owned())));
         leader.set_term(Some(2));
         assert!(!cache.apply(list_event(1, 1), &leader, &scopes), "an old term");
-        assert!(cache.apply(list_event(2, 0), &leader, &scopes) && cache.is_active(&leader));
+        assert!(cache.apply(list_event(2, 0), &leader, &scopes) && cache.is_current(&leader));
         cache.due.extend([("a/x".to_owned(), 0), ("b/x".to_owned(), 0)]);
-        assert_eq!(cache.take_due(0, 9), ["a/x"]);
+        assert_eq!(cache.dequeue_due_objects(0, 9), ["a/x"]);
         assert_eq!(cache.next_due_ms(), None);
         assert!(!cache.apply(list_event(2, 1), &leader, &scopes));
-        assert_eq!(cache.take_due(0, 9), ["b/x"]);
+        assert_eq!(cache.dequeue_due_objects(0, 9), ["b/x"]);
         leader.set_term(Some(3));
-        assert!(!cache.is_active(&leader));
-        assert!(cache.apply(list_event(3, 1), &leader, &scopes) && !cache.is_listed("a"));
+        assert!(!cache.is_current(&leader));
+        assert!(cache.apply(list_event(3, 1), &leader, &scopes) && !cache.has_synced("a"));
     }
 
     #[test]
     fn due_objects_are_dequeued_once() {
         let due = [("a", 0), ("b", 5), ("c", 0)].map(|(key, at)| (key.to_owned(), at)).into();
         let mut cache = InformerCache { due, ..InformerCache::default() };
-        assert_eq!(cache.take_due(4, 1), ["a"]);
-        assert_eq!(cache.take_due(4, 9), ["c"]);
+        assert_eq!(cache.dequeue_due_objects(4, 1), ["a"]);
+        assert_eq!(cache.dequeue_due_objects(4, 9), ["c"]);
         assert_eq!(cache.next_due_ms(), Some(5));
         assert_eq!(
             [cache.record_failure("a", "x"), cache.record_failure("a", "x")],

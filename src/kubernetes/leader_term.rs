@@ -42,7 +42,7 @@ impl LeaderTerm {
         self.term.store(term.map_or(0, |term| term.max(1)), Ordering::Release);
     }
 
-    pub fn current(&self) -> u64 {
+    pub fn current_term(&self) -> u64 {
         self.term.load(Ordering::Acquire)
     }
 }

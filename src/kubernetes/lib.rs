@@ -1,7 +1,7 @@
 //! Syncs services and configs with a Kubernetes cluster. See `src/kubernetes/README.md`.
 //!
 //! [`start()`] takes the [`SyncSettings`] and spawns one thread for all I/O with the API server and
-//! one per reconciler. They reach the shards through [`RaftCoreSync`], and work only while this
+//! one per reconciler. They reach the shards through [`RaftCoreSyncServer`], and work only while this
 //! node is the Raft leader. Reconciliation compares the current states of nacre and Kubernetes.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
@@ -102,12 +102,12 @@ pub struct SyncContext {
     pub counts: Arc<SyncCounters>,
 }
 
-pub struct RaftCoreSync {
+pub struct RaftCoreSyncServer {
     pub counts: Arc<SyncCounters>,
     receivers: Vec<CallReceiver>,
 }
 
-impl RaftCoreSync {
+impl RaftCoreSyncServer {
     /// Serves the sync threads' shard calls and tracks leadership. Call it once on the Raft core.
     ///
     /// # Errors

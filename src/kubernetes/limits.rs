@@ -109,7 +109,7 @@ pub fn backoff_ms(failures: u32) -> u64 {
     delay_ms + rand::random_range(0..=delay_ms / 4)
 }
 
-pub fn backoff(failures: u32) -> Duration {
+pub fn retry_backoff(failures: u32) -> Duration {
     Duration::from_millis(backoff_ms(failures))
 }
 

@@ -81,7 +81,7 @@ impl NamespaceMap {
         }
     }
 
-    pub fn explicit(&self) -> &BTreeMap<String, String> {
+    pub fn explicit_mappings(&self) -> &BTreeMap<String, String> {
         &self.explicit
     }
 

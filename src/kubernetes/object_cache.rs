@@ -1,7 +1,7 @@
 //! The cached objects of a Kubernetes cluster.
 
 use super::objects::{
-    DynamicConfig, EndpointSlice, KeyValueObject, Kind, Object, Service, ServiceDiscovery,
+    ConfigMapOrSecret, DynamicConfig, EndpointSlice, Kind, Object, Service, ServiceDiscovery,
 };
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,21 +34,21 @@ impl ObjectCache {
         })
     }
 
-    pub fn configuration(&self, key: &str) -> Option<&DynamicConfig> {
+    pub fn dynamic_config(&self, key: &str) -> Option<&DynamicConfig> {
         match self.get(Kind::DynamicConfig, key)? {
             Object::DynamicConfig(configuration) => Some(configuration),
             _ => None,
         }
     }
 
-    pub fn key_value_object(&self, kind: Kind, key: &str) -> Option<&KeyValueObject> {
+    pub fn key_value_object(&self, kind: Kind, key: &str) -> Option<&ConfigMapOrSecret> {
         match self.get(kind, key)? {
             Object::ConfigMap(data) | Object::Secret(data) => Some(data),
             _ => None,
         }
     }
 
-    pub fn discoveries(&self) -> impl Iterator<Item = &ServiceDiscovery> {
+    pub fn service_discoveries(&self) -> impl Iterator<Item = &ServiceDiscovery> {
         self.list(Kind::ServiceDiscovery, None).filter_map(|object| match object {
             Object::ServiceDiscovery(discovery) => Some(discovery),
             _ => None,
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
     use crate::objects::SERVICE_NAME_LABEL;
 
-    fn service(namespace: &str, name: &str) -> Object {
+    fn service_object(namespace: &str, name: &str) -> Object {
         let mut service = Service::default();
         (service.metadata.namespace, service.metadata.name) = (namespace.into(), name.into());
         Object::Service(service)
@@ -152,32 +152,33 @@ mod tests {
         Object::EndpointSlice(slice)
     }
 
-    fn affected_keys(change: impl FnOnce(&mut BTreeSet<String>)) -> Vec<String> {
+    fn collect_keys(change: impl FnOnce(&mut BTreeSet<String>)) -> Vec<String> {
         let mut affected = BTreeSet::new();
         change(&mut affected);
         affected.into_iter().collect()
     }
 
     #[test]
-    fn slice_change_marks_its_service_for_reconciliation() {
+    fn endpoint_slice_change_marks_its_service_for_reconciliation() {
         let mut cache = ObjectCache::default();
-        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "x"), all)), ["n/a"]);
-        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "x"), all)), [""; 0]);
-        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "a", "y"), all)), ["n/a"]);
+        assert_eq!(collect_keys(|all| cache.put(slice("a-1", "a", "x"), all)), ["n/a"]);
+        assert_eq!(collect_keys(|all| cache.put(slice("a-1", "a", "x"), all)), [""; 0]);
+        assert_eq!(collect_keys(|all| cache.put(slice("a-1", "a", "y"), all)), ["n/a"]);
         assert_eq!(cache.slices("n/a").count(), 1);
-        assert_eq!(affected_keys(|all| cache.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
+        assert_eq!(collect_keys(|all| cache.put(slice("a-1", "b", "y"), all)), ["n/a", "n/b"]);
         assert_eq!((cache.slices("n/a").count(), cache.slices("n/b").count()), (0, 1));
-        assert_eq!(affected_keys(|all| cache.remove(Kind::EndpointSlice, "n/a-1", all)), ["n/b"]);
+        assert_eq!(collect_keys(|all| cache.remove(Kind::EndpointSlice, "n/a-1", all)), ["n/b"]);
         assert!(cache.slices_by_service.is_empty());
     }
 
     #[test]
-    fn list_replaces_the_cached_objects_of_its_scope() {
+    fn listing_replaces_only_the_cached_objects_in_the_listed_namespace() {
         let mut cache = ObjectCache::default();
-        let services =
-            |names: &[(&str, &str)]| names.iter().map(|(n, name)| service(n, name)).collect();
+        let services = |names: &[(&str, &str)]| {
+            names.iter().map(|(n, name)| service_object(n, name)).collect()
+        };
         let list = |cache: &mut ObjectCache, scope, names: &[_]| {
-            affected_keys(|all| cache.replace_scope((Kind::Service, scope), services(names), all))
+            collect_keys(|all| cache.replace_scope((Kind::Service, scope), services(names), all))
         };
         assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), ["m/a", "n/a"]);
         assert_eq!(list(&mut cache, None, &[("m", "a"), ("n", "a")]), [""; 0], "nothing is new");
@@ -188,17 +189,17 @@ mod tests {
     }
 
     #[test]
-    fn discovery_change_marks_all_services_of_its_namespace() {
+    fn service_discovery_resource_change_marks_its_namespace_for_reconciliation() {
         let mut cache = ObjectCache::default();
         for (namespace, name) in [("m", "a"), ("n", "a"), ("n", "b"), ("n2", "a")] {
-            cache.put(service(namespace, name), &mut BTreeSet::new());
+            cache.put(service_object(namespace, name), &mut BTreeSet::new());
         }
         let mut discovery = ServiceDiscovery::default();
         (discovery.metadata.namespace, discovery.metadata.name) = ("n".into(), "all".into());
         let discovery = Object::ServiceDiscovery(discovery);
-        assert_eq!(affected_keys(|all| cache.put(discovery, all)), ["n/a", "n/b"]);
+        assert_eq!(collect_keys(|all| cache.put(discovery, all)), ["n/a", "n/b"]);
         assert_eq!(
-            affected_keys(|all| cache.remove(Kind::ServiceDiscovery, "n/all", all)),
+            collect_keys(|all| cache.remove(Kind::ServiceDiscovery, "n/all", all)),
             ["n/a", "n/b"]
         );
     }

@@ -28,8 +28,8 @@ pub enum Object {
     EndpointSlice(EndpointSlice),
     ServiceDiscovery(ServiceDiscovery),
     DynamicConfig(Box<DynamicConfig>),
-    ConfigMap(KeyValueObject),
-    Secret(KeyValueObject),
+    ConfigMap(ConfigMapOrSecret),
+    Secret(ConfigMapOrSecret),
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -99,14 +99,14 @@ pub struct Endpoint {
     #[serde(deserialize_with = "null_as_default")]
     pub addresses: Vec<String>,
     #[serde(deserialize_with = "null_as_default")]
-    pub conditions: Conditions,
+    pub conditions: EndpointConditions,
     #[serde(deserialize_with = "null_as_default")]
     pub zone: String,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Conditions {
+pub struct EndpointConditions {
     /// Whether the endpoint is ready; `None` counts as ready.
     pub ready: Option<bool>,
 }
@@ -176,15 +176,15 @@ pub struct DynamicConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ConfigurationSpec {
-    pub strategy: Strategy,
+    pub strategy: SyncStrategy,
     pub nacos_server: NacosServer,
     #[serde(deserialize_with = "null_as_default")]
-    pub object_refs: Vec<Reference>,
+    pub object_refs: Vec<ObjectReference>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Strategy {
+pub struct SyncStrategy {
     pub scope: String,
     pub sync_deletion: bool,
     pub conflict_policy: String,
@@ -192,7 +192,7 @@ pub struct Strategy {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
-pub struct Reference {
+pub struct ObjectReference {
     pub kind: String,
     pub name: String,
 }
@@ -208,13 +208,13 @@ pub struct ConfigurationStatus {
     #[serde(deserialize_with = "null_as_default")]
     pub listen_configs: BTreeMap<String, Vec<String>>,
     pub nacos_server_status: NacosServer,
-    pub sync_strategy_status: Strategy,
+    pub sync_strategy_status: SyncStrategy,
 }
 
 /// The cached fields of a Kubernetes `ConfigMap` or `Secret` (`v1`).
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct KeyValueObject {
+pub struct ConfigMapOrSecret {
     pub metadata: Metadata,
     /// The values by key; Base64-encoded in a Secret.
     #[serde(deserialize_with = "null_as_default")]
@@ -257,7 +257,7 @@ fn parse_without_spec<S: DeserializeOwned + Default>(
     Ok((Metadata::deserialize(&resource["metadata"])?, status))
 }
 
-fn parse_error(error: &serde_json::Error) -> Option<String> {
+fn error_message(error: &serde_json::Error) -> Option<String> {
     Some(format!("invalid resource: {error}"))
 }
 
@@ -298,7 +298,7 @@ impl Kind {
             Kind::EndpointSlice => Object::EndpointSlice(Deserialize::deserialize(json)?),
             Kind::ServiceDiscovery => {
                 Object::ServiceDiscovery(Deserialize::deserialize(json).or_else(|error| {
-                    let (spec, parse_error) = (DiscoverySpec::default(), parse_error(&error));
+                    let (spec, parse_error) = (DiscoverySpec::default(), error_message(&error));
                     parse_without_spec(json).map(|(metadata, status)| ServiceDiscovery {
                         metadata,
                         spec,
@@ -309,7 +309,7 @@ impl Kind {
             }
             Kind::DynamicConfig => Object::DynamicConfig(Box::new(
                 Deserialize::deserialize(json).or_else(|error| {
-                    let (spec, parse_error) = (ConfigurationSpec::default(), parse_error(&error));
+                    let (spec, parse_error) = (ConfigurationSpec::default(), error_message(&error));
                     parse_without_spec(json).map(|(metadata, status)| DynamicConfig {
                         metadata,
                         spec,

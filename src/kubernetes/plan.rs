@@ -6,7 +6,7 @@ use super::baseline::Record;
 use super::configs::ConfigId;
 use super::configurations::md5;
 use super::limits::DELETIONS_MAX;
-use super::objects::Strategy;
+use super::objects::SyncStrategy;
 use nacre_proto::list;
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_reconcile::{Conflict, Decision, Observation, Replica};
@@ -19,7 +19,7 @@ pub const USE_NACRE: &str = "nacre/use-nacre";
 const TOKEN_DIGITS: usize = 12;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Action {
+pub enum SyncAction {
     InSync,
     /// Make `target` equal to the other side. `forced`: a policy or an operator chose the winner,
     /// so the replaced content may exist nowhere else.
@@ -40,7 +40,7 @@ pub struct PlannedKey {
     pub id: ConfigId,
     pub observed: Observation<String>,
     pub record: Option<Record>,
-    pub action: Action,
+    pub action: SyncAction,
     /// Whether the value in Kubernetes matches a version in the config's history.
     pub is_in_history: bool,
 }
@@ -50,7 +50,7 @@ impl PlannedKey {
         id: ConfigId,
         observed: Observation<String>,
         record: Option<Record>,
-        strategy: &Strategy,
+        strategy: &SyncStrategy,
     ) -> Self {
         let mut baseline = record.as_ref().map(|record| record.baseline.clone());
         if let Some(baseline) = &mut baseline {
@@ -58,10 +58,10 @@ impl PlannedKey {
             baseline.local_revision = baseline.local_revision.and_then(|ms| ms.checked_sub(1));
         }
         let action = match nacre_reconcile::decide(baseline.as_ref(), &observed) {
-            Decision::InSync => Action::InSync,
-            Decision::Delete { .. } if !strategy.sync_deletion => Action::Keep,
+            Decision::InSync => SyncAction::InSync,
+            Decision::Delete { .. } if !strategy.sync_deletion => SyncAction::Keep,
             Decision::Copy { to: target } | Decision::Delete { from: target } => {
-                Action::Write { target, forced: false }
+                SyncAction::Write { target, forced: false }
             }
             Decision::Conflict(conflict) => resolve_by_policy(conflict, &observed, strategy),
         };
@@ -69,16 +69,16 @@ impl PlannedKey {
     }
 
     pub fn deletion_target(&self) -> Option<Replica> {
-        let Action::Write { target, .. } = self.action else { return None };
+        let SyncAction::Write { target, .. } = self.action else { return None };
         self.observed.version(target.other()).digest.is_none().then_some(target)
     }
 
     pub fn is_conflict(&self) -> bool {
-        matches!(self.action, Action::Conflict(_))
+        matches!(self.action, SyncAction::Conflict(_))
     }
 
     pub fn is_paused(&self) -> bool {
-        self.action == Action::Paused
+        self.action == SyncAction::Paused
     }
 }
 
@@ -87,10 +87,10 @@ impl PlannedKey {
 fn resolve_by_policy(
     conflict: Conflict,
     observed: &Observation<String>,
-    strategy: &Strategy,
-) -> Action {
+    strategy: &SyncStrategy,
+) -> SyncAction {
     if !matches!(conflict, Conflict::NoBaseline | Conflict::BothChanged) {
-        return Action::Conflict(conflict);
+        return SyncAction::Conflict(conflict);
     }
     let winner = match strategy.conflict_policy.as_str() {
         "preferCluster" => Some(Replica::Remote),
@@ -99,9 +99,9 @@ fn resolve_by_policy(
     };
     let is_deleted = observed.local.digest.is_none() || observed.remote.digest.is_none();
     match winner.filter(|winner| observed.version(*winner).digest.is_some()) {
-        Some(winner) => Action::Write { target: winner.other(), forced: true },
-        None if is_deleted && !strategy.sync_deletion => Action::Keep,
-        None => Action::Conflict(conflict),
+        Some(winner) => SyncAction::Write { target: winner.other(), forced: true },
+        None if is_deleted && !strategy.sync_deletion => SyncAction::Keep,
+        None => SyncAction::Conflict(conflict),
     }
 }
 
@@ -110,12 +110,12 @@ fn resolve_by_policy(
 pub fn pause_mass_deletion(items: &mut [PlannedKey], recent: &DeletionWindow, now_ms: u64) {
     let deletions: Vec<_> = items.iter().filter(|item| item.deletion_target().is_some()).collect();
     let was_paused = |item: &&PlannedKey| item.record.as_ref().is_some_and(|record| record.paused);
-    let total = deletions.len() + recent.count(now_ms);
+    let total = deletions.len() + recent.recent_count(now_ms);
     let is_emptied = total > 1 && items.iter().all(|item| item.observed.local.digest.is_none());
-    let is_allowed = recent.allows(deletions.len(), DELETIONS_MAX, now_ms);
+    let is_allowed = recent.is_within_limit(deletions.len(), DELETIONS_MAX, now_ms);
     if !is_allowed || is_emptied || deletions.iter().any(was_paused) {
         for item in items.iter_mut().filter(|item| item.deletion_target().is_some()) {
-            item.action = Action::Paused;
+            item.action = SyncAction::Paused;
         }
     }
 }
@@ -148,7 +148,7 @@ pub fn apply_resolutions(items: &mut [PlannedKey], annotations: &BTreeMap<String
             (false, true) => Replica::Remote,
             _ => continue,
         };
-        item.action = Action::Write { target, forced: true };
+        item.action = SyncAction::Write { target, forced: true };
     }
 }
 
@@ -172,21 +172,21 @@ mod tests {
         let seen = Observation { cluster: CLUSTER, local: version(0), remote: version(1) };
         let record = digest(2).map(|digest| Record::new(cluster, Some(digest)));
         let conflict_policy = policy.to_owned();
-        let strategy = Strategy { conflict_policy, sync_deletion, ..Strategy::default() };
+        let strategy = SyncStrategy { conflict_policy, sync_deletion, ..SyncStrategy::default() };
         PlannedKey::new(("g".to_owned(), sides.to_owned()), seen, record, &strategy)
     }
 
     #[test]
-    fn a_policy_resolves_edits_but_never_deletes() {
-        let forced = |target| Action::Write { target, forced: true };
+    fn conflict_policy_resolves_edits_but_never_deletes() {
+        let forced = |target| SyncAction::Write { target, forced: true };
         for (sides, policy, sync_deletion, expected) in [
             ("ab-", "preferCluster", true, forced(Replica::Local)),
             ("abc", "preferServer", true, forced(Replica::Remote)),
-            ("ab-", "", true, Action::Conflict(Conflict::NoBaseline)),
-            ("a-c", "preferCluster", true, Action::Conflict(Conflict::BothChanged)),
-            ("a-c", "preferCluster", false, Action::Keep),
-            ("a-a", "", false, Action::Keep),
-            ("a-a", "", true, Action::Write { target: Replica::Local, forced: false }),
+            ("ab-", "", true, SyncAction::Conflict(Conflict::NoBaseline)),
+            ("a-c", "preferCluster", true, SyncAction::Conflict(Conflict::BothChanged)),
+            ("a-c", "preferCluster", false, SyncAction::Keep),
+            ("a-a", "", false, SyncAction::Keep),
+            ("a-a", "", true, SyncAction::Write { target: Replica::Local, forced: false }),
         ] {
             assert_eq!(
                 planned_key(sides, CLUSTER, policy, sync_deletion).action,
@@ -204,19 +204,19 @@ mod tests {
                 planned_key("abb", CLUSTER, "", true);
             record.as_mut().unwrap().baseline.local_revision = Some(5);
             observed.local.revision = Some(modified_ms);
-            PlannedKey::new(id, observed, record, &Strategy::default()).is_conflict()
+            PlannedKey::new(id, observed, record, &SyncStrategy::default()).is_conflict()
         };
         assert_eq!([4, 5, 6].map(is_conflict), [true, false, false]);
     }
 
     #[test]
-    fn mass_deletions_stay_paused() {
+    fn deletions_pause_over_the_limit_and_while_earlier_ones_are_paused() {
         let paused = |sides: &[&str], recent, was_paused| {
             let mut items: Vec<_> =
                 sides.iter().map(|it| planned_key(it, CLUSTER, "", true)).collect();
             items[0].record.as_mut().unwrap().paused = was_paused;
             let mut window = DeletionWindow::default();
-            window.record(recent, 0);
+            window.record_deletions(recent, 0);
             pause_mass_deletion(&mut items, &window, 0);
             items.iter().filter(|item| item.is_paused()).count()
         };
@@ -233,7 +233,7 @@ mod tests {
         let annotations = [(USE_NACRE.to_owned(), state_token([&conflict("abc")]))].into();
         let mut items = [conflict("abc"), conflict("adc")];
         apply_resolutions(&mut items, &annotations);
-        assert_eq!(items[0].action, Action::Write { target: Replica::Remote, forced: true });
+        assert_eq!(items[0].action, SyncAction::Write { target: Replica::Remote, forced: true });
         assert!(items[1].is_conflict());
     }
 }

@@ -78,7 +78,7 @@ impl ProblemTracker {
         for job in [SyncJob::Import, SyncJob::Discovery, SyncJob::Publish] {
             let report = self.reports[job as usize].load();
             let paused = report.1.iter().filter(|it| it.reason == DELETION_PAUSED).count();
-            if paused > 0 && report.0 == self.leader.current() {
+            if paused > 0 && report.0 == self.leader.current_term() {
                 self.confirmations[job as usize].store(true, Relaxed);
                 total += paused;
             }
@@ -86,7 +86,7 @@ impl ProblemTracker {
         total
     }
 
-    pub fn take_confirmation(&self, job: SyncJob) -> bool {
+    pub fn take_deletion_confirmation(&self, job: SyncJob) -> bool {
         self.confirmations[job as usize].swap(false, Relaxed)
     }
 
@@ -109,7 +109,7 @@ impl ProblemTracker {
     fn alert(&self, job: SyncJob) -> Option<String> {
         let report = self.reports[job as usize].load();
         let (term, problems) = &**report;
-        if *term != self.leader.current() || problems.is_empty() {
+        if *term != self.leader.current_term() || problems.is_empty() {
             return None;
         }
         let describe = |it: &Problem| format!("{} {} ({})", it.kind.name(), it.object, it.reason);
@@ -135,7 +135,7 @@ impl ProblemTracker {
         let (mut totals, mut named) = (Vec::new(), Vec::new());
         for (job, report) in JOB_LABELS.iter().zip(&self.reports) {
             let (report, sync) = (report.load(), ("sync", (*job).to_owned()));
-            let problems = report.1.iter().filter(|_| report.0 == self.leader.current());
+            let problems = report.1.iter().filter(|_| report.0 == self.leader.current_term());
             totals.push((vec![sync.clone()], problems.clone().count() as u64));
             for Problem { kind, object, reason } in problems.take(PROBLEM_SERIES_MAX) {
                 let (kind, reason) = (kind.name().to_owned(), (*reason).to_owned());

@@ -70,15 +70,15 @@ pub fn build_desired_service<'a>(
     let common = common_metadata(metadata, port.protocol);
     let mut instances: BTreeMap<_, Instance> = BTreeMap::new();
     for slice in slices.iter().filter(|slice| slice.address_type == family) {
-        let Some(number) = port.number(&slice.ports) else { continue };
+        let Some(number) = port.resolve_number(&slice.ports) else { continue };
         for endpoint in &slice.endpoints {
             let Some(ip) = endpoint.addresses.first() else { continue };
             let extra = endpoint_metadata(slice, &endpoint.zone, service.spec.ports.len() > 1);
             let instance = Instance {
                 is_ready: endpoint.is_ready(),
-                metadata: limit_metadata(
+                metadata: build_limited_metadata(
                     (rules.mark, &metadata.key()),
-                    extra.with_common(&common),
+                    extra.chain_common(&common),
                     rules.metadata_units_max,
                 ),
             };
@@ -133,7 +133,7 @@ impl<'a> MainPort<'a> {
         }
     }
 
-    fn number(&self, ports: &[Port]) -> Option<i32> {
+    fn resolve_number(&self, ports: &[Port]) -> Option<i32> {
         let found = ports.iter().find(|port| port.name == self.name);
         let number = self.fixed_number.or(found.and_then(|port| i32::try_from(port.port).ok()));
         number.filter(|number| (1..=65_535).contains(number))
@@ -154,7 +154,7 @@ fn endpoint_metadata(slice: &EndpointSlice, zone: &str, has_several: bool) -> En
 }
 
 impl EndpointMetadata {
-    fn with_common<'a>(&'a self, common: &'a Pairs) -> impl Iterator<Item = &'a (String, String)> {
+    fn chain_common<'a>(&'a self, common: &'a Pairs) -> impl Iterator<Item = &'a (String, String)> {
         self.0.iter().chain(common)
     }
 }
@@ -178,7 +178,7 @@ fn common_metadata(metadata: &Metadata, protocol: &str) -> Pairs {
 }
 
 /// Builds metadata from the marker and `pairs`, up to `units_max`. A key's first value wins.
-fn limit_metadata<'a>(
+fn build_limited_metadata<'a>(
     (mark, object): (&str, &str),
     pairs: impl Iterator<Item = &'a (String, String)>,
     units_max: usize,
@@ -304,10 +304,10 @@ mod tests {
     }
 
     #[test]
-    fn metadata_that_does_not_fit_is_left_out() {
+    fn metadata_over_the_size_limit_is_omitted() {
         let pairs = [("a", "1"), ("long", "12345678"), ("b", "2"), ("a", "3")];
         let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let found = limit_metadata(("m", "n/s"), pairs.iter(), 4 + 4);
+        let found = build_limited_metadata(("m", "n/s"), pairs.iter(), 4 + 4);
         let keys: Vec<_> = found.keys().collect();
         assert_eq!(keys, ["a", "b", "m"]);
         assert_eq!(found["a"], "1");

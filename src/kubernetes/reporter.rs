@@ -3,7 +3,7 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::discoveries::FINALIZER;
-use super::importer::{DiscoveryState, Importer};
+use super::importer::{Importer, ServiceDiscoveryState};
 use super::limits::backoff_ms;
 use super::objects::{DiscoveryStatus, Kind, Metadata, Object, ServiceDiscovery, ServiceStatus};
 use super::problems::Problem;
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 impl Importer {
     pub fn update_statuses_if_due(&mut self) {
         let now_ms = self.epoch.elapsed_ms();
-        let is_due = |it: &mut DiscoveryState| {
+        let is_due = |it: &mut ServiceDiscoveryState| {
             it.status_update_ms.take_if(|at_ms| *at_ms <= now_ms).is_some()
         };
         if !self.discovery.as_mut().is_some_and(is_due) {
@@ -25,9 +25,9 @@ impl Importer {
         let Some(mut discovered) = self.discovery.take() else { return };
         let (now, mut errors) = (iso_date(self.epoch.unix_ms()), BTreeMap::new());
         discovered.problems.clear();
-        for discovery in self.cache.objects.discoveries() {
+        for discovery in self.cache.objects.service_discoveries() {
             let (key, namespace) = (discovery.metadata.key(), &discovery.metadata.namespace);
-            if !self.cache.is_listed(namespace) {
+            if !self.cache.has_synced(namespace) {
                 continue;
             }
             let written = self.write_status(&discovered.api, discovery, &now);

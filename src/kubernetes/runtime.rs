@@ -1,7 +1,7 @@
 //! The thread for all API server I/O: reconciler requests and, on the leader, the watches.
 
 use super::counts::SyncCounters;
-use super::limits::{LEADER_POLL_INTERVAL, backoff};
+use super::limits::{LEADER_POLL_INTERVAL, retry_backoff};
 use super::watch::Watch;
 use nacre_runtime::panic::isolate;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ pub fn run_io_thread(runtime: &Runtime, watches: &[Arc<Watch>], counts: &SyncCou
         let _ = isolate("kubernetes runtime", || {
             runtime.block_on(supervise_watches(watches, counts));
         });
-        std::thread::sleep(backoff(failures));
+        std::thread::sleep(retry_backoff(failures));
     }
 }
 
@@ -23,7 +23,7 @@ async fn supervise_watches(watches: &[Arc<Watch>], counts: &SyncCounters) {
     let problems = &counts.problems;
     let (mut term, mut tasks) = (0, JoinSet::new());
     loop {
-        let current = problems.leader.current();
+        let current = problems.leader.current_term();
         if current != term {
             term = current;
             tasks.shutdown().await;

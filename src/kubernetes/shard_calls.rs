@@ -11,18 +11,18 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-struct Job {
+struct ShardCallBatch {
     calls: Vec<Call>,
     reply_to: SyncSender<Vec<CallResult>>,
 }
 
 pub struct ShardCaller {
-    jobs: SyncSender<Job>,
+    jobs: SyncSender<ShardCallBatch>,
     core_waker: Arc<CoreWaker>,
 }
 
 pub struct CallReceiver {
-    jobs: Receiver<Job>,
+    jobs: Receiver<ShardCallBatch>,
     core_waker: Arc<CoreWaker>,
 }
 
@@ -62,7 +62,7 @@ impl ShardCaller {
 
     fn run_job(&self, calls: Vec<Call>) -> Result<Vec<CallResult>, Stopped> {
         let (done, replies) = sync_channel(1);
-        self.jobs.send(Job { calls, reply_to: done }).map_err(|_| Stopped)?;
+        self.jobs.send(ShardCallBatch { calls, reply_to: done }).map_err(|_| Stopped)?;
         self.core_waker.wake_if_asleep();
         replies.recv().map_err(|_| Stopped)
     }
@@ -96,7 +96,7 @@ impl CallReceiver {
     }
 }
 
-async fn execute_job(job: Job, shard_client: &ShardClient, refresh_term: &dyn Fn()) {
+async fn execute_job(job: ShardCallBatch, shard_client: &ShardClient, refresh_term: &dyn Fn()) {
     if job.calls.is_empty() {
         refresh_term();
     }

@@ -5,7 +5,7 @@ use super::configs::ConfigTracker;
 use super::connection::ApiConnection;
 use super::deletion_guard::DeletionGuard;
 use super::exporter::{ExportState, Exporter};
-use super::importer::{DiscoveryState, Importer};
+use super::importer::{Importer, ServiceDiscoveryState};
 use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
 use super::limits::EVENTS_MAX;
@@ -16,7 +16,7 @@ use super::shard_calls::{CallReceiver, ShardCaller, shard_call_channel};
 use super::syncer::ConfigSyncer;
 use super::watch::Watch;
 use super::watch_event::WatchEvent;
-use super::{ExportSettings, RaftCoreSync, SyncContext, SyncSettings, runtime};
+use super::{ExportSettings, RaftCoreSyncServer, SyncContext, SyncSettings, runtime};
 use nacre_shards::config::function_mode::Module;
 use nacre_shards::key::DEFAULT_GROUP;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,16 +27,16 @@ use std::thread::Builder;
 
 /// Starts all threads, which wait until this node is the leader. Call it on the main thread before
 /// the cores start, because a thread inherits its creator's CPU affinity.
-pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftCoreSync> {
+pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftCoreSyncServer> {
     let leader = context.counts.problems.leader.clone();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let connection = Arc::new(ApiConnection::new(settings.access.clone(), context.epoch));
     let api = Api { runtime: runtime.handle().clone(), connection };
     let mut starter =
-        SyncLauncher { api, context, leader, receivers: Vec::new(), watches: Vec::new() };
+        SyncThreadLauncher { api, context, leader, receivers: Vec::new(), watches: Vec::new() };
     let mode = context.tables.modules().local();
     if let Some(config) = &settings.import {
-        let scopes = scopes(
+        let scopes = watch_scopes(
             &[Kind::Service, Kind::EndpointSlice],
             &config.rules.namespaces.watched_namespaces(),
         );
@@ -53,7 +53,7 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftC
             group: DEFAULT_GROUP.to_owned(),
             metadata_units_max: settings.metadata_units_max,
         };
-        let discovered = DiscoveryState {
+        let discovered = ServiceDiscoveryState {
             api: starter.api.clone(),
             status_update_ms: None,
             errors: BTreeMap::new(),
@@ -62,21 +62,21 @@ pub fn start(settings: &SyncSettings, context: &SyncContext) -> io::Result<RaftC
         };
         starter.start_importer(
             rules,
-            scopes(&kinds, &namespaces.watched_namespaces()),
+            watch_scopes(&kinds, &namespaces.watched_namespaces()),
             "",
             Some(discovered),
         )?;
     }
     if let Some(namespaces) = settings.resources.as_ref().filter(|_| mode.serves(Module::Config)) {
-        starter.start_syncer(namespaces)?;
+        starter.start_config_syncer(namespaces)?;
     }
     let (watches, counts) = (starter.watches, context.counts.clone());
     let run = move || runtime::run_io_thread(&runtime, &watches, &counts);
     Builder::new().name("kubernetes".to_owned()).spawn(run)?;
-    Ok(RaftCoreSync { counts: context.counts.clone(), receivers: starter.receivers })
+    Ok(RaftCoreSyncServer { counts: context.counts.clone(), receivers: starter.receivers })
 }
 
-fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<WatchScope> {
+fn watch_scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<WatchScope> {
     let for_kind = |kind: &Kind| {
         let kind = *kind;
         namespaces.iter().map(move |name| (kind, name.clone()))
@@ -84,7 +84,7 @@ fn scopes(kinds: &[Kind], namespaces: &[Option<String>]) -> Vec<WatchScope> {
     kinds.iter().flat_map(for_kind).collect()
 }
 
-struct SyncLauncher<'a> {
+struct SyncThreadLauncher<'a> {
     api: Api,
     context: &'a SyncContext,
     leader: Arc<LeaderTerm>,
@@ -92,7 +92,7 @@ struct SyncLauncher<'a> {
     watches: Vec<Arc<Watch>>,
 }
 
-impl SyncLauncher<'_> {
+impl SyncThreadLauncher<'_> {
     fn new_shard_caller(&mut self) -> io::Result<ShardCaller> {
         let (calls, receiver) = shard_call_channel()?;
         self.receivers.push(receiver);
@@ -125,7 +125,7 @@ impl SyncLauncher<'_> {
         rules: ImportRules,
         scopes: Vec<WatchScope>,
         selector: &str,
-        discovered: Option<DiscoveryState>,
+        discovered: Option<ServiceDiscoveryState>,
     ) -> io::Result<()> {
         let inbox = self.add_watches(&scopes, |kind| match kind {
             Kind::Service => selector,
@@ -157,7 +157,7 @@ impl SyncLauncher<'_> {
         let mut namespaces: Vec<_> = settings.namespaces.values().cloned().map(Some).collect();
         namespaces.sort();
         namespaces.dedup();
-        let scopes = scopes(&[Kind::Service, Kind::EndpointSlice], &namespaces);
+        let scopes = watch_scopes(&[Kind::Service, Kind::EndpointSlice], &namespaces);
         let selector = format!("{OWNER_LABEL}={}", settings.owner);
         let inbox = self.add_watches(&scopes, |_| &selector);
         let exporter = Exporter {
@@ -180,11 +180,11 @@ impl SyncLauncher<'_> {
         Ok(())
     }
 
-    fn start_syncer(&mut self, namespaces: &NamespaceMap) -> io::Result<()> {
+    fn start_config_syncer(&mut self, namespaces: &NamespaceMap) -> io::Result<()> {
         let kinds = [Kind::DynamicConfig, Kind::ConfigMap, Kind::Secret];
-        let scopes = scopes(&kinds, &namespaces.watched_namespaces());
+        let scopes = watch_scopes(&kinds, &namespaces.watched_namespaces());
         let inbox = self.add_watches(&scopes, |_| "");
-        let tracked = namespaces.explicit().values().cloned().collect();
+        let tracked = namespaces.explicit_mappings().values().cloned().collect();
         let syncer = ConfigSyncer {
             api: self.api.clone(),
             namespaces: namespaces.clone(),

@@ -59,7 +59,7 @@ fn is_from_controller(host: &Host, mark: ImportMarker<'_>) -> bool {
 }
 
 /// The next sync step for an imported service. `mark` identifies the imported instances.
-pub fn import_step(
+pub fn next_import_step(
     desired: &DesiredService,
     mark: ImportMarker<'_>,
     entry: Option<&Entry>,

@@ -5,14 +5,14 @@ use super::api::Api;
 use super::api_error::ApiError;
 use super::baseline::{BaselineStore, Record, Records, SECRET_PREFIX};
 use super::configs::{self, Config, ConfigId, ConfigTracker};
-use super::configurations::{group, md5, mirrored_object};
-use super::data_objects::{DataObject, is_valid_key, name_error};
+use super::configurations::{md5, mirror_group_name, parse_mirror_group};
+use super::data_objects::{DataObject, is_valid_key, unsyncable_name_reason};
 use super::history;
-use super::importer::call_error;
+use super::importer::error_message;
 use super::leader_term::{LeaderTerm, LogPosition};
 use super::object_cache::ObjectCache;
-use super::objects::{DynamicConfig, KeyValueObject, Kind, Object, is_base64};
-use super::plan::{self, Action, PlannedKey};
+use super::objects::{ConfigMapOrSecret, DynamicConfig, Kind, Object, is_base64};
+use super::plan::{self, PlannedKey, SyncAction};
 use super::shard_calls::{ShardCaller, Stopped};
 use nacre_node::hooks::encryption::uses_encryption as is_encrypted;
 use nacre_reconcile::deletions::DeletionWindow;
@@ -60,7 +60,7 @@ pub struct SyncPass<'a> {
 
 /// The configs and Kubernetes objects that the plan is based on. Writes are conditional on them.
 #[derive(Default)]
-struct Snapshot {
+struct SyncSnapshot {
     configs: BTreeMap<ConfigId, Config>,
     /// The Kubernetes objects that need a change, by config group.
     objects: BTreeMap<String, DataObject>,
@@ -84,7 +84,7 @@ impl SyncPass<'_> {
     /// whose target changed concurrently remain `Write`. Fails if the baseline cannot be read or
     /// stored, another cluster has taken it over, or this node is no longer the leader.
     pub fn run(&mut self) -> Result<Vec<PlannedKey>, PassError> {
-        let position = self.position()?;
+        let position = self.leader_position()?;
         let (mut store, mut records) = BaselineStore::load(self.api, self.resource, &position)?;
         // A cluster restored from a backup takes over a baseline only once. If it took the baseline
         // back from another cluster, the two would keep overwriting each other.
@@ -92,10 +92,10 @@ impl SyncPass<'_> {
             Some(other) if self.owns_baseline => return Err(PassError::OtherCluster(other)),
             other => self.owns_baseline = other.is_none() && store.writer.is_some(),
         }
-        let covered = self.covered_keys(&records);
+        let covered = self.keys_to_sync(&records);
         let unresolved = self.uncovered_records(&records, &covered);
         self.inherit_records(&mut records, &covered, &position)?;
-        let (mut items, mut snapshot) = (Vec::new(), Snapshot::default());
+        let (mut items, mut snapshot) = (Vec::new(), SyncSnapshot::default());
         for (group, keys) in covered {
             items.extend(self.plan_object(&group, &keys, (&records, &position), &mut snapshot)?);
         }
@@ -103,28 +103,31 @@ impl SyncPass<'_> {
         plan::pause_mass_deletion(&mut items, self.deletions, self.now_ms);
         plan::apply_resolutions(&mut items, &self.resource.metadata.annotations);
         for item in &mut items {
-            item.record = self.observed_record(item);
+            item.record = self.record_before_write(item);
         }
-        store.save(&collect_records(&items, &unresolved, write_ahead_record), &self.position()?)?;
+        store.save(
+            &merge_planned_records(&items, &unresolved, write_ahead_record),
+            &self.leader_position()?,
+        )?;
         self.owns_baseline = true;
         let mut results = self.write_configs(&items, &snapshot)?;
-        results.extend(self.write_objects(&items, &mut snapshot)?);
+        results.extend(self.write_kubernetes_objects(&items, &mut snapshot)?);
         for item in &mut items {
             if let Some(result) = results.remove(&item.id) {
                 self.record_write_result(item, result);
             }
         }
         store.save(
-            &collect_records(&items, &unresolved, |item| item.record.clone()),
-            &self.position()?,
+            &merge_planned_records(&items, &unresolved, |item| item.record.clone()),
+            &self.leader_position()?,
         )?;
         Ok(items)
     }
 
     /// The current Raft log position. Fails if this node is no longer the leader.
-    fn position(&self) -> Result<LogPosition, PassError> {
+    fn leader_position(&self) -> Result<LogPosition, PassError> {
         self.shards.refresh_term()?;
-        match self.leader.current() == self.term {
+        match self.leader.current_term() == self.term {
             true => Ok(self.leader.position()),
             false => Err(ApiError::other("this node is no longer the leader").into()),
         }
@@ -138,7 +141,7 @@ impl SyncPass<'_> {
     /// for whichever resource syncs those keys next.
     fn uncovered_records(&self, records: &Records, covered: &KeysByGroup) -> Records {
         let differs = |id: &ConfigId| {
-            let data = mirrored_object(&id.0).and_then(|(kind, name)| {
+            let data = parse_mirror_group(&id.0).and_then(|(kind, name)| {
                 self.objects
                     .key_value_object(kind, &format!("{}/{name}", self.resource.metadata.namespace))
             });
@@ -179,17 +182,18 @@ impl SyncPass<'_> {
     }
 
     /// Returns the keys that this resource syncs, whether in nacre, Kubernetes or the baseline.
-    fn covered_keys(&self, records: &Records) -> KeysByGroup {
+    fn keys_to_sync(&self, records: &Records) -> KeysByGroup {
         let mut keys = KeysByGroup::new();
-        for (group, key) in records.keys().cloned().chain(self.configs.ids(self.namespace())) {
+        for (group, key) in records.keys().cloned().chain(self.configs.config_ids(self.namespace()))
+        {
             keys.entry(group).or_default().insert(key);
         }
         let namespace = &self.resource.metadata.namespace;
         for kind in [Kind::ConfigMap, Kind::Secret] {
             for object in self.objects.list(kind, Some(namespace)) {
                 let (Object::ConfigMap(data) | Object::Secret(data)) = object else { continue };
-                if data.is_synced() {
-                    let group = group(kind, &data.metadata.name);
+                if data.is_syncable() {
+                    let group = mirror_group_name(kind, &data.metadata.name);
                     keys.entry(group).or_default().extend(data.keys().cloned());
                 }
             }
@@ -206,10 +210,10 @@ impl SyncPass<'_> {
             })
             .collect();
         // Skip the Secrets that hold baselines: in a rolling upgrade, older versions import them.
-        let baselines = group(Kind::Secret, SECRET_PREFIX);
+        let baselines = mirror_group_name(Kind::Secret, SECRET_PREFIX);
         keys.retain(|group, _| !group.starts_with(&baselines));
         keys.retain(|group, _| {
-            mirrored_object(group).is_some_and(|(kind, name)| {
+            parse_mirror_group(group).is_some_and(|(kind, name)| {
                 self.resource.covers(kind, name)
                     && !preceding.iter().any(|it| it.covers(kind, name))
             })
@@ -224,11 +228,11 @@ impl SyncPass<'_> {
         group: &str,
         keys: &BTreeSet<String>,
         (records, position): (&Records, &LogPosition),
-        snapshot: &mut Snapshot,
+        snapshot: &mut SyncSnapshot,
     ) -> Result<Vec<PlannedKey>, ApiError> {
-        let Some((kind, name)) = mirrored_object(group) else { return Ok(Vec::new()) };
+        let Some((kind, name)) = parse_mirror_group(group) else { return Ok(Vec::new()) };
         let namespace = &self.resource.metadata.namespace;
-        let mut plan_all = |data: Result<Option<&KeyValueObject>, &str>| -> Vec<PlannedKey> {
+        let mut plan_all = |data: Result<Option<&ConfigMapOrSecret>, &str>| -> Vec<PlannedKey> {
             let plan_key = |key: &String| {
                 let id = (group.to_owned(), key.clone());
                 let config = self.configs.get(self.namespace(), &id);
@@ -244,15 +248,15 @@ impl SyncPass<'_> {
             keys.iter().map(plan_key).collect()
         };
         let cached = self.objects.key_value_object(kind, &format!("{namespace}/{name}"));
-        let items = plan_all(Ok(cached.filter(|data| data.is_synced())));
+        let items = plan_all(Ok(cached.filter(|data| data.is_syncable())));
         let is_settled = |item: &PlannedKey| {
-            matches!(item.action, Action::InSync | Action::Keep | Action::Failed(_))
-                && self.observed_record(item) == item.record
+            matches!(item.action, SyncAction::InSync | SyncAction::Keep | SyncAction::Failed(_))
+                && self.record_before_write(item) == item.record
         };
         if items.iter().all(is_settled) {
             return Ok(items);
         }
-        if let Some(error) = name_error(name) {
+        if let Some(error) = unsyncable_name_reason(name) {
             let items = plan_all(Err(error)).into_iter();
             return Ok(items.filter(|item| item.observed.local.digest.is_some()).collect());
         }
@@ -271,7 +275,7 @@ impl SyncPass<'_> {
         &self,
         id: &ConfigId,
         kind: Kind,
-        (config, data): (Option<&Config>, Result<Option<&KeyValueObject>, &str>),
+        (config, data): (Option<&Config>, Result<Option<&ConfigMapOrSecret>, &str>),
         record: Option<Record>,
         position: &LogPosition,
     ) -> PlannedKey {
@@ -289,28 +293,30 @@ impl SyncPass<'_> {
         let is_terminating = matches!(data, Ok(Some(data)) if data.metadata.is_terminating());
         let error = match (content, &item.action) {
             (Err(error), _) => error,
-            (_, Action::InSync | Action::Keep) => return item,
+            (_, SyncAction::InSync | SyncAction::Keep) => return item,
             _ if is_encrypted(&id.1) => "encrypted configs are not synced",
             _ if !is_valid_key(&id.1) => "invalid key: expected letters, digits, '-', '_', '.'",
-            (_, Action::Write { target: Replica::Remote, .. }) if is_terminating => {
+            (_, SyncAction::Write { target: Replica::Remote, .. }) if is_terminating => {
                 "the object is being deleted"
             }
-            (_, Action::Write { target: Replica::Remote, .. })
+            (_, SyncAction::Write { target: Replica::Remote, .. })
                 if kind == Kind::Secret && config.is_some_and(|it| !is_base64(&it.content)) =>
             {
                 "the content of a Secret's config must be Base64"
             }
             _ => return item,
         };
-        item.action = Action::Failed(error.to_owned());
+        item.action = SyncAction::Failed(error.to_owned());
         item
     }
 
-    fn observed_record(&self, item: &PlannedKey) -> Option<Record> {
+    fn record_before_write(&self, item: &PlannedKey) -> Option<Record> {
         let previous = item.record.as_ref();
         match item.action {
-            Action::InSync if previous.is_none() && item.observed.local.digest.is_none() => None,
-            Action::InSync => {
+            SyncAction::InSync if previous.is_none() && item.observed.local.digest.is_none() => {
+                None
+            }
+            SyncAction::InSync => {
                 let baseline =
                     item.observed.synced_baseline(previous.map(|record| &record.baseline));
                 let same = previous.filter(|record| record.baseline.digest == baseline.digest);
@@ -319,7 +325,7 @@ impl SyncPass<'_> {
                 let synced_ms = synced_ms.unwrap_or(self.unix_ms);
                 Some(Record { baseline, source, synced_ms, paused })
             }
-            Action::Paused => previous.map(|record| Record { paused: true, ..record.clone() }),
+            SyncAction::Paused => previous.map(|record| Record { paused: true, ..record.clone() }),
             _ => previous.cloned(),
         }
     }
@@ -327,14 +333,14 @@ impl SyncPass<'_> {
     fn write_configs(
         &self,
         items: &[PlannedKey],
-        snapshot: &Snapshot,
+        snapshot: &SyncSnapshot,
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut ids, mut calls) = (WriteResults::new(), Vec::new(), Vec::new());
         let namespace = self.namespace();
         // Use batches only if the cluster version allows them already: raising it bars downgrades.
         let has_batches = self.leader.position().cluster_version >= BATCHES;
         for item in items {
-            let Action::Write { target: Replica::Local, .. } = item.action else { continue };
+            let SyncAction::Write { target: Replica::Local, .. } = item.action else { continue };
             let (id, current) = (&item.id, snapshot.configs.get(&item.id));
             let call = match snapshot.remote_content(id) {
                 content if has_batches => {
@@ -347,7 +353,7 @@ impl SyncPass<'_> {
                 }
                 Some(content) => configs::cas_publish_call(namespace, id, content, current),
                 None => {
-                    let reply = self.shards.call(configs::remove_call(namespace, id))?;
+                    let reply = self.shards.call(configs::remove_config_call(namespace, id))?;
                     results.insert(id.clone(), to_write_result(&reply));
                     continue;
                 }
@@ -367,18 +373,18 @@ impl SyncPass<'_> {
         Ok(results)
     }
 
-    fn write_objects(
+    fn write_kubernetes_objects(
         &self,
         items: &[PlannedKey],
-        snapshot: &mut Snapshot,
+        snapshot: &mut SyncSnapshot,
     ) -> Result<WriteResults, Stopped> {
         let (mut results, mut changed) = (WriteResults::new(), BTreeMap::<_, Vec<_>>::new());
         for item in items {
-            let Action::Write { target: Replica::Remote, .. } = item.action else { continue };
+            let SyncAction::Write { target: Replica::Remote, .. } = item.action else { continue };
             let id = &item.id;
             if let Some(replaced) = snapshot.remote_content(id).filter(|_| !item.is_in_history) {
-                let backup = configs::backup_call(self.namespace(), id, replaced);
-                if let Some(error) = call_error(&self.shards.call(backup)?, false) {
+                let backup = configs::backup_config_call(self.namespace(), id, replaced);
+                if let Some(error) = error_message(&self.shards.call(backup)?, false) {
                     let error = format!("cannot back up the value to be replaced: {error}");
                     results.insert(id.clone(), Err(WriteError::Rejected(error)));
                     continue;
@@ -402,11 +408,11 @@ impl SyncPass<'_> {
     }
 
     fn record_write_result(&mut self, item: &mut PlannedKey, result: Result<(), WriteError>) {
-        let Action::Write { target, forced } = item.action else { return };
+        let SyncAction::Write { target, forced } = item.action else { return };
         match result {
             Ok(()) => {
                 let is_deletion = item.deletion_target().is_some();
-                self.deletions.record(usize::from(is_deletion && !forced), self.now_ms);
+                self.deletions.record_deletions(usize::from(is_deletion && !forced), self.now_ms);
                 tracing::info!(
                     target: "nacre::kubernetes::sync_pass",
                     resource = %self.resource.metadata.key(),
@@ -424,7 +430,7 @@ impl SyncPass<'_> {
                         && Some(md5(&config.content)) == item.observed.remote.digest
                 });
                 let revision = written.map(|config| config.variant.modified_ms);
-                let mut baseline = item.observed.after_write(target, revision);
+                let mut baseline = item.observed.baseline_after_write(target, revision);
                 if is_deletion {
                     // Bump the revision, so that a restored copy is not mistaken for a new config.
                     let recorded = item.record.as_ref().and_then(|it| it.baseline.local_revision);
@@ -433,19 +439,19 @@ impl SyncPass<'_> {
                 }
                 let (source, synced_ms) = (Some(target.other()), self.unix_ms);
                 item.record = Some(Record { baseline, source, synced_ms, paused: false });
-                item.action = Action::InSync;
+                item.action = SyncAction::InSync;
             }
             Err(WriteError::Superseded) => {}
-            Err(WriteError::Rejected(error)) => item.action = Action::Failed(error),
+            Err(WriteError::Rejected(error)) => item.action = SyncAction::Failed(error),
             Err(WriteError::Unknown(error)) => {
                 item.record = write_ahead_record(item);
-                item.action = Action::Failed(error);
+                item.action = SyncAction::Failed(error);
             }
         }
     }
 }
 
-impl Snapshot {
+impl SyncSnapshot {
     fn remote_content(&self, (group, key): &ConfigId) -> Option<String> {
         self.objects.get(group)?.data.as_ref()?.content(key).ok()?
     }
@@ -454,13 +460,13 @@ impl Snapshot {
 /// Returns the record to store before the key is written. After a crash, the record distinguishes
 /// this node's own write from a user's edit.
 fn write_ahead_record(item: &PlannedKey) -> Option<Record> {
-    let Action::Write { target, .. } = item.action else { return item.record.clone() };
+    let SyncAction::Write { target, .. } = item.action else { return item.record.clone() };
     let record = item.record.clone().unwrap_or_else(|| Record::new(item.observed.cluster, None));
-    let baseline = item.observed.before_write(Some(&record.baseline), target);
+    let baseline = item.observed.baseline_before_write(Some(&record.baseline), target);
     Some(Record { baseline: baseline.unwrap_or(record.baseline), ..record })
 }
 
-fn collect_records(
+fn merge_planned_records(
     items: &[PlannedKey],
     others: &Records,
     record: impl Fn(&PlannedKey) -> Option<Record>,
@@ -470,7 +476,7 @@ fn collect_records(
 }
 
 fn to_write_result(reply: &CallResult) -> Result<(), WriteError> {
-    match (call_error(reply, false), reply) {
+    match (error_message(reply, false), reply) {
         (None, _) => Ok(()),
         (Some(error), CallResult::Proposed(Err(CommitError::Unknown | CommitError::Stopping))) => {
             Err(WriteError::Unknown(error))

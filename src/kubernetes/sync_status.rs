@@ -3,11 +3,11 @@
 use super::configurations::{FAILED, SUCCEED, SyncStatus};
 use super::limits::{MESSAGE_KEYS_MAX, STATUS_BYTES_MAX, STATUS_ENTRY_BYTES};
 use super::objects::{ConfigurationStatus, DynamicConfig};
-use super::plan::{Action, PlannedKey, USE_KUBERNETES, USE_NACRE, state_token};
+use super::plan::{PlannedKey, SyncAction, USE_KUBERNETES, USE_NACRE, state_token};
 use nacre_reconcile::{Conflict, Replica};
 use nacre_transport::http1::date::iso_date;
 
-pub fn from_items(resource: &DynamicConfig, items: &[PlannedKey]) -> ConfigurationStatus {
+pub fn status_from_plan(resource: &DynamicConfig, items: &[PlannedKey]) -> ConfigurationStatus {
     let mut status = ConfigurationStatus {
         phase: SUCCEED.to_owned(),
         observed_generation: resource.metadata.generation,
@@ -84,22 +84,22 @@ pub fn failed_status(resource: &DynamicConfig, message: String) -> Configuration
 
 fn key_status(item: &PlannedKey) -> SyncStatus {
     let (ready, message) = match &item.action {
-        Action::InSync | Action::Write { .. } => (true, String::new()),
-        Action::Keep => (true, "ignore delete due to the syncDeletion false".to_owned()),
-        Action::Conflict(Conflict::RolledBack(Replica::Local))
+        SyncAction::InSync | SyncAction::Write { .. } => (true, String::new()),
+        SyncAction::Keep => (true, "ignore delete due to the syncDeletion false".to_owned()),
+        SyncAction::Conflict(Conflict::RolledBack(Replica::Local))
             if item.observed.local.digest.is_none() =>
         {
             let reason = "the config is missing in nacre, but its history records no deletion";
             (false, format!("conflict: {reason} (token {})", state_token([item])))
         }
-        Action::Conflict(conflict) => {
+        SyncAction::Conflict(conflict) => {
             (false, format!("conflict: {conflict} (token {})", state_token([item])))
         }
-        Action::Paused => {
+        SyncAction::Paused => {
             let side = if item.observed.local.digest.is_none() { "nacre" } else { "Kubernetes" };
             (false, format!("deletion paused: deleted in {side} (token {})", state_token([item])))
         }
-        Action::Failed(error) => (false, error.clone()),
+        SyncAction::Failed(error) => (false, error.clone()),
     };
     let record = item.record.as_ref();
     let source = match record.and_then(|record| record.source) {
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
     use crate::baseline::Record;
     use crate::configurations::md5;
-    use crate::objects::Strategy;
+    use crate::objects::SyncStrategy;
     use nacre_reconcile::{ClusterId, Observation, Version};
 
     #[test]
@@ -133,10 +133,10 @@ mod tests {
             let observed = Observation { cluster: ClusterId(1), local: version("a"), remote };
             let record = Record { synced_ms: 1, ..Record::new(ClusterId(2), Some(md5("a"))) };
             let id = (format!("configmap.app{}", number / 200), format!("key{number}"));
-            PlannedKey::new(id, observed, Some(record), &Strategy::default())
+            PlannedKey::new(id, observed, Some(record), &SyncStrategy::default())
         };
         let items: Vec<_> = (0..12_000).map(item).collect();
-        let status = from_items(&DynamicConfig::default(), &items);
+        let status = status_from_plan(&DynamicConfig::default(), &items);
         assert!(serde_json::to_vec(&status).unwrap().len() < STATUS_BYTES_MAX);
         assert!(status.sync_statuses["configmap.app59"][0].message.starts_with("conflict"));
         let omitted = items.len() - status.sync_statuses.values().flatten().count();

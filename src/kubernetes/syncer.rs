@@ -3,7 +3,7 @@
 use super::api::Api;
 use super::api_error::ApiError;
 use super::configs::ConfigTracker;
-use super::configurations::{SUCCEED, mirrored_object};
+use super::configurations::{SUCCEED, parse_mirror_group};
 use super::connection::COMPONENT;
 use super::counts::SyncCounters;
 use super::informer_cache::{InformerCache, WatchScope};
@@ -13,7 +13,7 @@ use super::limits::{
 };
 use super::namespaces::NamespaceMap;
 use super::objects::{DynamicConfig, Kind, Object};
-use super::plan::{Action, PlannedKey};
+use super::plan::{PlannedKey, SyncAction};
 use super::problems::{DELETION_PAUSED, OTHER_CLUSTER, Problem, SyncJob};
 use super::reporter::{put_status, remove_finalizer};
 use super::shard_calls::{ShardCaller, Stopped};
@@ -57,7 +57,7 @@ pub struct ResourceState {
 impl ConfigSyncer {
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
         loop {
-            match inbox.recv_timeout(self.wait_timeout()) {
+            match inbox.recv_timeout(self.time_until_next_task()) {
                 Ok(event) => {
                     self.cache.apply(event, &self.leader, &self.scopes);
                     for event in inbox.try_iter().take(EVENTS_MAX) {
@@ -67,14 +67,14 @@ impl ConfigSyncer {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if self.cache.is_active(&self.leader) && self.reconcile_due().is_err() {
+            if self.cache.is_current(&self.leader) && self.reconcile_due().is_err() {
                 return;
             }
         }
     }
 
-    fn wait_timeout(&self) -> Duration {
-        if !self.cache.is_active(&self.leader) {
+    fn time_until_next_task(&self) -> Duration {
+        if !self.cache.is_current(&self.leader) {
             return IDLE_TIMEOUT;
         }
         let next_ms = self.cache.next_due_ms().unwrap_or(u64::MAX).min(self.next_scan_ms);
@@ -94,9 +94,9 @@ impl ConfigSyncer {
                 }
             }
         }
-        for key in self.cache.take_due(now_ms, BATCH_SERVICES_MAX) {
+        for key in self.cache.dequeue_due_objects(now_ms, BATCH_SERVICES_MAX) {
             let mut state = self.states.remove(&key).unwrap_or_default();
-            let Some(resource) = self.cache.objects.configuration(&key) else {
+            let Some(resource) = self.cache.objects.dynamic_config(&key) else {
                 self.cache.failures.remove(&key);
                 continue;
             };
@@ -130,7 +130,7 @@ impl ConfigSyncer {
             }
             self.states.insert(key, state);
         }
-        self.states.retain(|key, _| self.cache.objects.configuration(key).is_some());
+        self.states.retain(|key, _| self.cache.objects.dynamic_config(key).is_some());
         let problems = self.states.values().flat_map(|state| state.problems.iter().cloned());
         self.counts.problems.report(SyncJob::Config, self.cache.term(), problems);
         Ok(())
@@ -154,11 +154,11 @@ impl ConfigSyncer {
             match resource.validate(mapped).map(|()| self.run_sync_pass(api, resource, state)) {
                 Ok(Ok(items)) => {
                     is_superseded =
-                        items.iter().any(|it| matches!(it.action, Action::Write { .. }));
-                    sync_status::from_items(resource, &items)
+                        items.iter().any(|it| matches!(it.action, SyncAction::Write { .. }));
+                    sync_status::status_from_plan(resource, &items)
                 }
                 Ok(Err(PassError::Request(error)))
-                    if error.status != 409 && self.leader.current() == self.cache.term() =>
+                    if error.status != 409 && self.leader.current_term() == self.cache.term() =>
                 {
                     sync_status::failed_status(resource, error.to_string())
                 }
@@ -202,12 +202,12 @@ impl ConfigSyncer {
         let items = items?;
         for item in &items {
             let reason = match item.action {
-                Action::Failed(_) => "error",
-                Action::Conflict(_) => "conflict",
-                Action::Paused => DELETION_PAUSED,
+                SyncAction::Failed(_) => "error",
+                SyncAction::Conflict(_) => "conflict",
+                SyncAction::Paused => DELETION_PAUSED,
                 _ => continue,
             };
-            let Some((kind, name)) = mirrored_object(&item.id.0) else { continue };
+            let Some((kind, name)) = parse_mirror_group(&item.id.0) else { continue };
             let object = format!("{}/{name}", resource.metadata.namespace);
             state.problems.insert(Problem { kind, object, reason });
         }

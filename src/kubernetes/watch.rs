@@ -8,7 +8,7 @@ use super::counts::SyncCounters;
 use super::data_objects::field_selector;
 use super::limits::{
     BACKOFF_RESET, OBJECTS_MAX, PAGE_OBJECTS, QUEUE_RETRY_INTERVAL, RELIST_INTERVAL,
-    RESPONSE_BYTES_MAX, WATCH_DURATION_MIN, WATCH_SECONDS, backoff,
+    RESPONSE_BYTES_MAX, WATCH_DURATION_MIN, WATCH_SECONDS, retry_backoff,
 };
 use super::objects::{Kind, Object};
 use super::watch_event::{ObjectChange, WatchEvent};
@@ -98,7 +98,7 @@ impl Watch {
             if !failure.can_resume {
                 (stream, relist_at) = (self.new_stream(), None);
             }
-            sleep(backoff(failures)).await;
+            sleep(retry_backoff(failures)).await;
         }
     }
 
@@ -219,19 +219,19 @@ impl Watch {
             let query = request.uri().query().unwrap_or_default();
             let is_watch = query.split('&').any(|parameter| parameter == "watch=true");
             let delay = is_watch.then(|| pacer.next_delay(Instant::now()));
-            watch.clone().send(request, delay)
+            watch.clone().send_list_or_watch(request, delay)
         });
         kube::Client::new(service, "")
     }
 
     /// Sends a list request if `watch_delay` is `None`, or else a watch request after that delay.
-    async fn send(
+    async fn send_list_or_watch(
         self: Arc<Self>,
         request: Request<Body>,
         watch_delay: Option<Duration>,
     ) -> Result<Response<Limited<Body>>, ApiError> {
         let body = match watch_delay {
-            None => Body::from(self.connection.fetch(request).await?),
+            None => Body::from(self.connection.fetch_body(request).await?),
             Some(delay) => {
                 sleep(delay).await;
                 let body = self.connection.open_watch(request).await?;
@@ -254,7 +254,7 @@ impl WatchPacer {
     fn next_delay(&mut self, now: Instant) -> Duration {
         let was_short = self.started.is_some_and(|started| now < started + WATCH_DURATION_MIN);
         self.short_watches = if was_short { self.short_watches + 1 } else { 0 };
-        let delay = if was_short { backoff(self.short_watches) } else { Duration::ZERO };
+        let delay = if was_short { retry_backoff(self.short_watches) } else { Duration::ZERO };
         self.started = Some(now + delay);
         delay
     }

@@ -4,7 +4,7 @@
 //! the contents from the config list, so only its AI API lists them.
 
 use super::http::{HttpError, Method, Pair};
-use super::side::{Server, rows, text};
+use super::side::{Server, array, string};
 use serde_json::Value;
 
 /// The largest page size that all of Nacos' AI list endpoints accept.
@@ -80,7 +80,7 @@ pub struct UncopiedResources {
     pub failures: Vec<String>,
 }
 
-pub fn find_uncopied<'a>(
+pub fn find_uncopied_resources<'a>(
     [source, target]: [&Server; 2],
     namespaces: impl Iterator<Item = &'a str>,
 ) -> Result<UncopiedResources, HttpError> {
@@ -94,7 +94,7 @@ pub fn find_uncopied<'a>(
     uncopied.notes.push(hidden.to_owned());
     for namespace in namespaces {
         for kind in RESOURCE_TYPES.iter().filter(|kind| kind.since <= release) {
-            match kind.collect_uncopied([source, target], namespace, &mut uncopied) {
+            match kind.collect_uncopied_resources([source, target], namespace, &mut uncopied) {
                 Ok(()) => {}
                 Err(error) if error.is_retryable() => return Err(error),
                 Err(error) => {
@@ -119,7 +119,7 @@ pub fn list_private_mcp_servers(side: &Server, namespace: &str) -> Result<Vec<Va
 }
 
 impl ResourceType {
-    fn collect_uncopied(
+    fn collect_uncopied_resources(
         &self,
         [source, target]: [&Server; 2],
         namespace: &str,
@@ -135,7 +135,7 @@ impl ResourceType {
             ));
         }
         for resource in resources {
-            let name = text(&resource, &[self.name_field, "name"]);
+            let name = string(&resource, &[self.name_field, "name"]);
             let pairs = [("namespaceId", namespace), (self.name_field, &*name)];
             let versions = list_all_rows(source, self.version_paths[0], &pairs)?;
             let existing = empty_if_absent(list_all_rows(target, self.version_paths[1], &pairs))?;
@@ -143,9 +143,9 @@ impl ResourceType {
                 let is_copied = self.has_online_configs && version["status"] == "online";
                 !is_copied && existing.iter().all(|other| other["version"] != version["version"])
             };
-            let describe = |version| match text(version, &["status"]).as_str() {
-                "" => text(version, &["version"]),
-                status => format!("{} ({status})", text(version, &["version"])),
+            let describe = |version| match string(version, &["status"]).as_str() {
+                "" => string(version, &["version"]),
+                status => format!("{} ({status})", string(version, &["version"])),
             };
             let missing: Vec<_> = versions.iter().filter(is_missing).map(describe).collect();
             if !missing.is_empty() {
@@ -165,7 +165,7 @@ fn list_all_rows(side: &Server, path: &str, pairs: &[Pair<'_>]) -> Result<Vec<Va
         let pairs = [pairs, &[("pageNo", &*number), ("pageSize", PAGE_ROWS)]].concat();
         let page = side.http.json(Method::Get, &path, &pairs, &[])?;
         let rows =
-            page.as_array().map_or_else(|| rows(&page, &["pageItems", "versions"]), Vec::as_slice);
+            page.as_array().map_or_else(|| array(&page, &["pageItems", "versions"]), Vec::as_slice);
         found.extend_from_slice(rows);
         if rows.is_empty() || found.len() as u64 >= page["totalCount"].as_u64().unwrap_or(0) {
             break;

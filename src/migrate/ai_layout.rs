@@ -3,7 +3,7 @@
 use super::configs::{ConfigRow, Name};
 use super::http::HttpError;
 use super::parallel;
-use super::side::{rows, text};
+use super::side::{array, string};
 use nacre_shards::config::class::{AI_CONTENT_GROUP, AI_RECORD_GROUP, ConfigClass};
 use nacre_shards::config::layout::{self, PROMPT_INDEX_GROUP, resource_data_id_prefix};
 use serde_json::Value;
@@ -27,14 +27,14 @@ pub type ResourceId = String;
 /// The order in which a resource's configs are written. An index without its record would be served
 /// as a public resource, and a record without its contents is unreadable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum WriteStage {
+pub enum WriteOrder {
     Content,
     Record,
     Version,
     Index,
 }
 
-impl WriteStage {
+impl WriteOrder {
     pub fn new(name: &Name) -> Self {
         match (&*name.group, &*name.data_id) {
             (AI_CONTENT_GROUP, _) => Self::Content,
@@ -77,7 +77,7 @@ pub fn is_tombstone(record: &Value) -> bool {
 
 /// The configs of one namespace's AI registry on one server, and the resources that own them.
 #[derive(Debug, Default)]
-pub struct Layout {
+pub struct AiLayout {
     /// All configs in the groups that the AI registry uses, including any that applications own.
     pub configs: BTreeMap<Name, ConfigRow>,
     /// The configs (records and indexes) that define AI resources. A resource needs at least one.
@@ -95,8 +95,8 @@ pub struct Layout {
     owners: BTreeMap<(String, String), ResourceId>,
 }
 
-impl Layout {
-    pub fn read(
+impl AiLayout {
+    pub fn parse(
         configs: Vec<ConfigRow>,
         jobs: usize,
         read: impl Fn(&Name) -> Result<Option<String>, HttpError> + Sync,
@@ -132,7 +132,7 @@ impl Layout {
     /// Returns the tombstone of a private MCP server if it must be copied to `target`. The
     /// tombstone keeps the endpoints private and the name reserved. It replaces only an older
     /// public tombstone, because a newer one means that the name was released.
-    pub fn missing_reservation(
+    pub fn tombstone_to_copy(
         &self,
         target: &Self,
         namespace: &str,
@@ -150,7 +150,7 @@ impl Layout {
     }
 
     /// Treats ownerless Nacos-format copies as separate resources, for when records are unreadable.
-    pub fn isolate_projections(&mut self) {
+    pub fn make_projections_own_resources(&mut self) {
         let is_unowned =
             |name: &&Name| is_projection(name) && self.owner(&name.group, &name.data_id).is_none();
         let names: Vec<_> = self.configs.keys().filter(is_unowned).cloned().collect();
@@ -187,13 +187,13 @@ impl Layout {
         }
         self.add_root(id, kind, name, config);
         if kind == "mcp" {
-            return self.set_mcp_owner(id, name, &text(&record["extra"], &["id"]));
+            return self.set_mcp_owner(id, name, &string(&record["extra"], &["id"]));
         }
         let Some(prefix) = layout::group_prefix(kind) else { return };
-        for version in rows(record, &["versions"]) {
+        for version in array(record, &["versions"]) {
             self.set_owner(
                 id,
-                &layout::version_group(prefix, name, &text(version, &["version"])),
+                &layout::version_group(prefix, name, &string(version, &["version"])),
                 "",
             );
         }
@@ -219,7 +219,7 @@ impl Layout {
     }
 
     fn add_agent_index(&mut self, config: &Name, index: &Value) {
-        let versions = rows(index, &["versionDetails"]);
+        let versions = array(index, &["versionDetails"]);
         let Some(name) = index["name"].as_str().filter(|_| !versions.is_empty()) else { return };
         let (id, encoded) = (resource_data_id_prefix("agent", name), &config.data_id);
         self.add_root(&id, "agent", name, config);
@@ -228,7 +228,7 @@ impl Layout {
             self.set_owner(
                 &id,
                 "agent-version",
-                &format!("{encoded}-{}", text(version, &["version"])),
+                &format!("{encoded}-{}", string(version, &["version"])),
             );
         }
     }

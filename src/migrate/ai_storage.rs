@@ -9,7 +9,7 @@ use super::ai_layout::{self, MCP_INDEX_GROUP, MCP_SERVICE_GROUP};
 use super::configs::{Config, ConfigRow, LIST, ListScope, Name, PAGE_ROWS};
 use super::http::{HttpError, Method};
 use super::services::ServiceName;
-use super::side::{Server, rows, text};
+use super::side::{Server, array, string};
 use nacre_shards::config::class::{AI_RECORD_GROUP, is_internal_group};
 use nacre_shards::config::layout::resource_data_id_prefix;
 use nacre_shards::config::md5::Md5;
@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 const STORAGE_PATH: &str = "/v3/admin/ai/storage";
 
 /// Whether the error means that the user is not an administrator or the registry is disabled.
-pub fn is_unavailable(error: &HttpError) -> bool {
+pub fn is_inaccessible(error: &HttpError) -> bool {
     matches!(error.status, 403 | 501)
 }
 
@@ -67,7 +67,7 @@ impl Server {
         let mut found = Vec::new();
         if !self.is_nacre() {
             if group == AI_RECORD_GROUP {
-                for (data_id, record) in self.derived_records(namespace, None)? {
+                for (data_id, record) in self.derive_private_mcp_records(namespace, None)? {
                     found.push(row(
                         data_id,
                         String::new(),
@@ -86,11 +86,11 @@ impl Server {
                 [[self.namespace_param(namespace), self.group_param(group)], paging].concat();
             let list = |path| self.http.json(Method::Get, path, &pairs, &[]);
             let page = self.none_if_unsupported(list(&path))?.map_or_else(|| list(LIST.v3), Ok)?;
-            for value in rows(&page, &["pageItems"]) {
+            for value in array(&page, &["pageItems"]) {
                 let [data_id, id, md5, kind] =
-                    ["dataId", "id", "md5", "type"].map(|member| text(value, &[member]));
-                let md5 =
-                    Md5::parse(&md5).ok_or_else(|| HttpError::rejected("invalid MD5 in a list"))?;
+                    ["dataId", "id", "md5", "type"].map(|member| string(value, &[member]));
+                let md5 = Md5::parse(&md5)
+                    .ok_or_else(|| HttpError::permanent("invalid MD5 in a list"))?;
                 found.push(row(data_id, id, md5, kind));
             }
             if page["pagesAvailable"].as_u64().is_none_or(|pages| number as u64 >= pages) {
@@ -114,7 +114,7 @@ impl Server {
                 &[],
             ));
         }
-        let record = self.derived_records(&name.namespace, Some(&name.data_id))?.pop();
+        let record = self.derive_private_mcp_records(&name.namespace, Some(&name.data_id))?.pop();
         Ok(record.map(|(_, content)| json!({ "content": content, "type": "json" })))
     }
 
@@ -129,10 +129,10 @@ impl Server {
         if service.group != MCP_SERVICE_GROUP {
             return Ok(None);
         }
-        let source_owner = self.private_owner(service)?;
-        let target_owner = match target.private_owner(service) {
+        let source_owner = self.private_mcp_owner(service)?;
+        let target_owner = match target.private_mcp_owner(service) {
             // The target's AI registry is disabled, or the target enforces the permission itself.
-            Err(error) if is_unavailable(&error) => None,
+            Err(error) if is_inaccessible(&error) => None,
             result => result?,
         };
         let public_side = if source_owner.is_none() { self } else { target };
@@ -144,12 +144,12 @@ impl Server {
     }
 
     /// Returns the owner of `service`'s MCP server, if that is private or was private when deleted.
-    fn private_owner(&self, service: &ServiceName) -> Result<Option<String>, HttpError> {
+    fn private_mcp_owner(&self, service: &ServiceName) -> Result<Option<String>, HttpError> {
         let server = service.service.split("::").next().unwrap_or_default();
         let name =
             ai_layout::record_name(&service.namespace, &resource_data_id_prefix("mcp", server));
         let record = self.config(&name)?.and_then(|it| it.content.parse::<Value>().ok());
-        Ok(record.filter(|it| it["scope"] == "PRIVATE").map(|it| text(&it, &["owner"])))
+        Ok(record.filter(|it| it["scope"] == "PRIVATE").map(|it| string(&it, &["owner"])))
     }
 
     /// Publishes a config of an AI resource that has a metadata record. See [`Server::publish`].
@@ -159,7 +159,7 @@ impl Server {
         config: &Config,
         old: Option<Md5>,
     ) -> Result<(), HttpError> {
-        let publish = || self.publish_at(STORAGE_PATH, name, config, old, None);
+        let publish = || self.publish_via_path(STORAGE_PATH, name, config, old, None);
         match self.is_nacre() && self.none_if_unsupported(publish())?.is_some() {
             true => Ok(()),
             false => self.publish(name, config, old, None),
@@ -176,21 +176,24 @@ impl Server {
     }
 
     /// Builds (data ID, record) for each private MCP server on Nacos, or just for data ID `only`.
-    fn derived_records(
+    fn derive_private_mcp_records(
         &self,
         namespace: &str,
         only: Option<&str>,
     ) -> Result<Vec<(String, String)>, HttpError> {
         let mut records = Vec::new();
         for server in ai::list_private_mcp_servers(self, namespace)? {
-            let name = text(&server, &["mcpName", "name"]);
+            let name = string(&server, &["mcpName", "name"]);
             let data_id =
                 ai_layout::record_name(namespace, &resource_data_id_prefix("mcp", &name)).data_id;
             if only.is_none_or(|only| only == data_id)
                 && let Some((id, index)) =
                     self.find_mcp_index(namespace, &name, server["id"].as_str())?
             {
-                records.push((data_id, derive_record(&text(&server, &["owner"]), &id, &index)));
+                records.push((
+                    data_id,
+                    build_private_mcp_record(&string(&server, &["owner"]), &id, &index),
+                ));
             }
         }
         Ok(records)
@@ -226,7 +229,7 @@ impl Server {
 }
 
 /// Builds the record of a private MCP server whose versions exist only in Nacos' layout.
-fn derive_record(owner: &str, id: &str, index: &Value) -> String {
+fn build_private_mcp_record(owner: &str, id: &str, index: &Value) -> String {
     let version = |detail: &Value| {
         json!({
             "version": detail["version"], "status": "online", "author": owner, "commitMessage": "",
@@ -236,10 +239,10 @@ fn derive_record(owner: &str, id: &str, index: &Value) -> String {
     let latest = index["latestPublishedVersion"].as_str();
     let rest = json!({
         "schemaVersion": 1, "revision": 1, "name": index["name"],
-        "enabled": index["enabled"] != false, "description": text(index, &["description"]),
+        "enabled": index["enabled"] != false, "description": string(index, &["description"]),
         "from": "", "bizTags": [], "extra": { "id": id }, "createTime": 0, "updateTime": 0,
         "labels": latest.map_or(json!({}), |latest| json!({ "latest": latest })),
-        "versions": rows(index, &["versionDetails"]).iter().map(version).collect::<Value>(),
+        "versions": array(index, &["versionDetails"]).iter().map(version).collect::<Value>(),
     });
     // nacre's AI store expects a record to start with `owner` and `scope`.
     format!(r#"{{"owner":{},"scope":"PRIVATE",{}"#, json!(owner), &rest.to_string()[1..])

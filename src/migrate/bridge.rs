@@ -39,7 +39,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, thread};
 pub use stored::RoundError;
-use stored::{StoredReconciler, StoredReport};
+use stored::{PersistentDataReconciler, PersistentDataReport};
 
 /// The intervals between the starts of consecutive reconciliation rounds.
 const INSTANCES_INTERVAL_MS: u64 = 400;
@@ -67,42 +67,43 @@ pub struct Bridge<'a> {
 struct LatestResults {
     names: ArcSwapOption<[ServiceNames; 2]>,
     round: ArcSwapOption<RoundReport>,
-    stored: ArcSwapOption<StoredReport>,
+    stored: ArcSwapOption<PersistentDataReport>,
 }
 
 impl Bridge<'_> {
     /// Runs until the process ends or the new server takes over the old one's address. Mirrored
     /// instances survive an exit for up to a minute, so that a restarted bridge can adopt them.
     pub fn run(&self) -> Result<(), StateError> {
-        let stored = StoredReconciler::open(self.sides, self.options, self.state)?;
+        let stored = PersistentDataReconciler::open(self.sides, self.options, self.state)?;
         let instances = self.ephemeral_reconciler(false)?;
         let latest = &LatestResults::default();
         thread::scope(|scope| {
             scope.spawn(|| self.run_service_names_loop(latest));
             scope.spawn(|| self.run_ephemeral_loop(instances, latest));
-            scope.spawn(|| self.run_stored_loop(stored, latest));
+            scope.spawn(|| self.run_stored_items_loop(stored, latest));
             // Exit the process, because the other threads never return.
-            std::process::exit(self.report_until_done(latest).into())
+            std::process::exit(self.report_status_until_done(latest).into())
         })
     }
 
     /// Reconciles configs and persistent instances once, or in a dry run only compares them.
     /// Returns the report, and whether the servers are now in sync as far as the options require.
     pub fn run_once(&self) -> Result<(String, bool), RoundError> {
-        let mut stored = StoredReconciler::open(self.sides, self.options, self.state)?;
-        let names = self.refresh_names(&Default::default());
+        let mut stored = PersistentDataReconciler::open(self.sides, self.options, self.state)?;
+        let names = self.refresh_service_names(&Default::default());
         let mut instances = self.ephemeral_reconciler(true)?;
         let round = instances.run_round(&names, false, self.clock.elapsed_ms());
         loop {
             let start_ms = self.clock.elapsed_ms();
             stored.run_round(round.persistent.clone(), start_ms)?;
-            match (stored.has_queued(), stored.has_pending()) {
+            match (stored.has_queued(), stored.has_pending_items()) {
                 (true, _) => {}
                 (false, true) => self.sleep_until_next_round(start_ms, STORED_INTERVAL_MS),
                 (false, false) => break,
             }
         }
-        let (report, resolve_command) = (stored.report(), conflicts::resolve_command(self.state));
+        let (report, resolve_command) =
+            (stored.report(), conflicts::resolve_command_hint(self.state));
         let status = self.status(&round, &report, &resolve_command);
         self.write_status_files(&status)?;
         let mut text = String::new();
@@ -125,14 +126,14 @@ impl Bridge<'_> {
         Ok(reconciler)
     }
 
-    fn refresh_names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
-        [0, 1].map(|at: usize| previous[at].refresh(self.sides[at], &self.options.namespaces))
+    fn refresh_service_names(&self, previous: &[ServiceNames; 2]) -> [ServiceNames; 2] {
+        [0, 1].map(|at: usize| previous[at].relisted(self.sides[at], &self.options.namespaces))
     }
 
     fn run_service_names_loop(&self, latest: &LatestResults) {
         loop {
             let start_ms = self.clock.elapsed_ms();
-            let names = self.refresh_names(&latest.names.load_full().unwrap_or_default());
+            let names = self.refresh_service_names(&latest.names.load_full().unwrap_or_default());
             latest.names.store(Some(Arc::new(names)));
             self.sleep_until_next_round(start_ms, NAMES_INTERVAL_MS);
         }
@@ -158,7 +159,11 @@ impl Bridge<'_> {
         }
     }
 
-    fn run_stored_loop(&self, mut stored: StoredReconciler<'_>, latest: &LatestResults) {
+    fn run_stored_items_loop(
+        &self,
+        mut stored: PersistentDataReconciler<'_>,
+        latest: &LatestResults,
+    ) {
         loop {
             let start_ms = self.clock.elapsed_ms();
             let Some(round) = latest.round.load_full() else {
@@ -167,7 +172,9 @@ impl Bridge<'_> {
             };
             let error = stored.run_round(round.persistent.clone(), start_ms).err();
             let stalled_by = error.as_ref().map(ToString::to_string);
-            latest.stored.store(Some(Arc::new(StoredReport { stalled_by, ..stored.report() })));
+            latest
+                .stored
+                .store(Some(Arc::new(PersistentDataReport { stalled_by, ..stored.report() })));
             if error.is_some() || !stored.has_queued() {
                 self.sleep_until_next_round(start_ms, STORED_INTERVAL_MS);
             }
@@ -175,8 +182,8 @@ impl Bridge<'_> {
     }
 
     /// Prints and writes the status until the migration is complete. Returns the exit code.
-    fn report_until_done(&self, latest: &LatestResults) -> u8 {
-        let resolve_command = conflicts::resolve_command(self.state);
+    fn report_status_until_done(&self, latest: &LatestResults) -> u8 {
+        let resolve_command = conflicts::resolve_command_hint(self.state);
         let (mut logged, mut line_due_ms) = (HashSet::new(), 0);
         loop {
             let start_ms = self.clock.elapsed_ms();
@@ -212,7 +219,7 @@ impl Bridge<'_> {
     fn status<'s>(
         &'s self,
         round: &'s RoundReport,
-        stored: &'s StoredReport,
+        stored: &'s PersistentDataReport,
         resolve_command: &'s str,
     ) -> BridgeStatus<'s> {
         let (sides, mode, lag_ms) =
@@ -235,10 +242,10 @@ impl Bridge<'_> {
 
 /// Returns a line for each skipped change, instance held offline, failure and conflict.
 fn problem_lines(status: &BridgeStatus<'_>) -> Vec<String> {
-    let StoredReport { skipped, conflicts, .. } = status.stored;
+    let PersistentDataReport { skipped, conflicts, .. } = status.stored;
     let mut lines: Vec<_> = skipped.iter().map(|it| format!("not copied: {it}")).collect();
     lines.extend(status.round.held.iter().map(|it| format!("held offline: {it}")));
-    lines.extend(status.unsynced().map(|it| format!("differs and is not synchronized: {it}")));
+    lines.extend(status.differences().map(|it| format!("differs and is not synchronized: {it}")));
     lines.extend(status.failures().map(|it| format!("failed: {it}")));
     lines.extend(conflicts.iter().map(ToString::to_string));
     if !conflicts.is_empty() {

@@ -1,8 +1,8 @@
 //! Config operations on one server: listing, reading, gray releases, history and publishing.
 
-use super::ai_storage::is_unavailable;
+use super::ai_storage::is_inaccessible;
 use super::http::{HttpError, Method, NO_CONTENT_MD5, Pair};
-use super::side::{ApiVersion, PUBLIC, Paths, Server, rows, text};
+use super::side::{ApiVersion, PUBLIC, Paths, Server, array, string};
 use nacre_node::hooks::encryption;
 use nacre_shards::config::class::{INTERNAL_GROUPS, is_internal_group};
 use nacre_shards::config::md5::Md5;
@@ -90,28 +90,29 @@ pub struct Config {
 impl Config {
     /// Parses a config. Fails if the server decrypted it and the ciphertext cannot be restored.
     fn from_response(name: &Name, value: &Value) -> Result<Self, HttpError> {
-        let (mut content, key) = (text(value, &["content"]), text(value, &["encryptedDataKey"]));
+        let (mut content, key) =
+            (string(value, &["content"]), string(value, &["encryptedDataKey"]));
         let returned = Md5::digest(&content);
         let stored = value["md5"].as_str().and_then(Md5::parse).unwrap_or(returned);
         if may_be_encrypted(name) && !key.trim().is_empty() && stored != returned {
             let encrypted = encryption::encrypt_with_key(&key, &content);
             content = encrypted.filter(|it| Md5::digest(it) == stored).ok_or_else(|| {
-                HttpError::rejected(
+                HttpError::permanent(
                     "encrypted by a plugin other than AES; publish it again manually",
                 )
             })?;
         }
         Ok(Self {
             content,
-            kind: normalize_type(&text(value, &["type"])).to_owned(),
-            app_name: text(value, &["appName"]),
-            tags: text(value, &["configTags"]),
-            description: text(value, &["desc"]),
-            usage: text(value, &["use"]),
-            effect: text(value, &["effect"]),
-            schema: text(value, &["schema"]),
+            kind: normalize_type(&string(value, &["type"])).to_owned(),
+            app_name: string(value, &["appName"]),
+            tags: string(value, &["configTags"]),
+            description: string(value, &["desc"]),
+            usage: string(value, &["use"]),
+            effect: string(value, &["effect"]),
+            schema: string(value, &["schema"]),
             encrypted_data_key: key,
-            user: text(value, &["createUser", "srcUser"]),
+            user: string(value, &["createUser", "srcUser"]),
             server_md5: Some(stored),
         })
     }
@@ -228,7 +229,7 @@ impl Server {
         for group in INTERNAL_GROUPS.iter().rev().filter(|_| listing == ListScope::WithInternal) {
             let rows = match self.list_internal_configs(namespace, group) {
                 // Callers that copy AI resources report this error themselves.
-                Err(error) if is_unavailable(&error) => break,
+                Err(error) if is_inaccessible(&error) => break,
                 rows => rows?,
             };
             rows.chunks(PAGE_ROWS).try_for_each(|it| page(it.to_vec(), rows.len() as u64))?;
@@ -266,16 +267,16 @@ impl Server {
         let page = self.get(LIST, &pairs)?;
         let total = page["totalCount"].as_u64().unwrap_or(0);
         let mut found = Vec::new();
-        for value in rows(&page, &["pageItems"]) {
-            let listed = text(value, &["namespaceId", "tenant"]);
+        for value in array(&page, &["pageItems"]) {
+            let listed = string(value, &["namespaceId", "tenant"]);
             let name = Name {
                 namespace: match listed.is_empty() {
                     _ if namespace != ALL_NAMESPACES => namespace.to_owned(),
                     true => PUBLIC.to_owned(),
                     false => listed,
                 },
-                group: text(value, &["groupName", "group"]),
-                data_id: text(value, &["dataId"]),
+                group: string(value, &["groupName", "group"]),
+                data_id: string(value, &["dataId"]),
             };
             // Nacos 1.x and 2.x list decrypted content and no MD5, so the MD5 of an encrypted
             // config takes an extra request.
@@ -324,7 +325,7 @@ impl Server {
         let names = [("dataId", ""), ("group", ""), ("tenant", PUBLIC)];
         let first = [("search", "blur"), ("pageNo", "1"), ("pageSize", "1")];
         let page = self.get(LIST, &[names, first].concat())?;
-        let is_literal = rows(&page, &["pageItems"]).iter().any(|row| row["tenant"] == PUBLIC);
+        let is_literal = array(&page, &["pageItems"]).iter().any(|row| row["tenant"] == PUBLIC);
         Ok(page["totalCount"].as_u64().filter(|_| is_literal).unwrap_or(0))
     }
 
@@ -340,7 +341,7 @@ impl Server {
         self.get_config_json(name)?.map(|value| Config::from_response(name, &value)).transpose()
     }
 
-    pub fn get_config_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
+    pub fn get_config_row_id(&self, name: &Name) -> Result<Option<String>, HttpError> {
         Ok(self.get_config_json(name)?.as_ref().map(row_id))
     }
 
@@ -365,9 +366,9 @@ impl Server {
             pairs.push(("beta", "true"));
         }
         let Some(value) = none_if_absent(self.get(BETA, &pairs))? else { return Ok(None) };
-        let rule: Value = serde_json::from_str(&text(&value, &["grayRule"])).unwrap_or_default();
+        let rule: Value = serde_json::from_str(&string(&value, &["grayRule"])).unwrap_or_default();
         let addresses = rule["expr"].as_str().map(str::to_owned);
-        let addresses = addresses.unwrap_or_else(|| text(&value, &["betaIps"]));
+        let addresses = addresses.unwrap_or_else(|| string(&value, &["betaIps"]));
         let addresses = nacre_proto::list::words(&addresses).collect::<Vec<_>>().join(",");
         if addresses.is_empty() {
             return Ok(None);
@@ -393,10 +394,10 @@ impl Server {
         replaces: Option<Md5>,
         beta: Option<&str>,
     ) -> Result<(), HttpError> {
-        self.publish_at(CONFIG.select(self.generation), name, config, replaces, beta)
+        self.publish_via_path(CONFIG.select(self.generation), name, config, replaces, beta)
     }
 
-    pub(super) fn publish_at(
+    pub(super) fn publish_via_path(
         &self,
         path: &str,
         name: &Name,
@@ -432,7 +433,7 @@ impl Server {
             headers.push(("nacre-verbatim", "true"));
         }
         match self.http.json(Method::Post, path, &pairs, &headers)? {
-            Value::Bool(false) => Err(HttpError::rejected("the server rejected the content")),
+            Value::Bool(false) => Err(HttpError::permanent("the server rejected the content")),
             _ => Ok(()),
         }
     }
@@ -451,24 +452,24 @@ impl Server {
 
     pub fn latest_revision(&self, name: &Name) -> Result<Revision, HttpError> {
         let page = self.history(name, REVISION_ROWS)?;
-        let newest = rows(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
+        let newest = array(&page, &["pageItems"]).iter().find(|row| row["publishType"] != "gray");
         Ok(newest.map_or_else(Revision::default, |row| Revision {
             number: row_id(row).parse().unwrap_or(0),
-            is_deletion: text(row, &["opType"]).trim() == "D",
+            is_deletion: string(row, &["opType"]).trim() == "D",
         }))
     }
 
     /// Whether the config had this MD5 in one of the first history rows after revision `since`.
-    pub fn had_content(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, HttpError> {
+    pub fn had_content_since(&self, name: &Name, md5: Md5, since: u64) -> Result<bool, HttpError> {
         let page = self.history(name, LINEAGE_ROWS)?;
-        let formal = rows(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
+        let formal = array(&page, &["pageItems"]).iter().filter(|row| row["publishType"] != "gray");
         let later =
             formal.rev().map(row_id).filter(|id| id.parse().is_ok_and(|id: u64| id > since));
         for id in later.take(LINEAGE_READS_MAX) {
             let Some(row) = self.get_history_row(name, &id)? else { continue };
             // Accept either MD5: the content may be decrypted, and an SQL edit leaves `md5` stale.
             let stored = row["md5"].as_str().and_then(Md5::parse);
-            if stored == Some(md5) || Md5::digest(&text(&row, &["content"])) == md5 {
+            if stored == Some(md5) || Md5::digest(&string(&row, &["content"])) == md5 {
                 return Ok(true);
             }
         }
@@ -485,18 +486,18 @@ impl Server {
     pub fn previous_versions(&self, name: &Name, limit: usize) -> Result<Vec<Config>, HttpError> {
         let page = self.history(name, limit)?;
         let mut versions = Vec::new();
-        for row in rows(&page, &["pageItems"]).iter().rev() {
+        for row in array(&page, &["pageItems"]).iter().rev() {
             // A history row for an insert holds the new content; one for an update holds the old.
-            let operation = text(row, &["opType"]);
-            if operation.trim() == "I" || text(row, &["publishType"]) == "gray" {
+            let operation = string(row, &["opType"]);
+            if operation.trim() == "I" || string(row, &["publishType"]) == "gray" {
                 continue;
             }
             let Some(value) = self.get_history_row(name, &row_id(row))? else { continue };
             let extended: Value =
-                serde_json::from_str(&text(&value, &["extInfo"])).unwrap_or_default();
+                serde_json::from_str(&string(&value, &["extInfo"])).unwrap_or_default();
             // A version whose stored form cannot be restored is left out of the copied history.
             let Ok(mut config) = Config::from_response(name, &value) else { continue };
-            config.kind = normalize_type(&text(&extended, &["type"])).to_owned();
+            config.kind = normalize_type(&string(&extended, &["type"])).to_owned();
             REPLAY_USER.clone_into(&mut config.user);
             if !config.content.trim().is_empty() {
                 versions.push(config);
@@ -539,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_are_normalized() {
+    fn config_attributes_are_normalized_for_comparison() {
         let attributes =
             |value: Value, with_usage| parse_config("a", &value).unwrap().attributes(with_usage);
         let tags = |tags: &str| attributes(json!({"configTags": tags}), true);

@@ -3,8 +3,8 @@
 //! A resource is copied only if each of its configs and services is either missing on the target or
 //! identical there. Repeating an interrupted import therefore completes it.
 
-use super::ai_layout::{self, Layout, ResourceId, WriteStage};
-use super::ai_storage::is_unavailable;
+use super::ai_layout::{self, AiLayout, ResourceId, WriteOrder};
+use super::ai_storage::is_inaccessible;
 use super::configs::{Config, ConfigRow, ListScope, Name};
 use super::copy_configs::{ConfigCopier, ConflictPolicy, CopyStats, STOPPED};
 use super::copy_services::{self, WriteOptions};
@@ -33,22 +33,22 @@ struct SourceResource {
 
 impl SourceResource {
     fn has_record(&self) -> bool {
-        self.configs.iter().any(|row| WriteStage::new(&row.name) == WriteStage::Record)
+        self.configs.iter().any(|row| WriteOrder::new(&row.name) == WriteOrder::Record)
     }
 }
 
 #[derive(Debug, Default)]
 pub struct AiResources {
     namespace: String,
-    source: Layout,
-    target: Layout,
+    source: AiLayout,
+    target: AiLayout,
     resources: BTreeMap<ResourceId, SourceResource>,
     /// The error from reading a server's AI records. If it is set, no resource is copied.
     unavailable: Option<String>,
 }
 
 impl AiResources {
-    pub fn compare(
+    pub fn from_comparison(
         source: &Source,
         target: &Server,
         namespace: &str,
@@ -66,33 +66,33 @@ impl AiResources {
         let content = |config: Option<Config>| config.map(|config| config.content);
         let mut this = Self {
             namespace: namespace.to_owned(),
-            source: Layout::read(from, jobs, |name| source.config(name).map(content))?,
-            target: Layout::read(to, jobs, |name| target.config(name).map(content))?,
+            source: AiLayout::parse(from, jobs, |name| source.config(name).map(content))?,
+            target: AiLayout::parse(to, jobs, |name| target.config(name).map(content))?,
             ..Self::default()
         };
         if !this.source.configs.is_empty() || !this.target.configs.is_empty() {
-            this.check_records(source, target)?;
+            this.check_readable(source, target)?;
         }
-        this.resources = this.compare_configs();
+        this.resources = this.resources_from_configs();
         this.flag_scope_conflicts(target);
         let has_resources = !this.resources.is_empty() || !this.target.roots.is_empty();
-        if let Some(source) = source.server().filter(|_| has_resources) {
+        if let Some(source) = source.as_server().filter(|_| has_resources) {
             this.compare_services(source, target, jobs)?;
         }
         Ok(this)
     }
 
-    fn check_records(&mut self, source: &Source, target: &Server) -> Result<(), HttpError> {
+    fn check_readable(&mut self, source: &Source, target: &Server) -> Result<(), HttpError> {
         let check =
             |side: &Server| match side.list_internal_configs(&self.namespace, AI_RECORD_GROUP) {
-                Err(error) if is_unavailable(&error) => {
+                Err(error) if is_inaccessible(&error) => {
                     Ok(Some(format!("{}: {error}", ai_layout::SCOPE_UNKNOWN_ERROR)))
                 }
                 result => result.map(|_| None),
             };
-        let (old, new) = (source.server().map_or(Ok(None), check)?, check(target)?);
+        let (old, new) = (source.as_server().map_or(Ok(None), check)?, check(target)?);
         if old.is_some() {
-            self.source.isolate_projections();
+            self.source.make_projections_own_resources();
         }
         self.unavailable = old.or(new);
         Ok(())
@@ -107,10 +107,10 @@ impl AiResources {
         }
     }
 
-    fn compare_configs(&self) -> BTreeMap<ResourceId, SourceResource> {
+    fn resources_from_configs(&self) -> BTreeMap<ResourceId, SourceResource> {
         let mut all = BTreeMap::<ResourceId, SourceResource>::new();
         for (name, row) in &self.source.configs {
-            let id = self.owner(&name.group, &name.data_id);
+            let id = self.owner_of(&name.group, &name.data_id);
             let is_deleted = |id: &&ResourceId| {
                 self.source.deleting.contains(*id) || self.source.tombstones.contains(name)
             };
@@ -132,7 +132,7 @@ impl AiResources {
                 resource.conflict = Some(format!("only the new server has {group} {data_id}"));
             }
         }
-        all.values_mut().for_each(|it| it.configs.sort_by_key(|row| WriteStage::new(&row.name)));
+        all.values_mut().for_each(|it| it.configs.sort_by_key(|row| WriteOrder::new(&row.name)));
         all
     }
 
@@ -143,12 +143,12 @@ impl AiResources {
         jobs: usize,
     ) -> Result<(), HttpError> {
         let mut names = source.list_services(&self.namespace)?;
-        names.retain(|name| self.owner(&name.group, &name.service).is_some());
+        names.retain(|name| self.owner_of(&name.group, &name.service).is_some());
         let compared = parallel::map(&names, jobs, |name| {
-            copy_services::is_target_compatible(source, target, name)
+            copy_services::is_target_subset_of_source(source, target, name)
         });
         for (name, is_compatible) in names.into_iter().zip(compared) {
-            let id = self.owner(&name.group, &name.service).cloned();
+            let id = self.owner_of(&name.group, &name.service).cloned();
             let Some(id) = id.filter(|id| !self.source.deleting.contains(id)) else { continue };
             let Some(is_compatible) = is_compatible? else { continue };
             let resource = self.resources.entry(id).or_default();
@@ -162,32 +162,33 @@ impl AiResources {
         Ok(())
     }
 
-    fn owner(&self, group: &str, name: &str) -> Option<&ResourceId> {
+    fn owner_of(&self, group: &str, name: &str) -> Option<&ResourceId> {
         self.source.owner(group, name).or_else(|| self.target.owner(group, name))
     }
 
-    fn is_omitted(&self, group: &str, name: &str) -> bool {
+    fn belongs_to_omitted_resource(&self, group: &str, name: &str) -> bool {
         let is_copied =
             |it: &SourceResource| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed);
-        self.owner(group, name).is_some_and(|id| !self.resources.get(id).is_some_and(is_copied))
+        self.owner_of(group, name).is_some_and(|id| !self.resources.get(id).is_some_and(is_copied))
     }
 
     pub fn omits_config(&self, name: &Name) -> bool {
         let is_orphan =
-            is_internal_group(&name.group) && self.owner(&name.group, &name.data_id).is_none();
+            is_internal_group(&name.group) && self.owner_of(&name.group, &name.data_id).is_none();
         is_orphan
             || self.source.tombstones.contains(name)
-            || self.is_omitted(&name.group, &name.data_id)
+            || self.belongs_to_omitted_resource(&name.group, &name.data_id)
     }
 
     pub fn omits_service(&self, name: &ServiceName) -> bool {
-        self.is_omitted(&name.group, &name.service)
+        self.belongs_to_omitted_resource(&name.group, &name.service)
     }
 
     /// Whether a config belongs to an AI resource, and so may be copied only with that resource.
     /// Also true for records and MCP indexes created after the servers were compared.
     pub fn is_resource_config(&self, name: &Name) -> bool {
-        ai_layout::is_record_or_mcp_index(name) || self.owner(&name.group, &name.data_id).is_some()
+        ai_layout::is_record_or_mcp_index(name)
+            || self.owner_of(&name.group, &name.data_id).is_some()
     }
 
     /// Whether the target server holds the tombstone of a deleted AI resource under this name.
@@ -211,21 +212,21 @@ impl AiResources {
     }
 
     pub fn is_in_conflict(&self, item: &Item) -> bool {
-        let id = group_and_name(item).and_then(|(group, name)| self.owner(group, name));
+        let id = group_and_name(item).and_then(|(group, name)| self.owner_of(group, name));
         id.and_then(|id| self.resources.get(id)).is_some_and(|resource| resource.conflict.is_some())
     }
 
     /// Returns a report line for each AI resource that is skipped because it differs on the target.
-    pub fn conflict_lines(&self) -> Vec<String> {
-        self.skipped_lines(false)
+    pub fn conflict_reports(&self) -> Vec<String> {
+        self.skip_reports(false)
     }
 
     /// Returns a report line for each AI resource that is skipped because it could become public.
-    pub fn scope_errors(&self) -> Vec<String> {
-        self.skipped_lines(true)
+    pub fn scope_loss_reports(&self) -> Vec<String> {
+        self.skip_reports(true)
     }
 
-    fn skipped_lines(&self, for_scope: bool) -> Vec<String> {
+    fn skip_reports(&self, for_scope: bool) -> Vec<String> {
         let line = |(id, it): (&ResourceId, &SourceResource)| {
             let conflict = it.conflict.as_deref()?;
             let is_for_scope = self.unavailable.is_some() || conflict == PRIVATE_REASON;
@@ -237,7 +238,7 @@ impl AiResources {
 
     fn report_line(&self, id: &ResourceId, reason: &str) -> String {
         let title = self.source.titles.get(id).or(self.target.titles.get(id)).unwrap_or(id);
-        nacre_runtime::escape::line(&format!("{title}: {reason}")).to_string()
+        nacre_runtime::escape::one_line(&format!("{title}: {reason}")).to_string()
     }
 
     /// Copies the AI resources that have no conflict, and returns those that the target rejected.
@@ -251,15 +252,16 @@ impl AiResources {
     ) -> Result<Vec<String>, HttpError> {
         // Do not recreate an AI resource if any part of it was deleted on the target.
         let excluded = copier.excluded.iter().filter(|it| it.namespace() == Some(&*self.namespace));
-        let ids =
-            excluded.filter_map(group_and_name).filter_map(|(group, name)| self.owner(group, name));
+        let ids = excluded
+            .filter_map(group_and_name)
+            .filter_map(|(group, name)| self.owner_of(group, name));
         for resource in ids.filter_map(|id| self.resources.get(id)) {
             resource.is_abandoned.store(true, Ordering::Relaxed);
         }
         let mut selected: Vec<_> = self.resources.iter().collect();
         selected
             .retain(|(_, it)| it.conflict.is_none() && !it.is_abandoned.load(Ordering::Relaxed));
-        let mut rejected = self.copy_reservations(copier, copied)?;
+        let mut rejected = self.copy_mcp_tombstones(copier, copied)?;
         let is_unreachable = AtomicBool::new(false);
         let results = parallel::map(&selected, copier.jobs, |(id, resource)| {
             if (copier.is_stopped)() {
@@ -291,7 +293,7 @@ impl AiResources {
     }
 
     /// Copies the tombstones of private MCP servers. Returns those that were rejected.
-    fn copy_reservations(
+    fn copy_mcp_tombstones(
         &self,
         copier: &ConfigCopier<'_>,
         copied: &mut CopyStats,
@@ -301,7 +303,7 @@ impl AiResources {
             return Ok(rejected);
         }
         for id in source.records.keys() {
-            let Some(row) = source.missing_reservation(target, namespace, id) else { continue };
+            let Some(row) = source.tombstone_to_copy(target, namespace, id) else { continue };
             let replaced = target.configs.get(&row.name);
             let copy = || {
                 copy_config(copier.source.config(&row.name)?, copier.target, row, replaced, true)
@@ -328,7 +330,7 @@ impl AiResources {
             // Re-read the record on both servers: conditional writes miss a newly created one.
             let read = || Ok([copier.source.config(&record)?, copier.target.config(&record)?]);
             if copier.with_retries(read)?.iter().flatten().any(|it| !is_tombstone(it)) {
-                return Err(changed_error(&record));
+                return Err(config_changed_error(&record));
             }
         }
         let mut write = |row: &'r ConfigRow| {
@@ -343,9 +345,9 @@ impl AiResources {
             }
             Ok::<(), HttpError>(())
         };
-        let is_index = |row: &&ConfigRow| WriteStage::new(&row.name) == WriteStage::Index;
+        let is_index = |row: &&ConfigRow| WriteOrder::new(&row.name) == WriteOrder::Index;
         resource.configs.iter().filter(|row| !is_index(row)).try_for_each(&mut write)?;
-        if let Some(source) = copier.source.server() {
+        if let Some(source) = copier.source.as_server() {
             let ConfigCopier { target, state, excluded, .. } = *copier;
             let writer = Some(WriteOptions { policy: ConflictPolicy::Skip, state, excluded });
             for name in &resource.services {
@@ -369,8 +371,8 @@ fn is_tombstone(record: &Config) -> bool {
     serde_json::from_str(&record.content).is_ok_and(|it| ai_layout::is_tombstone(&it))
 }
 
-fn changed_error(name: &Name) -> HttpError {
-    HttpError::rejected(format!("config {name} changed while it was copied; try again"))
+fn config_changed_error(name: &Name) -> HttpError {
+    HttpError::permanent(format!("config {name} changed while it was copied; try again"))
 }
 
 /// Writes `config` to the target, provided that its MD5 still matches the listed row and the target
@@ -384,14 +386,14 @@ pub fn copy_config(
     has_record: bool,
 ) -> Result<bool, HttpError> {
     let config = config.filter(|it| it.server_md5 == Some(*md5) || it.md5() == *md5);
-    let config = config.ok_or_else(|| changed_error(name))?;
+    let config = config.ok_or_else(|| config_changed_error(name))?;
     let replaces = match target.config(name)? {
         None => None,
         Some(existing) if existing.md5() == config.md5() => return Ok(false),
         Some(existing) if replaced.is_some_and(|row| row.md5 == existing.md5()) => {
             existing.server_md5
         }
-        Some(_) => return Err(changed_error(name)),
+        Some(_) => return Err(config_changed_error(name)),
     };
     match has_record {
         true => target.publish_ai_config(name, &config, replaces).map(|()| true),

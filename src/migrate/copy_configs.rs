@@ -9,7 +9,7 @@ use super::parallel;
 use super::progress::Progress;
 use super::side::Server;
 use super::source::Source;
-use super::state::{StateDirectory, format_record};
+use super::state::{StateDirectory, format_log_line};
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::thread;
@@ -51,7 +51,7 @@ pub struct ConfigDiff {
 }
 
 impl ConfigDiff {
-    pub fn add(&mut self, other: ConfigDiff) {
+    pub fn merge(&mut self, other: ConfigDiff) {
         self.equal += other.equal;
         self.missing += other.missing;
         self.differing += other.differing;
@@ -135,15 +135,15 @@ struct BetaComparison {
 ///
 /// # Errors
 /// Fails if the log cannot be written. The caller must then not send the write.
-pub fn log_write(
+pub fn log_previous(
     state: Option<&StateDirectory>,
     action: &str,
     item: &Item,
     replaced: &serde_json::Value,
 ) -> Result<(), HttpError> {
     eprintln!("{item}: {action} on the new server");
-    let logged = state.map(|it| it.log_writes(&format_record(action, "new", item, replaced)));
-    logged.unwrap_or(Ok(())).map_err(|error| HttpError::rejected(error.to_string()))
+    let logged = state.map(|it| it.log_writes(&format_log_line(action, "new", item, replaced)));
+    logged.unwrap_or(Ok(())).map_err(|error| HttpError::permanent(error.to_string()))
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -187,7 +187,7 @@ impl ConfigCopier<'_> {
                 let beta =
                     if betas { self.compare_beta(name)?.map(|beta| beta.state) } else { None };
                 match (formal, beta) {
-                    (None, None) if betas => Err(HttpError::rejected(
+                    (None, None) if betas => Err(HttpError::permanent(
                         "the beta release does not exist on the old server",
                     )),
                     _ => Ok(ConfigComparison { formal, beta }),
@@ -214,13 +214,13 @@ impl ConfigCopier<'_> {
         let Some(existing) = self.target.config(name)? else { return Ok(DiffState::Missing) };
         if listed == DiffState::Differs
             && existing.user == REPLAY_USER
-            && self.source.server().is_some()
+            && self.source.as_server().is_some()
         {
             return Ok(DiffState::Missing);
         }
         let config = self.source_config(name, Some(&existing))?;
-        let is_equal =
-            config.map_or(listed == DiffState::Equal, |it| self.is_equal(name, &it, &existing));
+        let is_equal = config
+            .map_or(listed == DiffState::Equal, |it| self.configs_match(name, &it, &existing));
         Ok(if is_equal { DiffState::Equal } else { DiffState::Differs })
     }
 
@@ -231,15 +231,16 @@ impl ConfigCopier<'_> {
         existing: Option<&Config>,
     ) -> Result<Option<Config>, HttpError> {
         let mut config = self.source.config(name)?;
-        if let (None, Some(config), Some(existing)) = (self.source.server(), &mut config, existing)
+        if let (None, Some(config), Some(existing)) =
+            (self.source.as_server(), &mut config, existing)
         {
             config.inherit_attributes(existing);
         }
         Ok(config)
     }
 
-    fn is_equal(&self, name: &Name, config: &Config, existing: &Config) -> bool {
-        let source = self.source.server();
+    fn configs_match(&self, name: &Name, config: &Config, existing: &Config) -> bool {
+        let source = self.source.as_server();
         let with_usage = source.is_none_or(Server::reports_usage) && self.target.reports_usage();
         // An archive holds plain text even for configs that the target stores encrypted.
         let is_decrypted = || source.is_none() && config.content == existing.plain_text(name);
@@ -248,7 +249,7 @@ impl ConfigCopier<'_> {
     }
 
     fn compare_beta(&self, name: &Name) -> Result<Option<BetaComparison>, HttpError> {
-        let Some(side) = self.source.server() else { return Ok(None) };
+        let Some(side) = self.source.as_server() else { return Ok(None) };
         let Some((config, addresses)) = side.get_beta(name)? else { return Ok(None) };
         let existing = self.target.get_beta(name)?;
         let state = match &existing {
@@ -321,7 +322,7 @@ impl ConfigCopier<'_> {
             self.compare_beta(name)?.filter(|beta| !is_excluded && should_copy(beta.state))
         {
             if let Some(replaced) = &beta.existing {
-                log_write(self.state, "update", &Item::Beta(name.clone()), &json!(replaced))?;
+                log_previous(self.state, "update", &Item::Beta(name.clone()), &json!(replaced))?;
             }
             let replaces = beta.existing.and_then(|(config, _)| config.server_md5);
             self.target.publish(name, &beta.config, replaces, Some(&beta.addresses))?;
@@ -337,15 +338,17 @@ impl ConfigCopier<'_> {
         // The config may have been removed since it was listed.
         let Some(config) = self.source_config(name, existing.as_ref())? else { return Ok(false) };
         let mut replaces = existing.as_ref().and_then(|it| it.server_md5);
-        match (existing, self.source.server()) {
-            (Some(existing), _) if self.is_equal(name, &config, &existing) => return Ok(false),
+        match (existing, self.source.as_server()) {
+            (Some(existing), _) if self.configs_match(name, &config, &existing) => {
+                return Ok(false);
+            }
             (Some(existing), _) if existing.user != REPLAY_USER => {
                 if self.policy != ConflictPolicy::Overwrite {
-                    return Err(HttpError::rejected(
+                    return Err(HttpError::permanent(
                         "it was published concurrently on the new server",
                     ));
                 }
-                log_write(self.state, "update", &Item::Config(name.clone()), &json!(existing))?;
+                log_previous(self.state, "update", &Item::Config(name.clone()), &json!(existing))?;
             }
             (_, Some(side)) if self.history > 0 => {
                 let mut versions = side.previous_versions(name, self.history)?;

@@ -2,7 +2,7 @@
 //! Ephemeral instances are excluded: their clients or the bridge register them.
 
 use super::copy_ai::AiResources;
-use super::copy_configs::{ConflictPolicy, LISTED_MAX, log_write};
+use super::copy_configs::{ConflictPolicy, LISTED_MAX, log_previous};
 use super::http::HttpError;
 use super::index::DiffState;
 use super::item::Item;
@@ -36,7 +36,7 @@ pub struct ServiceDiff {
 }
 
 impl ServiceDiff {
-    pub fn add(&mut self, other: ServiceDiff) {
+    pub fn merge(&mut self, other: ServiceDiff) {
         self.equal += other.equal;
         self.missing += other.missing;
         self.differing += other.differing;
@@ -53,7 +53,7 @@ impl ServiceDiff {
         let item = |instance: &Instance| Item::Instance(service.name.clone(), instance.key());
         self.items.extend(persistent(service).map(item));
         let is_absent =
-            |it: &&Instance| existing.and_then(|existing| find_matching(it, existing)).is_none();
+            |it: &&Instance| existing.and_then(|existing| find_instance(it, existing)).is_none();
         self.absent.extend(persistent(service).filter(is_absent).map(item));
         let overridden =
             service.instances.iter().filter(|it| it.ephemeral && it.may_be_overridden());
@@ -91,10 +91,10 @@ fn has_same_settings(service: &Service, existing: &Service) -> bool {
 }
 
 fn has_equal_instance(instance: &Instance, existing: &Service) -> bool {
-    find_matching(instance, existing).is_some_and(|other| other.has_same_values(instance))
+    find_instance(instance, existing).is_some_and(|other| other.has_same_values(instance))
 }
 
-fn find_matching<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Instance> {
+fn find_instance<'a>(instance: &Instance, existing: &'a Service) -> Option<&'a Instance> {
     persistent(existing).find(|other| other.key() == instance.key())
 }
 
@@ -106,14 +106,14 @@ fn compare_service(service: &Service, existing: Option<&Service>) -> DiffState {
         return DiffState::Equal;
     }
     let differs =
-        |it: &Instance| find_matching(it, existing).is_some_and(|other| !other.has_same_values(it));
+        |it: &Instance| find_instance(it, existing).is_some_and(|other| !other.has_same_values(it));
     let replaces = !is_same && existing.has_settings() || persistent(service).any(differs);
     if replaces { DiffState::Differs } else { DiffState::Missing }
 }
 
 /// Returns whether the target's service is a subset of the source's, with no conflicting values.
 /// Returns `None` if the source's service has nothing to copy.
-pub fn is_target_compatible(
+pub fn is_target_subset_of_source(
     source: &Server,
     target: &Server,
     name: &ServiceName,
@@ -124,7 +124,7 @@ pub fn is_target_compatible(
     let Some(existing) = existing else { return Ok(Some(true)) };
     let is_shared = |it: &Instance| match it.ephemeral {
         true => persistent(&service).next().is_none(),
-        false => find_matching(it, &service).is_some(),
+        false => find_instance(it, &service).is_some(),
     };
     let differs = compare_service(&service, Some(&existing)) == DiffState::Differs;
     Ok(Some(!differs && existing.instances.iter().all(is_shared)))
@@ -186,18 +186,18 @@ pub fn sync_service(
     };
     if let Some(writer) = writer.filter(should_copy) {
         if let Some(mismatch) = source.scope_mismatch(target, name)? {
-            return Err(HttpError::rejected(mismatch.reason()));
+            return Err(HttpError::permanent(mismatch.reason()));
         }
         copy_settings(target, &service, existing.as_ref())?;
         for instance in persistent(&service) {
             let item = Item::Instance(name.clone(), instance.key());
-            match existing.as_ref().and_then(|existing| find_matching(instance, existing)) {
+            match existing.as_ref().and_then(|existing| find_instance(instance, existing)) {
                 None if writer.excluded.contains(&item) => {}
                 None => target.register(name, instance)?,
                 Some(replaced) if replaced.has_same_values(instance) => {}
                 Some(replaced) => {
-                    log_write(writer.state, "update", &item, &json!(replaced))?;
-                    target.replace_persistent(name, instance, true)?;
+                    log_previous(writer.state, "update", &item, &json!(replaced))?;
+                    target.replace_persistent_instance(name, instance, true)?;
                 }
             }
         }

@@ -92,29 +92,30 @@ impl ImportPlan {
     }
 
     fn ai_conflicts(&self) -> Vec<String> {
-        self.ai.values().flat_map(AiResources::conflict_lines).collect()
+        self.ai.values().flat_map(AiResources::conflict_reports).collect()
     }
 
     fn ai_scope_errors(&self) -> Vec<String> {
-        self.ai.values().flat_map(AiResources::scope_errors).collect()
+        self.ai.values().flat_map(AiResources::scope_loss_reports).collect()
     }
 }
 
 impl Import<'_> {
     /// Compares source and target, and returns the import plan. Nothing is written.
     pub fn plan(&self) -> Result<ImportPlan, HttpError> {
-        self.check_distinct()?;
+        self.ensure_distinct_servers()?;
         let mut plan = ImportPlan::default();
         let (namespaces, existing) = (self.select_namespaces()?, self.target.list_namespaces()?);
         for namespace in namespaces {
             let id = &namespace.id;
-            let compared = AiResources::compare(self.source, self.target, id, self.options.jobs)
-                .and_then(|ai| Ok((self.compare_namespace(id, &ai, true)?, ai)));
+            let compared =
+                AiResources::from_comparison(self.source, self.target, id, self.options.jobs)
+                    .and_then(|ai| Ok((self.compare_namespace(id, &ai, true)?, ai)));
             match compared {
                 Ok(((configs, services, failures), ai)) => {
                     plan.ai.insert(id.clone(), ai);
-                    plan.configs.add(configs);
-                    plan.services.add(services);
+                    plan.configs.merge(configs);
+                    plan.services.merge(services);
                     plan.failures.extend(failures);
                     plan.namespaces.push(namespace);
                 }
@@ -127,10 +128,10 @@ impl Import<'_> {
         plan.new_namespaces = plan.namespaces.iter().filter(is_new).cloned().collect();
         match self.source {
             Source::Server(source) => {
-                Self::plan_uncopied(source, &mut plan)?;
+                Self::plan_items_not_copied(source, &mut plan)?;
                 let accounts = self.plan_accounts(source, &mut plan);
                 self.plan_warnings(source, &mut plan);
-                self.plan_ai(source, &mut plan)?;
+                self.plan_uncopied_ai_resources(source, &mut plan)?;
                 self.plan_source_deletions(source, accounts.as_ref(), &mut plan)?;
                 let extra = accounts.iter().flat_map(|[source, target]| target.difference(source));
                 let extra = extra.filter(|item| !plan.removed_on_source.contains(item));
@@ -142,14 +143,14 @@ impl Import<'_> {
     }
 
     /// Fails if source and target are the same cluster, which would look like a complete import.
-    fn check_distinct(&self) -> Result<(), HttpError> {
-        let Some(source) = self.source.server() else { return Ok(()) };
+    fn ensure_distinct_servers(&self) -> Result<(), HttpError> {
+        let Some(source) = self.source.as_server() else { return Ok(()) };
         let id = self.target.cluster_id()?;
         if id.is_some() && id == source.cluster_id()? {
-            return Err(HttpError::rejected(format!(
+            return Err(HttpError::permanent(format!(
                 "{} is the new server itself; if its DNS name was repointed, use the old \
                  server's IP address and the same --state",
-                source.http.base()
+                source.http.base_url()
             )));
         }
         Ok(())
@@ -168,7 +169,7 @@ impl Import<'_> {
             copy_services::sync_namespace(source, self.target, id, ai, self.options.jobs, None)
         };
         let (services, mut failures) =
-            self.source.server().map(compare).transpose()?.unwrap_or_default();
+            self.source.as_server().map(compare).transpose()?.unwrap_or_default();
         failures.append(&mut configs.failures);
         Ok((configs, services, failures))
     }
@@ -187,7 +188,7 @@ impl Import<'_> {
             plan.warnings.push(text.to_owned());
             return Ok(());
         };
-        let earlier = state.load_imported().map_err(|it| HttpError::rejected(it.to_string()))?;
+        let earlier = state.load_imported().map_err(|it| HttpError::permanent(it.to_string()))?;
         plan.imported.clusters = [source.cluster_id()?, self.target.cluster_id()?];
         // Keep the item list even if the target was restored, which can revive deleted items.
         let is_same_source = earlier.clusters[0] == plan.imported.clusters[0];
@@ -263,14 +264,14 @@ impl Import<'_> {
         plan.imported.copied = copied;
     }
 
-    fn save_imported(&self, imported: &ImportedItems) -> Result<(), HttpError> {
-        let state = self.state.filter(|_| self.source.server().is_some());
+    fn save_imported_items(&self, imported: &ImportedItems) -> Result<(), HttpError> {
+        let state = self.state.filter(|_| self.source.as_server().is_some());
         let saved = state.map_or(Ok(()), |state| state.save_imported(imported));
-        saved.map_err(|error| HttpError::rejected(error.to_string()))
+        saved.map_err(|error| HttpError::permanent(error.to_string()))
     }
 
     /// Saves which items this import created. `absent` lists the items that the target still lacks.
-    fn save_copied(
+    fn save_copied_items(
         &self,
         plan: &ImportPlan,
         absent: &BTreeSet<Item>,
@@ -278,7 +279,7 @@ impl Import<'_> {
     ) -> Result<(), HttpError> {
         let accounts =
             (!plan.accounts.is_empty()).then(|| Accounts::load(self.target)).transpose()?;
-        let accounts = accounts.unwrap_or_default().items();
+        let accounts = accounts.unwrap_or_default().removable_items();
         let is_copied = |item: &&Item| match item {
             Item::Config(_) | Item::Instance(..) => !absent.contains(item),
             Item::Namespace(_) | Item::Beta(_) => !has_rejections,
@@ -286,23 +287,27 @@ impl Import<'_> {
         };
         let mut imported = plan.imported.clone();
         imported.copied.extend(plan.absent.iter().filter(is_copied).cloned());
-        self.save_imported(&imported)
+        self.save_imported_items(&imported)
     }
 
-    fn plan_ai(&self, source: &Server, plan: &mut ImportPlan) -> Result<(), HttpError> {
+    fn plan_uncopied_ai_resources(
+        &self,
+        source: &Server,
+        plan: &mut ImportPlan,
+    ) -> Result<(), HttpError> {
         let namespaces = plan.namespaces.iter().map(|namespace| &*namespace.id);
-        let uncopied = ai::find_uncopied([source, self.target], namespaces)?;
+        let uncopied = ai::find_uncopied_resources([source, self.target], namespaces)?;
         plan.ai_missing = uncopied.missing;
         plan.unsupported.extend(uncopied.notes);
         plan.failures.extend(uncopied.failures);
         Ok(())
     }
 
-    fn plan_uncopied(source: &Server, plan: &mut ImportPlan) -> Result<(), HttpError> {
+    fn plan_items_not_copied(source: &Server, plan: &mut ImportPlan) -> Result<(), HttpError> {
         if !source.is_nacre() {
             return Ok(());
         }
-        match uncopied::plan_lines(source, &plan.namespaces) {
+        match uncopied::describe_uncopied(source, &plan.namespaces) {
             Ok(lines) => plan.unsupported.extend(lines),
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => {
@@ -394,7 +399,7 @@ impl Import<'_> {
                 others.join(", ")
             ));
         }
-        Some([from.items(), existing.items()])
+        Some([from.removable_items(), existing.removable_items()])
     }
 
     fn select_namespaces(&self) -> Result<Vec<Namespace>, HttpError> {
@@ -423,7 +428,7 @@ impl Import<'_> {
                 let available: Vec<_> = found.iter().map(|it| &*it.id).collect();
                 let text =
                     format!("namespace {id} does not exist; available: {}", available.join(", "));
-                return Err(HttpError::rejected(text));
+                return Err(HttpError::permanent(text));
             }
             found.push(named(id));
         }
@@ -431,7 +436,7 @@ impl Import<'_> {
         Ok(found)
     }
 
-    fn check_signal(&self) -> Result<(), HttpError> {
+    fn fail_if_stopped(&self) -> Result<(), HttpError> {
         if (self.is_stopped)() { Err(HttpError::no_response(STOPPED)) } else { Ok(()) }
     }
 
@@ -455,7 +460,7 @@ impl Import<'_> {
     /// # Errors
     /// Fails if a server is unreachable. Running the import again resumes it.
     pub fn run(&self, plan: &ImportPlan) -> Result<(String, bool), HttpError> {
-        self.save_imported(&plan.imported)?;
+        self.save_imported_items(&plan.imported)?;
         let mut rejected = Vec::new();
         let mut isolate = |id: &str, result: Result<Vec<String>, HttpError>| {
             match result {
@@ -468,7 +473,7 @@ impl Import<'_> {
         for namespace in &plan.new_namespaces {
             isolate(&namespace.id, self.target.create_namespace(namespace).map(|()| Vec::new()))?;
         }
-        if self.source.server().is_some() {
+        if self.source.as_server().is_some() {
             // Create users first, because a user cannot own AI resources that were created earlier.
             isolate("", Ok(plan.accounts.create_on(self.target, self.node.as_ref())?))?;
         }
@@ -481,19 +486,19 @@ impl Import<'_> {
             isolate(id, ai.copy(&copier, &mut copied))?;
             isolate(id, copier.copy(id, &mut progress, &mut copied).map(|()| Vec::new()))?;
         }
-        let mut text = format!("{}\n", progress.summary());
+        let mut text = format!("{}\n", progress.summary_line());
         let ImportOptions { policy, jobs, .. } = *self.options;
-        if let Some(source) = self.source.server() {
+        if let Some(source) = self.source.as_server() {
             let writer = Some(WriteOptions { policy, state: self.state, excluded: &plan.excluded });
             for (id, ai) in &plan.ai {
-                self.check_signal()?;
+                self.fail_if_stopped()?;
                 let copied =
                     copy_services::sync_namespace(source, self.target, id, ai, jobs, writer);
                 isolate(id, copied.map(|(_, rejected)| rejected))?;
             }
         }
         if policy == ConflictPolicy::Overwrite {
-            self.check_signal()?;
+            self.fail_if_stopped()?;
             rejected.extend(removed::delete(self.target, &plan.removed_on_source, self.state)?);
         }
         let _ =
@@ -501,8 +506,8 @@ impl Import<'_> {
         let rejections = copied.rejections + rejected.len() as u64;
         rejected.extend(copied.rejected);
         append_section(&mut text, &format!("rejected by the new server: {rejections}"), &rejected);
-        let (is_complete, absent) = self.verify(plan, &mut text)?;
-        self.save_copied(plan, &absent, rejections > 0)?;
+        let (is_complete, absent) = self.verify_import(plan, &mut text)?;
+        self.save_copied_items(plan, &absent, rejections > 0)?;
         let count =
             plan.ai_missing.len() + plan.ai_conflicts().len() + plan.ai_scope_errors().len();
         if count > 0 {
@@ -515,7 +520,7 @@ impl Import<'_> {
 
     /// Compares both servers by md5 and appends the differences to `text`. Returns whether the
     /// target has everything, and the configs and instances that it lacks.
-    fn verify(
+    fn verify_import(
         &self,
         plan: &ImportPlan,
         text: &mut String,
@@ -524,10 +529,10 @@ impl Import<'_> {
         let mut services = copy_services::ServiceDiff::default();
         let mut failures = Vec::new();
         for (id, ai) in &plan.ai {
-            self.check_signal()?;
+            self.fail_if_stopped()?;
             let compared = self.compare_namespace(id, ai, false)?;
-            configs.add(compared.0);
-            services.add(compared.1);
+            configs.merge(compared.0);
+            services.merge(compared.1);
             failures.extend(compared.2);
         }
         let _ = writeln!(
@@ -552,15 +557,15 @@ impl Import<'_> {
     pub fn render_plan(&self, plan: &ImportPlan) -> String {
         let from = match self.source {
             Source::Server(side) => {
-                format!("{} ({} {})", side.http.base(), side.product, side.version)
+                format!("{} ({} {})", side.http.base_url(), side.product, side.version)
             }
             Source::File(_) => "the file".to_owned(),
         };
-        let mut text = format!("from {from} to {}\n", self.target.http.base());
+        let mut text = format!("from {from} to {}\n", self.target.http.base_url());
         let new: Vec<_> = plan.new_namespaces.iter().map(|one| &*one.id).collect();
         let ImportPlan { configs, services, accounts, .. } = plan;
         let _ =
-            writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), format_names(&new));
+            writeln!(text, "namespaces: {}, new: {}", plan.namespaces.len(), summarize_names(&new));
         let _ = writeln!(
             text,
             "configs: {} new, {} equal, {} differ, {} only on the new server",
@@ -618,7 +623,7 @@ impl Import<'_> {
     }
 }
 
-fn format_names(names: &[&str]) -> String {
+fn summarize_names(names: &[&str]) -> String {
     match names {
         [] => "none".to_owned(),
         names if names.len() <= LISTED_MAX => names.join(", "),

@@ -34,7 +34,7 @@ impl ConfigIndex {
             }
             index.0.extend(rows.iter().map(|row| {
                 let kind = row.kind.as_deref().unwrap_or_default();
-                (key(&row.name), fingerprint(row.md5, kind))
+                (hash(&row.name), fingerprint(row.md5, kind))
             }));
             Ok(())
         })?;
@@ -44,7 +44,7 @@ impl ConfigIndex {
     /// Compares a config with its index entry and removes the entry, so that in the end only
     /// configs unique to the indexed server remain. If `kind` is `None`, any config type matches.
     pub fn compare_and_remove(&mut self, name: &Name, md5: Md5, kind: Option<&str>) -> DiffState {
-        let Some(stored) = self.0.remove(&key(name)) else { return DiffState::Missing };
+        let Some(stored) = self.0.remove(&hash(name)) else { return DiffState::Missing };
         let is_equal = match kind {
             Some(kind) => stored == fingerprint(md5, kind),
             None => CONFIG_TYPES.into_iter().any(|kind| stored == fingerprint(md5, kind)),
@@ -57,7 +57,7 @@ impl ConfigIndex {
     }
 }
 
-fn key(name: &Name) -> [u8; 16] {
+fn hash(name: &Name) -> [u8; 16] {
     Md5::digest(&format!("{}\0{}", name.group, name.data_id)).0
 }
 
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comparison_reports_diff_state_and_removes_entry() {
+    fn compare_and_remove_reports_diff_state_and_removes_the_index_entry() {
         let name = |data_id: &str| Name {
             namespace: "public".to_owned(),
             group: "G".to_owned(),
@@ -83,7 +83,7 @@ mod tests {
         };
         let (md5, mut index) = (Md5::digest("x"), ConfigIndex::default());
         for data_id in ["a", "b", "c", "d", "f"] {
-            index.0.insert(key(&name(data_id)), fingerprint(md5, "yaml"));
+            index.0.insert(hash(&name(data_id)), fingerprint(md5, "yaml"));
         }
         assert_eq!(index.compare_and_remove(&name("a"), md5, Some("yaml")), DiffState::Equal);
         assert_eq!(index.compare_and_remove(&name("b"), md5, Some("text")), DiffState::Differs);

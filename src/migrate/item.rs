@@ -46,6 +46,6 @@ impl fmt::Display for Item {
             Self::User(name) => format!("user {name}"),
         };
         // Escape control characters: the names come from another server and go to a terminal.
-        f.write_str(&nacre_runtime::escape::line(&text))
+        f.write_str(&nacre_runtime::escape::one_line(&text))
     }
 }

@@ -29,7 +29,7 @@ impl Progress {
         }
     }
 
-    pub fn summary(&self) -> String {
+    pub fn summary_line(&self) -> String {
         self.format_line(self.clock.elapsed_ms())
     }
 

@@ -5,7 +5,7 @@
 
 use super::http::{HttpError, Method};
 use super::services::{Instance, InstanceKey, ServiceName};
-use super::side::{Paths, Server, rows, text};
+use super::side::{Paths, Server, array, string};
 use nacre_reconcile::instance::RegistrationStamp;
 use nacre_shards::naming::host::mirror::{HOLD_KEY, HOLD_ON_NACOS};
 use serde::{Deserialize, Serialize};
@@ -71,7 +71,7 @@ impl Hold {
         if value == HOLD_ON_NACOS { Self::OnNacos } else { Self::LeftNacos }
     }
 
-    fn value(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Self::OnNacos => HOLD_ON_NACOS,
             Self::LeftNacos => "was-disabled-on-nacos",
@@ -82,10 +82,10 @@ impl Hold {
 fn parse_overrides(provenance: &Value) -> HashMap<InstanceKey, Override> {
     let parse = |row: &Value| {
         let port = row["port"].as_u64().unwrap_or(0);
-        let key = (text(row, &["ip"]), port, text(row, &["clusterName"]));
+        let key = (string(row, &["ip"]), port, string(row, &["clusterName"]));
         (key, Override { weight: row["weight"].as_f64(), enabled: row["enabled"].as_bool() })
     };
-    rows(provenance, &["overrides"]).iter().map(parse).collect()
+    array(provenance, &["overrides"]).iter().map(parse).collect()
 }
 
 /// Maps the error for an unsupported route or a missing resource to `null`.
@@ -110,7 +110,7 @@ impl Server {
         if let Some((key, port)) = key.zip(port.as_ref()) {
             pairs.extend([("ip", key.0.as_str()), ("port", port)]);
         }
-        null_if_unavailable(self.get_complete(Paths { v1: PROVENANCE, v3: PROVENANCE }, &pairs))
+        null_if_unavailable(self.get_if_ready(Paths { v1: PROVENANCE, v3: PROVENANCE }, &pairs))
     }
 
     /// The instance overrides of a service; empty if the server does not report overrides.
@@ -176,7 +176,7 @@ impl Server {
         pairs.extend(weight.as_deref().map(|it| ("weight", it)));
         pairs.extend(enabled.as_deref().map(|it| ("enabled", it)));
         pairs.push(("metadata", "{}"));
-        self.http.bytes(method, path, &pairs, &[]).map(drop)
+        self.http.call_raw(method, path, &pairs, &[]).map(drop)
     }
 
     /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.
@@ -194,14 +194,14 @@ impl Server {
     }
 
     /// Sets or, with `None`, releases a [`Hold`], which disables an ephemeral instance on nacre.
-    pub fn set_hold(
+    pub fn set_instance_hold(
         &self,
         name: &ServiceName,
         key: &InstanceKey,
         hold: Option<Hold>,
     ) -> Result<(), HttpError> {
         let Some(hold) = hold else { return self.remove_override_keys(name, key, &[HOLD_KEY]) };
-        self.edit_override_metadata(Method::Put, name, key, &[(HOLD_KEY, hold.value())].into())
+        self.edit_override_metadata(Method::Put, name, key, &[(HOLD_KEY, hold.as_str())].into())
     }
 
     fn edit_override_metadata(
@@ -217,7 +217,7 @@ impl Server {
         let mut pairs = self.service_params(name, &grouped);
         pairs.extend([("instances", &*instances), ("metadata", &*metadata)]);
         pairs.push(("consistencyType", "ephemeral"));
-        self.http.bytes(method, OVERRIDE_METADATA.select(self.generation), &pairs, &[]).map(drop)
+        self.http.call_raw(method, OVERRIDE_METADATA.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// Registers a persistent instance with its operator's override, and waits until it is listed.
@@ -225,7 +225,7 @@ impl Server {
     ///
     /// # Errors
     /// Fails if a conflicting override remains or a request fails.
-    pub fn replace_persistent(
+    pub fn replace_persistent_instance(
         &self,
         name: &ServiceName,
         instance: &Instance,
@@ -236,10 +236,10 @@ impl Server {
             self.set_override(name, instance, instance.overridden)?;
         }
         let (key, is_listed) = (instance.key(), |it: &Instance| it.has_same_values(instance));
-        let listed = self.poll_persistent(name, &key, &|it| it.is_some_and(is_listed))?;
+        let listed = self.poll_until_written(name, &key, &|it| it.is_some_and(is_listed))?;
         let Some(listed) = listed.filter(|it| !is_listed(it)) else { return Ok(()) };
         if !is_forced {
-            return Err(HttpError::rejected(
+            return Err(HttpError::permanent(
                 "an operator's override on that server hides the values",
             ));
         }
@@ -249,23 +249,23 @@ impl Server {
             enabled: is_pinned(listed.enabled != instance.enabled).then_some(instance.enabled),
         };
         self.set_override(name, instance, values)?;
-        self.poll_persistent(name, &key, &|it| it.is_some_and(is_listed)).map(drop)
+        self.poll_until_written(name, &key, &|it| it.is_some_and(is_listed)).map(drop)
     }
 
     /// Polls a persistent instance until the list reflects a write, or the attempts run out.
-    pub fn poll_persistent(
+    pub fn poll_until_written(
         &self,
         name: &ServiceName,
         key: &InstanceKey,
         is_written: &dyn Fn(Option<&Instance>) -> bool,
     ) -> Result<Option<Instance>, HttpError> {
-        let mut listed = self.get_persistent(name, key)?;
+        let mut listed = self.get_persistent_instance(name, key)?;
         for _ in 0..LIST_POLLS_MAX {
             if is_written(listed.as_ref()) {
                 break;
             }
             thread::sleep(LIST_POLL_INTERVAL);
-            listed = self.get_persistent(name, key)?;
+            listed = self.get_persistent_instance(name, key)?;
         }
         Ok(listed)
     }

@@ -2,7 +2,7 @@
 //! been removed there, such as revoked permissions, stopped betas and deregistered instances. Items
 //! that only ever existed on the target are never touched.
 
-use super::copy_configs::log_write;
+use super::copy_configs::log_previous;
 use super::http::{HttpError, Method};
 use super::item::Item;
 use super::parallel;
@@ -30,7 +30,7 @@ fn read_item(side: &Server, item: &Item) -> Result<Value, HttpError> {
     Ok(match item {
         Item::Config(name) => json!(side.config(name)?),
         Item::Beta(name) => json!(side.get_beta(name)?),
-        Item::Instance(name, key) => json!(side.get_persistent(name, key)?),
+        Item::Instance(name, key) => json!(side.get_persistent_instance(name, key)?),
         _ => Value::Null,
     })
 }
@@ -44,7 +44,7 @@ pub fn delete(
     let mut rejected = Vec::new();
     for item in items {
         let logged =
-            read_item(target, item).and_then(|value| log_write(state, "delete", item, &value));
+            read_item(target, item).and_then(|value| log_previous(state, "delete", item, &value));
         match logged.and_then(|()| delete_item(target, item)) {
             Err(error) if error.is_retryable() => return Err(error),
             Err(error) => rejected.push(format!("{item}: {error}")),
@@ -56,7 +56,7 @@ pub fn delete(
 
 fn delete_item(target: &Server, item: &Item) -> Result<(), HttpError> {
     let request = |path, pairs: &[(&str, &str)]| {
-        target.http.bytes(Method::Delete, path, pairs, &[]).map(drop)
+        target.http.call_raw(Method::Delete, path, pairs, &[]).map(drop)
     };
     match item {
         Item::Config(name) => target.remove_config(name),
@@ -68,6 +68,6 @@ fn delete_item(target: &Server, item: &Item) -> Result<(), HttpError> {
         ),
         Item::Role(role, user) => request("/v3/auth/role", &[("role", role), ("username", user)]),
         Item::User(name) => request("/v3/auth/user", &[("username", name)]),
-        Item::Namespace(_) => Err(HttpError::rejected("an import does not delete namespaces")),
+        Item::Namespace(_) => Err(HttpError::permanent("an import does not delete namespaces")),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::http::{HttpError, Method, Pair};
 use super::provenance::{Hold, Override};
-use super::side::{ApiVersion, Paths, Server, rows, text};
+use super::side::{ApiVersion, Paths, Server, array, string};
 use nacre_shards::naming::host::mirror::HOLD_KEY;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -68,7 +68,7 @@ pub struct Instance {
     pub ephemeral: bool,
     pub metadata: Metadata,
     /// True for an unhealthy persistent instance whose cluster has no health check. Only
-    /// [`Server::get_service`] and [`Server::get_persistent`] set it.
+    /// [`Server::get_service`] and [`Server::get_persistent_instance`] set it.
     #[serde(skip)]
     pub is_marked_down: bool,
     /// The operator's override. Empty unless it was read from a server that reports overrides.
@@ -87,10 +87,10 @@ pub type InstanceKey = (String, u64, String);
 
 impl Instance {
     fn from_json(value: &Value) -> Self {
-        let cluster = text(value, &["clusterName"]);
-        let mut metadata = metadata(&value["metadata"]);
+        let cluster = string(value, &["clusterName"]);
+        let mut metadata = parse_metadata(&value["metadata"]);
         Self {
-            ip: text(value, &["ip"]),
+            ip: string(value, &["ip"]),
             port: value["port"].as_u64().unwrap_or(0),
             cluster: if cluster.is_empty() { "DEFAULT".to_owned() } else { cluster },
             weight: value["weight"].as_f64().unwrap_or(1.0),
@@ -115,7 +115,7 @@ impl Instance {
     }
 
     /// Whether a [`Hold`] set by the bridge disables the instance, with no operator override.
-    pub fn is_held(&self) -> bool {
+    pub fn is_disabled_by_hold(&self) -> bool {
         self.hold.is_some() && !self.enabled && self.overridden.enabled.is_none()
     }
 
@@ -169,7 +169,7 @@ impl Service {
     }
 
     /// Sets [`Instance::is_marked_down`] according to the health check of the instance's cluster.
-    fn with_manual_health(&self, instance: Instance) -> Instance {
+    fn with_marked_down_flag(&self, instance: Instance) -> Instance {
         let is_down = !instance.ephemeral && !instance.healthy;
         let is_marked_down = is_down && self.cluster(&instance.cluster).checker["type"] == "NONE";
         Instance { is_marked_down, ..instance }
@@ -186,7 +186,7 @@ impl Service {
 
 const DEFAULT_CHECK_PORT: u64 = 80;
 
-fn metadata(value: &Value) -> Metadata {
+fn parse_metadata(value: &Value) -> Metadata {
     let pair = |(key, value): (&String, &Value)| {
         let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         (key.clone(), value)
@@ -195,7 +195,7 @@ fn metadata(value: &Value) -> Metadata {
 }
 
 /// Removes the JSON members that vary between Nacos versions: empty ones and `contextType`.
-fn normalize_object(value: &Value) -> Value {
+fn strip_version_specific(value: &Value) -> Value {
     let Value::Object(members) = value else { return Value::Null };
     let is_set = |value: &Value| !value.is_null() && value != "" && *value != json!({});
     let kept = members.iter().filter(|(key, value)| is_set(value) && *key != "contextType");
@@ -210,12 +210,12 @@ impl Server {
         for number in 1.. {
             let number = number.to_string();
             let pairs = [("namespaceId", namespace), ("pageNo", &*number), ("pageSize", &*size)];
-            let page = self.get_complete(SERVICES, &pairs)?;
-            let found = rows(&page, &["serviceList", "pageItems"]);
+            let page = self.get_if_ready(SERVICES, &pairs)?;
+            let found = array(&page, &["serviceList", "pageItems"]);
             names.extend(found.iter().map(|value| ServiceName {
                 namespace: namespace.to_owned(),
-                group: text(value, &["groupName"]),
-                service: text(value, &["name", "serviceName"]),
+                group: string(value, &["groupName"]),
+                service: string(value, &["name", "serviceName"]),
             }));
             let total = page["count"].as_u64().or(page["totalCount"].as_u64()).unwrap_or(0);
             if found.is_empty() || names.len() as u64 >= total {
@@ -249,11 +249,11 @@ impl Server {
         for cluster in service.clusters.iter().filter(|_| !is_inline) {
             listed.extend(self.list_instances(name, Some(&cluster.name))?);
         }
-        let instances = listed.into_iter().map(|it| service.with_manual_health(it)).collect();
+        let instances = listed.into_iter().map(|it| service.with_marked_down_flag(it)).collect();
         Ok(Some(Service { instances, ..service }))
     }
 
-    pub fn get_settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
+    pub fn get_service_settings(&self, name: &ServiceName) -> Result<Option<Service>, HttpError> {
         self.service_detail(name, false)
     }
 
@@ -265,21 +265,21 @@ impl Server {
         let grouped = name.grouped_name();
         let mut pairs = self.service_params(name, &grouped);
         pairs.extend(with_instances.then_some(("withInstances", "true")));
-        let value = match self.get_complete(SERVICE_DETAIL, &pairs) {
+        let value = match self.get_if_ready(SERVICE_DETAIL, &pairs) {
             Err(error) if is_not_found(&error) => return Ok(None),
             value => value?,
         };
         let settings = if value["service"].is_object() { &value["service"] } else { &value };
         let listed = value["clusters"].as_array().into_iter().flatten();
         let mapped = value["clusterMap"].as_object().into_iter().flat_map(|map| map.values());
-        let hosts = mapped.clone().filter(|_| with_instances).flat_map(|it| rows(it, &["hosts"]));
+        let hosts = mapped.clone().filter(|_| with_instances).flat_map(|it| array(it, &["hosts"]));
         let instances = hosts.map(Instance::from_json).collect();
         let clusters: Vec<Cluster> = listed.chain(mapped).map(parse_cluster).collect();
-        let selector = normalize_object(&settings["selector"]);
+        let selector = strip_version_specific(&settings["selector"]);
         Ok(Some(Service {
             name: name.clone(),
             protect_threshold: settings["protectThreshold"].as_f64().unwrap_or(0.0),
-            metadata: metadata(&settings["metadata"]),
+            metadata: parse_metadata(&settings["metadata"]),
             selector: if selector["type"] == "label" { selector } else { Value::Null },
             clusters,
             instances,
@@ -299,14 +299,14 @@ impl Server {
             let mut pairs = self.service_params(name, &grouped);
             pairs.extend([("pageNo", &*number), ("pageSize", &*size)]);
             pairs.extend(cluster.map(|cluster| ("clusterName", cluster)));
-            let page = match self.get_complete(cluster.map_or(CATALOG_V2, |_| INSTANCES), &pairs) {
+            let page = match self.get_if_ready(cluster.map_or(CATALOG_V2, |_| INSTANCES), &pairs) {
                 Err(error) if is_not_found(&error) => break,
                 page => page?,
             };
             // 3.x returns an unpaged list here.
             let is_unpaged = page.is_array();
             let rows =
-                page.as_array().map_or_else(|| rows(&page, &["list", "instances"]), Vec::as_slice);
+                page.as_array().map_or_else(|| array(&page, &["list", "instances"]), Vec::as_slice);
             found.extend(rows.iter().map(Instance::from_json));
             let total = page["count"].as_u64().unwrap_or(0);
             if is_unpaged || rows.is_empty() || found.len() as u64 >= total {
@@ -329,7 +329,7 @@ impl Server {
             pairs.push(("selector", &selector));
         }
         let method = if exists { Method::Put } else { Method::Post };
-        self.http.bytes(method, SERVICE.select(self.generation), &pairs, &[]).map(drop)
+        self.http.call_raw(method, SERVICE.select(self.generation), &pairs, &[]).map(drop)
     }
 
     pub fn set_cluster(&self, name: &ServiceName, cluster: &Cluster) -> Result<(), HttpError> {
@@ -344,7 +344,7 @@ impl Server {
             ("healthChecker", &*checker),
             ("metadata", &*metadata),
         ]);
-        self.http.bytes(Method::Put, CLUSTER.select(self.generation), &pairs, &[]).map(drop)
+        self.http.call_raw(Method::Put, CLUSTER.select(self.generation), &pairs, &[]).map(drop)
     }
 
     /// The instances of a service, including disabled ones.
@@ -367,16 +367,16 @@ impl Server {
             let number = number.to_string();
             let pairs = [("namespaceId", namespace), ("withInstances", "true")];
             let pairs = [&pairs[..], &[("pageNo", &*number), ("pageSize", &*size)]].concat();
-            let page = self.get_complete(SERVICES, &pairs)?;
-            let found = rows(&page, &["pageItems"]);
+            let page = self.get_if_ready(SERVICES, &pairs)?;
+            let found = array(&page, &["pageItems"]);
             services.extend(found.iter().map(|value| {
                 let clusters = value["clusterMap"].as_object();
                 let clusters = clusters.into_iter().flat_map(|map| map.values());
-                let hosts = clusters.flat_map(|cluster| rows(cluster, &["hosts"]));
+                let hosts = clusters.flat_map(|cluster| array(cluster, &["hosts"]));
                 let name = ServiceName {
                     namespace: namespace.to_owned(),
-                    group: text(value, &["groupName"]),
-                    service: text(value, &["serviceName", "name"]),
+                    group: string(value, &["groupName"]),
+                    service: string(value, &["serviceName", "name"]),
                 };
                 (name, hosts.map(Instance::from_json).collect())
             }));
@@ -428,7 +428,7 @@ impl Server {
 
     /// Sends a heartbeat and returns the heartbeat interval of the HTTP instance at `key`. `None`
     /// if it is unregistered or no interval is reported. Unlike instance lists, this never lags.
-    pub fn heartbeat_interval(
+    pub fn query_heartbeat_interval(
         &self,
         name: &ServiceName,
         key: &InstanceKey,
@@ -463,7 +463,7 @@ impl Server {
         self.send_instance_request(Method::Delete, &pairs)
     }
 
-    pub fn get_persistent(
+    pub fn get_persistent_instance(
         &self,
         name: &ServiceName,
         key: &InstanceKey,
@@ -471,9 +471,9 @@ impl Server {
         let found =
             self.get_instances(name)?.into_iter().find(|it| !it.ephemeral && it.key() == *key);
         let Some(instance) = found else { return Ok(None) };
-        let service = if instance.healthy { None } else { self.get_settings(name)? };
+        let service = if instance.healthy { None } else { self.get_service_settings(name)? };
         Ok(Some(match service {
-            Some(service) => service.with_manual_health(instance),
+            Some(service) => service.with_marked_down_flag(instance),
             None => instance,
         }))
     }
@@ -482,7 +482,7 @@ impl Server {
         let path = INSTANCE.select(self.generation);
         match self.generation {
             // The v1 response is the plain text `ok`, not JSON.
-            ApiVersion::V1 => self.http.bytes(method, path, pairs, &[]).map(drop),
+            ApiVersion::V1 => self.http.call_raw(method, path, pairs, &[]).map(drop),
             ApiVersion::V3 => self.http.json(method, path, pairs, &[]).map(drop),
         }
     }
@@ -531,16 +531,16 @@ fn parse_cluster(value: &Value) -> Cluster {
     let port = value["healthyCheckPort"].as_u64().or(value["defaultCheckPort"].as_u64());
     let flags = ["useInstancePortForCheck", "useIpPort4Check", "useIPPort4Check"];
     let use_instance_port = flags.iter().find_map(|name| value[*name].as_bool());
-    let mut checker = normalize_object(&value["healthChecker"]);
+    let mut checker = strip_version_specific(&value["healthChecker"]);
     if checker["type"].is_null() {
         checker = json!({ "type": "TCP" });
     }
     Cluster {
-        name: text(value, &["clusterName", "name"]),
+        name: string(value, &["clusterName", "name"]),
         checker,
         check_port: port.unwrap_or(DEFAULT_CHECK_PORT),
         use_instance_port: use_instance_port.unwrap_or(true),
-        metadata: metadata(&value["metadata"]),
+        metadata: parse_metadata(&value["metadata"]),
     }
 }
 
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn v1_and_v3_clusters_parse_equally() {
+    fn v1_and_v3_cluster_json_parse_to_the_same_cluster() {
         let first = json!({"name": "A", "healthChecker": {"type": "HTTP", "path": "/up",
             "headers": ""}, "defaultCheckPort": 81, "useIpPort4Check": false, "metadata": {}});
         let third = json!({"clusterName": "A", "healthChecker": {"type": "HTTP", "path": "/up"},

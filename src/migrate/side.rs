@@ -65,7 +65,7 @@ impl Server {
                     _ => HttpError::no_response(format!(
                         "{} does not respond like Nacos 1.x, 2.x or 3.x ({error}); expected the \
                          address of the HTTP port, such as http://old:8848",
-                        http.base()
+                        http.base_url()
                     )),
                 })?;
                 (ApiVersion::V1, state)
@@ -108,7 +108,7 @@ impl Server {
     }
 
     pub(super) fn current_version(&self) -> Result<String, HttpError> {
-        Ok(text(&self.get(STATE, &[])?, &["version"]))
+        Ok(string(&self.get(STATE, &[])?, &["version"]))
     }
 
     /// Fetches the ID of the nacre cluster that is currently at this address; `None` for Nacos.
@@ -120,7 +120,7 @@ impl Server {
         let Some(id) = state.get("cluster_id") else { return Ok(None) };
         let id = id.as_str().and_then(|hex| ClusterId::try_from(hex.to_owned()).ok());
         id.map(Some)
-            .ok_or_else(|| HttpError::no_response(format!("{} is starting", self.http.base())))
+            .ok_or_else(|| HttpError::no_response(format!("{} is starting", self.http.base_url())))
     }
 
     /// Namespaces with services, even if never created. Empty on Nacos 3.x, which cannot list them.
@@ -145,7 +145,7 @@ impl Server {
 
     /// Like [`Server::get`], but fails with a retryable error if a nacre node is not ready. Such a
     /// node serves only its local view, in which a missing instance would look like a deletion.
-    pub fn get_complete(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
+    pub fn get_if_ready(&self, paths: Paths<'_>, pairs: &[Pair<'_>]) -> Result<Value, HttpError> {
         if !self.is_nacre() {
             return self.get(paths, pairs);
         }
@@ -160,7 +160,7 @@ impl Server {
             Err(error) if error.is_retryable() => Err(error),
             Err(_) => Err(HttpError::no_response(format!(
                 "{} is not ready, so its instance lists may be incomplete",
-                self.http.base()
+                self.http.base_url()
             ))),
         }
     }
@@ -199,11 +199,11 @@ impl Server {
             Paths { v1: "/v1/console/namespaces", v3: "/v3/admin/core/namespace/list" };
         let all = self.get(PATHS, &[])?;
         let parse = |value: &Value| {
-            let id = text(value, &["namespace"]);
+            let id = string(value, &["namespace"]);
             Namespace {
                 id: if id.is_empty() { PUBLIC.to_owned() } else { id },
-                name: text(value, &["namespaceShowName"]),
-                description: text(value, &["namespaceDesc"]),
+                name: string(value, &["namespaceShowName"]),
+                description: string(value, &["namespaceDesc"]),
                 configs: value["configCount"].as_u64().unwrap_or(0),
             }
         };
@@ -220,7 +220,7 @@ impl Server {
         let pairs = [(key, id.as_str()), ("namespaceName", name), ("namespaceDesc", description)];
         match self.http.json(Method::Post, path, &pairs, &[])? {
             Value::Bool(false) => {
-                Err(HttpError::rejected(format!("failed to create namespace {id}")))
+                Err(HttpError::permanent(format!("failed to create namespace {id}")))
             }
             _ => Ok(()),
         }
@@ -244,12 +244,12 @@ impl<'a> Paths<'a> {
 }
 
 /// Returns the first string field among `names` (aliases across server versions), or "" if none.
-pub fn text(value: &Value, names: &[&str]) -> String {
+pub fn string(value: &Value, names: &[&str]) -> String {
     names.iter().find_map(|name| value[*name].as_str()).unwrap_or_default().to_owned()
 }
 
 /// Returns the first array field among `names` (aliases across server versions), or [] if none.
-pub fn rows<'a>(page: &'a Value, names: &[&str]) -> &'a [Value] {
+pub fn array<'a>(page: &'a Value, names: &[&str]) -> &'a [Value] {
     let found = names.iter().find_map(|name| page[*name].as_array());
     found.map(Vec::as_slice).unwrap_or_default()
 }

@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 
 /// The configs read from an exported zip file, all in one namespace.
 #[derive(Debug, Default)]
-pub struct Archive {
+pub struct ExportArchive {
     pub namespace: String,
     configs: BTreeMap<Name, Config>,
     /// The archive's entries that are not configs, each with the reason.
     pub unrecognized: Vec<String>,
 }
 
-impl Archive {
+impl ExportArchive {
     /// Reads an exported zip file.
     ///
     /// # Errors
@@ -46,7 +46,7 @@ impl Archive {
 
 pub enum Source {
     Server(Server),
-    File(Archive),
+    File(ExportArchive),
 }
 
 impl Source {
@@ -83,7 +83,7 @@ impl Source {
         }
     }
 
-    pub fn server(&self) -> Option<&Server> {
+    pub fn as_server(&self) -> Option<&Server> {
         match self {
             Self::Server(side) => Some(side),
             Self::File(_) => None,

@@ -123,7 +123,7 @@ impl StateDirectory {
         write().map_err(|error| StateError::new(&path, error))
     }
 
-    /// Appends [`format_record`] lines to the write log, before the writes are sent.
+    /// Appends [`format_log_line`] lines to the write log, before the writes are sent.
     ///
     /// # Errors
     /// Fails if the log cannot be written. The caller must then not send the writes.
@@ -151,7 +151,7 @@ impl StateDirectory {
     }
 }
 
-pub fn format_record(action: &str, server: &str, item: &Item, replaced: &Value) -> String {
+pub fn format_log_line(action: &str, server: &str, item: &Item, replaced: &Value) -> String {
     let record = json!({
         "time_ms": wall_ms(), "action": action, "server": server, "item": item, "replaced": replaced,
     });

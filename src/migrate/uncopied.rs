@@ -1,11 +1,14 @@
 //! Lists the records on a nacre source server that `nacre import` does not copy.
 
 use super::http::{HttpError, Method, Pair};
-use super::side::{Namespace, Server, rows, text};
+use super::side::{Namespace, Server, array, string};
 use serde_json::Value;
 
 /// Returns the import plan's lines on uncopied records: one per kind, listing all their names.
-pub fn plan_lines(source: &Server, namespaces: &[Namespace]) -> Result<Vec<String>, HttpError> {
+pub fn describe_uncopied(
+    source: &Server,
+    namespaces: &[Namespace],
+) -> Result<Vec<String>, HttpError> {
     let get = |path, pairs: &[Pair<'_>]| match source.http.json(Method::Get, path, pairs, &[]) {
         // Release 0.1 has none of these routes.
         Err(error) if matches!(error.status, 404 | 501) => Ok(Value::Null),
@@ -17,13 +20,13 @@ pub fn plan_lines(source: &Server, namespaces: &[Namespace]) -> Result<Vec<Strin
     let (mut policies, mut exports, mut links) = (Vec::new(), Vec::new(), Vec::new());
     for Namespace { id, .. } in namespaces {
         let pairs = [("namespaceId", id.as_str())];
-        let name = |row: &Value| format!("{id}/{}", text(row, &["name"]));
+        let name = |row: &Value| format!("{id}/{}", string(row, &["name"]));
         policies.extend(list("/v3/admin/cs/policy/list", &pairs)?.iter().map(name));
         let sharing = get("/v3/admin/core/sharing", &pairs)?;
-        exports.extend(rows(&sharing, &["exports"]).iter().map(name));
-        links.extend(rows(&sharing, &["links"]).iter().map(name));
+        exports.extend(array(&sharing, &["exports"]).iter().map(name));
+        links.extend(array(&sharing, &["links"]).iter().map(name));
     }
-    let tokens = list("/v3/auth/token/list", &[])?.iter().map(|it| text(it, &["name"])).collect();
+    let tokens = list("/v3/auth/token/list", &[])?.iter().map(|it| string(it, &["name"])).collect();
     let kinds = [
         ("approval policies", policies),
         ("exports", exports),

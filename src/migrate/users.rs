@@ -5,7 +5,7 @@
 
 use super::http::{HttpError, Method};
 use super::item::Item;
-use super::side::{Paths, Server, rows, text};
+use super::side::{Paths, Server, array, string};
 use nacre_api::local_admin::client;
 use nacre_api::local_admin::wire::{Hash, Request, UserChange};
 use nacre_auth::password;
@@ -47,15 +47,19 @@ impl Accounts {
     pub fn load(side: &Server) -> Result<Self, HttpError> {
         let mut accounts = Self::default();
         for_each_row(side, USERS, |row| {
-            let (name, hash) = (text(row, &["username"]), text(row, &["password"]));
+            let (name, hash) = (string(row, &["username"]), string(row, &["password"]));
             accounts.users.insert(User { name, hash });
         })?;
         for_each_row(side, ROLES, |row| {
-            accounts.roles.insert((text(row, &["role"]), text(row, &["username"])));
+            accounts.roles.insert((string(row, &["role"]), string(row, &["username"])));
         })?;
         for_each_row(side, PERMISSIONS, |row| {
-            let action = text(row, &["action"]);
-            accounts.permissions.insert((text(row, &["role"]), text(row, &["resource"]), action));
+            let action = string(row, &["action"]);
+            accounts.permissions.insert((
+                string(row, &["role"]),
+                string(row, &["resource"]),
+                action,
+            ));
         })?;
         Ok(accounts)
     }
@@ -74,7 +78,7 @@ impl Accounts {
             permissions: unused.cloned().collect(),
             ..Accounts::default()
         };
-        let orphans = orphans.missing_from(target).items();
+        let orphans = orphans.missing_from(target).removable_items();
         self.remove(&orphans);
         orphans
     }
@@ -91,7 +95,7 @@ impl Accounts {
     }
 
     /// All users, roles and permissions except the administrator's, which an import never removes.
-    pub fn items(&self) -> BTreeSet<Item> {
+    pub fn removable_items(&self) -> BTreeSet<Item> {
         let users = self.users.iter().filter(|user| user.name != FIRST_ADMINISTRATOR);
         let mut items: BTreeSet<_> = users.map(|user| Item::User(user.name.clone())).collect();
         let roles = self.roles.iter().filter(|(role, _)| role != ADMINISTRATOR).cloned();
@@ -148,12 +152,12 @@ impl Accounts {
         }
         for (role, user) in &self.roles {
             let pairs = [("role", role.as_str()), ("username", user)];
-            let result = side.http.bytes(Method::Post, "/v3/auth/role", &pairs, &[]);
+            let result = side.http.call_raw(Method::Post, "/v3/auth/role", &pairs, &[]);
             record(format!("role {role} of {user}"), result.map(drop))?;
         }
         for (role, resource, action) in &self.permissions {
             let pairs = [("role", role.as_str()), ("resource", resource), ("action", action)];
-            let result = side.http.bytes(Method::Post, "/v3/auth/permission", &pairs, &[]);
+            let result = side.http.call_raw(Method::Post, "/v3/auth/permission", &pairs, &[]);
             record(format!("permission of {role} for {resource}"), result.map(drop))?;
         }
         Ok(rejected)
@@ -173,7 +177,7 @@ impl User {
         // The hash cannot be imported, so a random password blocks logins until a new one is set.
         let password = password::generate();
         let pairs = [("username", name.as_str()), ("password", &password.0)];
-        side.http.bytes(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
+        side.http.call_raw(Method::Post, "/v3/auth/user", &pairs, &[]).map(drop)
     }
 }
 
@@ -187,7 +191,7 @@ fn for_each_row(
         let number = number.to_string();
         let pairs = [("search", "accurate"), ("pageNo", &*number), ("pageSize", &*size)];
         let page = side.get(paths, &pairs)?;
-        let found = rows(&page, &["pageItems"]);
+        let found = array(&page, &["pageItems"]);
         found.iter().for_each(&mut visit);
         count += found.len() as u64;
         if found.is_empty() || count >= page["totalCount"].as_u64().unwrap_or(0) {
@@ -202,7 +206,7 @@ pub struct TargetNode(PathBuf);
 
 impl TargetNode {
     /// Returns the node that runs on the data directory `data`, if it listens at `address`.
-    pub fn find(data: &Path, address: &str) -> Option<Self> {
+    pub fn find_by_data_directory(data: &Path, address: &str) -> Option<Self> {
         let stream = client::connect(data).ok()??;
         let status = client::call(stream, &Request::Status, &mut Vec::new()).ok()?;
         let port = |address: &str| address.rsplit(':').next().map(str::to_owned);

@@ -42,7 +42,7 @@ pub fn diff(old: &[&str], new: &[&str]) -> LineDiff {
     let (old, new) = (&old[..old.len() - suffix], &new[..new.len() - suffix]);
     let [(old_ids, old_at), (new_ids, new_at)] = shared_lines([old, new]);
     let mut search = MyersSearch { old: &old_ids, new: &new_ids, steps: 0, matches: Vec::new() };
-    let is_coarse = !search.run();
+    let is_coarse = !search.search_within_work_limit();
     let (mut edits, mut from) = (Vec::<Edit>::new(), (0, 0));
     let mut steps = 0;
     let matches = search.matches.into_iter().map(|(x, y)| (old_at[x], new_at[y]));
@@ -150,19 +150,19 @@ struct SearchPath {
 
 impl MyersSearch<'_> {
     /// Returns false if the work limit ended the search.
-    fn run(&mut self) -> bool {
+    fn search_within_work_limit(&mut self) -> bool {
         let mut from = (0, 0);
         while from.0 < self.old.len() && from.1 < self.new.len() {
             if self.steps >= STEPS_MAX {
                 return false;
             }
-            from = self.run_round(from);
+            from = self.advance_furthest_path(from);
         }
         true
     }
 
     /// Records the matches of the furthest-reaching path from `from`, and returns the path's end.
-    fn run_round(&mut self, from: (usize, usize)) -> (usize, usize) {
+    fn advance_furthest_path(&mut self, from: (usize, usize)) -> (usize, usize) {
         let goal = (self.old.len() as u32, self.new.len() as u32);
         let progress = |path: &SearchPath| path.end.0 + path.end.1;
         // Indexed as `rows[edits][deletions]`; `None` marks a path that runs past a text's end.

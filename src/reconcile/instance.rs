@@ -5,7 +5,7 @@
 //! client that migrates to the other server registers its copy there again.
 //!
 //! Callers follow the crate's protocol, but use this module's [`decide`], and store the result of
-//! [`Registrations::after_in_sync`] or [`Registrations::after_write`] with each baseline.
+//! [`LastRegistrations::after_in_sync`] or [`LastRegistrations::after_write`] with each baseline.
 
 use crate::{Baseline, Decision, Observation, Replica};
 use serde::{Deserialize, Serialize};
@@ -29,7 +29,7 @@ pub struct InstanceEvidence {
 
 /// An instance's last registration on one side, as recorded in the baseline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Registration {
+pub struct LastRegistration {
     pub stamp: Option<u64>,
     /// True if a client has re-registered the instance here, so it is no longer only a synced copy.
     pub is_claimed: bool,
@@ -37,14 +37,14 @@ pub struct Registration {
 
 /// The instance-specific part of a baseline: the last registration on each side.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Registrations {
-    pub local: Registration,
-    pub remote: Registration,
+pub struct LastRegistrations {
+    pub local: LastRegistration,
+    pub remote: LastRegistration,
 }
 
 /// Why a write that the version comparison allows might still undo a user's change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ambiguity {
+pub enum WriteAmbiguity {
     /// The change on this side may come from a restore or from data loss, not from a user.
     Unwatched(Replica),
     /// The write would replace or delete an instance that a client registered on this side.
@@ -56,13 +56,13 @@ pub enum Ambiguity {
 /// Like [`crate::decide`], but fails if the resulting write might undo a user's change.
 ///
 /// # Errors
-/// Returns the [`Ambiguity`], which the caller treats as a conflict.
+/// Returns the [`WriteAmbiguity`], which the caller treats as a conflict.
 pub fn decide<D: Clone + Eq>(
     baseline: Option<&Baseline<D>>,
-    registrations: &Registrations,
+    registrations: &LastRegistrations,
     observed: &Observation<D>,
     evidence: &dyn Fn(Replica) -> InstanceEvidence,
-) -> Result<Decision, Ambiguity> {
+) -> Result<Decision, WriteAmbiguity> {
     let decision = crate::decide(baseline, observed);
     let (Decision::Copy { to: target } | Decision::Delete { from: target }) = decision else {
         return Ok(decision);
@@ -72,19 +72,19 @@ pub fn decide<D: Clone + Eq>(
         return Ok(decision);
     }
     if !evidence(target.other()).is_watched {
-        return Err(Ambiguity::Unwatched(target.other()));
+        return Err(WriteAmbiguity::Unwatched(target.other()));
     }
     let (recorded, is_deletion) =
         (registrations.for_side(target), decision != Decision::Copy { to: target });
     match evidence(target).stamp.zip(recorded.stamp) {
-        Some((stamp, before)) if stamp.value != before => Err(Ambiguity::Registered(target)),
-        _ if is_deletion && recorded.is_claimed => Err(Ambiguity::Registered(target)),
-        None if is_deletion => Err(Ambiguity::Unreported(target)),
+        Some((stamp, before)) if stamp.value != before => Err(WriteAmbiguity::Registered(target)),
+        _ if is_deletion && recorded.is_claimed => Err(WriteAmbiguity::Registered(target)),
+        None if is_deletion => Err(WriteAmbiguity::Unreported(target)),
         _ => Ok(decision),
     }
 }
 
-impl Registration {
+impl LastRegistration {
     fn with_observed_stamp(self, stamp: Option<RegistrationStamp>, is_own_write: bool) -> Self {
         let Some(stamp) = stamp else { return Self::default() };
         let is_event = stamp.is_exact && self.stamp.is_some_and(|it| it != stamp.value);
@@ -92,15 +92,15 @@ impl Registration {
     }
 }
 
-impl Registrations {
-    fn for_side(&self, side: Replica) -> Registration {
+impl LastRegistrations {
+    fn for_side(&self, side: Replica) -> LastRegistration {
         match side {
             Replica::Local => self.local,
             Replica::Remote => self.remote,
         }
     }
 
-    fn from_fn(registration: impl Fn(Replica) -> Registration) -> Self {
+    fn from_fn(registration: impl Fn(Replica) -> LastRegistration) -> Self {
         Self { local: registration(Replica::Local), remote: registration(Replica::Remote) }
     }
 

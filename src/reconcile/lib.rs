@@ -4,11 +4,11 @@
 //! stored for the item, and acts on the [`Decision`]:
 //!
 //! - `InSync`: store [`Observation::synced_baseline`].
-//! - `Copy` or `Delete`: store [`Observation::before_write`], write on the condition that the
-//!   target is still as observed, then store [`Observation::after_write`]. If the target rejects
+//! - `Copy` or `Delete`: store [`Observation::baseline_before_write`], write on the condition that the
+//!   target is still as observed, then store [`Observation::baseline_after_write`]. If the target rejects
 //!   the write, store the previous baseline again. If the outcome is unknown, change nothing.
 //! - `Conflict`: report it and write nothing, unless the user chose a winner
-//!   ([`Observation::overwrite`]). A stale read also looks like a conflict, so decide again later.
+//!   ([`Observation::resolve_to`]). A stale read also looks like a conflict, so decide again later.
 //!
 //! [`instance`] adds the rules for persistent instances.
 
@@ -169,7 +169,7 @@ pub fn decide<D: Clone + Eq>(baseline: Option<&Baseline<D>>, seen: &Observation<
             Some(_) => Decision::Conflict(Conflict::ClusterChanged),
         };
     }
-    let Some(baseline) = baseline.resolve_pending(seen) else {
+    let Some(baseline) = baseline.resolve_pending_write(seen) else {
         return Decision::Conflict(Conflict::InterruptedWrite);
     };
     let has_changed = |side| seen.version(side).digest != baseline.digest;
@@ -179,8 +179,8 @@ pub fn decide<D: Clone + Eq>(baseline: Option<&Baseline<D>>, seen: &Observation<
         }
     }
     match (has_changed(Replica::Local), has_changed(Replica::Remote)) {
-        (true, false) => seen.overwrite(Replica::Local),
-        (false, true) => seen.overwrite(Replica::Remote),
+        (true, false) => seen.resolve_to(Replica::Local),
+        (false, true) => seen.resolve_to(Replica::Remote),
         _ => Decision::Conflict(Conflict::BothChanged),
     }
 }
@@ -199,7 +199,7 @@ impl<D: Clone + Eq> Baseline<D> {
     }
 
     /// Returns this baseline with its pending write resolved, or `None` if the outcome is unknown.
-    fn resolve_pending(&self, seen: &Observation<D>) -> Option<Self> {
+    fn resolve_pending_write(&self, seen: &Observation<D>) -> Option<Self> {
         let Some(write) = &self.pending else { return Some(self.clone()) };
         let target = seen.version(write.target);
         if *target == write.replaced {
@@ -234,7 +234,7 @@ impl<D: Clone + Eq> Observation<D> {
         }
     }
 
-    pub fn overwrite(&self, winner: Replica) -> Decision {
+    pub fn resolve_to(&self, winner: Replica) -> Decision {
         match self.version(winner).digest {
             _ if self.local.digest == self.remote.digest => Decision::InSync,
             Some(_) => Decision::Copy { to: winner.other() },
@@ -274,19 +274,20 @@ impl<D: Clone + Eq> Observation<D> {
     }
 
     /// Returns the baseline, if any, that marks a write to `target` as pending. Store it first, or
-    /// a user's revert made before [`Self::after_write`] is stored would be overwritten.
-    pub fn before_write(
+    /// a user's revert made before [`Self::baseline_after_write`] is stored would be overwritten.
+    pub fn baseline_before_write(
         &self,
         previous: Option<&Baseline<D>>,
         target: Replica,
     ) -> Option<Baseline<D>> {
-        let resolved = previous.filter(|it| it.cluster == self.cluster)?.resolve_pending(self)?;
+        let resolved =
+            previous.filter(|it| it.cluster == self.cluster)?.resolve_pending_write(self)?;
         let source = self.version(target.other()).clone();
         let write = PendingWrite { target, source, replaced: self.version(target).clone() };
         Some(Baseline { pending: Some(Box::new(write)), ..resolved })
     }
 
-    pub fn after_write(&self, target: Replica, written: Option<u64>) -> Baseline<D> {
+    pub fn baseline_after_write(&self, target: Replica, written: Option<u64>) -> Baseline<D> {
         Baseline::after_copy(self.cluster, self.version(target.other()), target, written)
     }
 }

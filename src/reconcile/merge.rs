@@ -48,14 +48,14 @@ impl<'a> MergeSide<'a> {
 
     /// Adds this side's next edit to `region` if they overlap or touch. Adjacent one-for-one line
     /// edits stay separate, so that a conflict does not spread to neighbouring settings.
-    fn extend_region(&mut self, region: &mut Region) -> bool {
+    fn extend_region(&mut self, region: &mut MergeRegion) -> bool {
         let Some(next) = self.edits.last() else { return false };
         let is_in_place = region.is_in_place && next.old.len() == next.new.len();
         let (start, end) = (next.old.start, region.base.end);
         if start > end || (start == end && is_in_place && !region.base.is_empty()) {
             return false;
         }
-        *region = Region { base: region.base.start..end.max(next.old.end), is_in_place };
+        *region = MergeRegion { base: region.base.start..end.max(next.old.end), is_in_place };
         self.merged = (next.old.end, next.new.end);
         self.edits.pop();
         true
@@ -63,7 +63,7 @@ impl<'a> MergeSide<'a> {
 }
 
 /// A range of base lines whose edits from both sides are merged as one unit.
-struct Region {
+struct MergeRegion {
     base: Range<usize>,
     is_in_place: bool,
 }
@@ -100,7 +100,7 @@ pub fn merge_chunks(
     while let Some(start) = sides.iter().filter_map(|it| Some(it.edits.last()?.old.start)).min() {
         push_chunk(&mut chunks, MergeChunk::Merged { text: base[at..start].concat() });
         let starts = sides.each_ref().map(|side| side.map_base_line(start));
-        let mut region = Region { base: start..start, is_in_place: true };
+        let mut region = MergeRegion { base: start..start, is_in_place: true };
         while sides.iter_mut().any(|side| side.extend_region(&mut region)) {}
         at = region.base.end;
         let was_restored = was_changed[positions(&region.base)].contains(&true);
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_that_was_rolled_back_is_a_conflict() {
+    fn reapplying_a_change_that_the_server_rolled_back_is_a_conflict() {
         let base = "a\nb\nc\n";
         for changed in ["a\nx\nc\n", "a\nc\n", "x\na\nb\nc\n", "a\nb\nc\nx\n"] {
             let merged = super::merge_chunks(base, changed, base, &[changed.to_owned()]).unwrap();

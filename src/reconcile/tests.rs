@@ -88,7 +88,7 @@ impl Simulation {
     }
 
     /// Restores a random earlier state, possibly empty. A restored nacre gets a new cluster id.
-    fn restore(&mut self, at: usize) {
+    fn restore_earlier_state(&mut self, at: usize) {
         let kept = self.random.random_range(1..=self.stores[at].0.len());
         self.stores[at].0.truncate(kept);
         self.cluster += u128::from(SIDES[at] == Replica::Local);
@@ -108,7 +108,7 @@ impl Simulation {
             states.each_ref().map(|it| Version { digest: it.content, revision: Some(it.revision) });
         let seen = Observation { cluster: ClusterId(self.cluster), local, remote };
         let decision =
-            winner.map_or_else(|| decide(self.baseline.as_ref(), &seen), |it| seen.overwrite(it));
+            winner.map_or_else(|| decide(self.baseline.as_ref(), &seen), |it| seen.resolve_to(it));
         let (kind, target) = match decision {
             Decision::InSync => (0, None),
             Decision::Copy { to } => (1, Some(to)),
@@ -127,7 +127,8 @@ impl Simulation {
         }
         let Some(target) = target else { return decision };
         let to = usize::from(target == Replica::Remote);
-        self.baseline = seen.before_write(self.baseline.as_ref(), target).or(self.baseline.take());
+        self.baseline =
+            seen.baseline_before_write(self.baseline.as_ref(), target).or(self.baseline.take());
         if self.should_inject_fault() {
             let at = self.random.random_range(0..2);
             self.write_as_user(at);
@@ -153,12 +154,12 @@ impl Simulation {
         self.stores[to].push(written, &mut self.random);
         if !self.should_inject_fault() {
             self.baseline =
-                Some(seen.after_write(target, Some(self.stores[to].current().revision)));
+                Some(seen.baseline_after_write(target, Some(self.stores[to].current().revision)));
         }
         decision
     }
 
-    fn are_sides_equal(&self) -> bool {
+    fn are_replicas_equal(&self) -> bool {
         self.stores[0].current().content == self.stores[1].current().content
     }
 
@@ -167,7 +168,7 @@ impl Simulation {
             let at = self.random.random_range(0..2);
             match self.random.random_range(0..40) {
                 0..10 => self.write_as_user(at),
-                10 => self.restore(at),
+                10 => self.restore_earlier_state(at),
                 11 if self.should_inject_fault() => self.baseline = None,
                 12..15 => drop(self.reconcile(Some(SIDES[at]))),
                 _ => drop(self.reconcile(None)),
@@ -178,7 +179,7 @@ impl Simulation {
             let winner = SIDES[self.random.random_range(0..2)];
             self.reconcile(Some(winner));
         }
-        assert!(self.are_sides_equal(), "neither converged nor reported a conflict");
+        assert!(self.are_replicas_equal(), "neither converged nor reported a conflict");
         assert_eq!(self.reconcile(None), Decision::InSync);
     }
 }

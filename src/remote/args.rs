@@ -43,7 +43,7 @@ pub enum RemoteCommand {
         #[arg(long, global = true)]
         json: bool,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionArgs,
         #[command(subcommand)]
         command: TokenCommand,
     },
@@ -67,7 +67,7 @@ pub enum RemoteCommand {
         #[arg(long, global = true)]
         json: bool,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionArgs,
         #[command(subcommand)]
         command: NamespaceCommand,
     },
@@ -84,12 +84,12 @@ pub enum RemoteCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        connection: Connection,
+        connection: ConnectionArgs,
     },
 }
 
 impl RemoteCommand {
-    pub fn connection(&self) -> &Connection {
+    pub fn connection(&self) -> &ConnectionArgs {
         match self {
             Self::Config { options, .. }
             | Self::Change { options, .. }
@@ -107,7 +107,7 @@ impl RemoteCommand {
 /// How to reach and log in to a server.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[command(next_help_heading = "Connection")]
-pub struct Connection {
+pub struct ConnectionArgs {
     /// HOST, HOST:PORT or URL; separate the nodes of one cluster by commas (NACRE_SERVER; default
     /// 127.0.0.1:8848)
     #[arg(long, short, value_name = "ADDRESS", global = true)]
@@ -143,7 +143,7 @@ pub struct CommonArgs {
     #[arg(long, global = true)]
     pub json: bool,
     #[command(flatten)]
-    pub connection: Connection,
+    pub connection: ConnectionArgs,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Subcommand)]
@@ -151,13 +151,13 @@ pub enum ConfigCommand {
     /// Print a config's content; with --json also its metadata
     Get(ConfigName),
     /// Publish a file as a config. Metadata that is not specified stays unchanged
-    Put(Put),
+    Put(PutArgs),
     /// Delete a config
     Delete {
         #[command(flatten)]
         name: ConfigName,
         #[command(flatten)]
-        write: ConditionalWrite,
+        write: ConditionalWriteArgs,
     },
     /// List the configs of a namespace
     List(ListFilter),
@@ -184,7 +184,7 @@ pub enum ConfigCommand {
         #[arg(long, short = 'm', value_name = "TEXT", value_parser = parse_comment)]
         comment: Option<String>,
         #[command(flatten)]
-        write: ConditionalWrite,
+        write: ConditionalWriteArgs,
     },
     /// Print a config as a client on this host receives it, now and after each change
     Watch {
@@ -195,12 +195,12 @@ pub enum ConfigCommand {
         count: Option<u64>,
     },
     /// Write the configs of a namespace to DIRECTORY/GROUP/DATA_ID, keeping local edits
-    Pull(Pull),
+    Pull(PullArgs),
     /// Show what apply would change, and record the server's versions for it; exit code 1 if there
     /// are differences
-    Diff(Diff),
+    Diff(DiffArgs),
     /// Publish the files of a directory, unless a config has changed since the last pull or diff
-    Apply(Apply),
+    Apply(ApplyArgs),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
@@ -225,7 +225,7 @@ pub struct ListFilter {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Put {
+pub struct PutArgs {
     #[command(flatten)]
     pub name: ConfigName,
     /// File with the content, or - for standard input
@@ -252,20 +252,20 @@ pub struct Put {
     #[arg(long)]
     pub no_validate: bool,
     #[command(flatten)]
-    pub write: ConditionalWrite,
+    pub write: ConditionalWriteArgs,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct ConditionalWrite {
+pub struct ConditionalWriteArgs {
     /// Fail unless the config has this MD5
     #[arg(long, value_name = "MD5", value_parser = parse_md5)]
     pub if_md5: Option<String>,
     #[command(flatten)]
-    pub mode: WriteMode,
+    pub mode: WriteModeArgs,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct WriteMode {
+pub struct WriteModeArgs {
     /// Validate and report, but change nothing
     #[arg(long)]
     pub dry_run: bool,
@@ -292,7 +292,7 @@ pub struct DirectoryScope {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Pull {
+pub struct PullArgs {
     #[command(flatten)]
     pub scope: DirectoryScope,
     /// Delete the files of configs that were deleted on the server
@@ -307,7 +307,7 @@ pub struct Pull {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Diff {
+pub struct DiffArgs {
     #[command(flatten)]
     pub scope: DirectoryScope,
     /// Include the deletion of configs that this source applied or pulled, and that have no file
@@ -322,9 +322,9 @@ pub struct Diff {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Apply {
+pub struct ApplyArgs {
     #[command(flatten)]
-    pub changes: Diff,
+    pub changes: DiffArgs,
     /// Number of configs that --prune may delete [default: half of this source's]
     #[arg(long, value_name = "COUNT", requires = "prune")]
     pub max_deletions: Option<usize>,
@@ -335,7 +335,7 @@ pub struct Apply {
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
-    pub mode: WriteMode,
+    pub mode: WriteModeArgs,
     #[command(flatten)]
     pub proposal: ProposalArgs,
 }

@@ -6,7 +6,7 @@ pub mod args;
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::Method;
-use crate::output::{cell, format_time, note, table};
+use crate::output::{format_time, note, table, to_cell};
 use args::{ChangeCommand, ChangeTarget, ProposalArgs};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::escape;
@@ -40,7 +40,7 @@ pub fn run(session: &Session, command: &ChangeCommand) -> Result<(), Error> {
     print_outcome(session, change, None)
 }
 
-fn elements(array: &Value) -> impl Iterator<Item = &Value> {
+fn json_elements(array: &Value) -> impl Iterator<Item = &Value> {
     array.as_array().into_iter().flatten()
 }
 
@@ -48,7 +48,7 @@ fn format_json_time(unix_ms: &Value) -> String {
     format_time(unix_ms.as_u64().unwrap_or(0))
 }
 
-fn id(change: &Value) -> u64 {
+fn change_id(change: &Value) -> u64 {
     change["id"].as_u64().unwrap_or(0)
 }
 
@@ -57,7 +57,8 @@ fn has_rollout(change: &Value) -> bool {
 }
 
 fn status_text(change: &Value) -> String {
-    let (state, stages) = (cell(&change["state"]), elements(&change["plan"]["stages"]).count());
+    let (state, stages) =
+        (to_cell(&change["state"]), json_elements(&change["plan"]["stages"]).count());
     match change["approvalsMissing"].as_u64() {
         Some(missing @ 1..) => format!("{state} (missing approvals: {missing})"),
         _ if has_rollout(change) => format!("{state} (stage {} of {stages})", change["stage"]),
@@ -72,7 +73,7 @@ fn get_change(session: &Session, id: u64) -> Result<Value, Error> {
 pub fn send_action(session: &Session, target: &ChangeTarget, action: &str) -> Result<Value, Error> {
     // Send the current stage, so that a retry on another node cannot advance a second time.
     let stage = (action == "advance").then(|| get_change(session, target.id)).transpose()?;
-    let stage = stage.map(|change| cell(&change["stage"])).unwrap_or_default();
+    let stage = stage.map(|change| to_cell(&change["stage"])).unwrap_or_default();
     let pairs = [
         ("namespaceId", &*session.namespace),
         ("id", &*target.id.to_string()),
@@ -102,12 +103,12 @@ fn list_changes(session: &Session, all: bool) -> Result<(), Error> {
     let pairs = [("namespaceId", &*session.namespace), ("open", &*(!all).to_string())];
     let changes: Value = session.client.get(LIST_PATH, &pairs)?;
     let row = |it: &Value| {
-        let [id, author, comment] = ["id", "author", "comment"].map(|field| cell(&it[field]));
-        let configs = elements(&it["items"]).count().to_string();
+        let [id, author, comment] = ["id", "author", "comment"].map(|field| to_cell(&it[field]));
+        let configs = json_elements(&it["items"]).count().to_string();
         [id, status_text(it), author, configs, format_json_time(&it["modifyTime"]), comment]
     };
     let header = ["ID", "STATE", "AUTHOR", "CONFIGS", "MODIFIED", "COMMENT"];
-    session.output.print(&changes, || table(header, elements(&changes).map(row)))
+    session.output.print(&changes, || table(header, json_elements(&changes).map(row)))
 }
 
 fn show_change(session: &Session, id: u64) -> Result<(), Error> {
@@ -119,24 +120,25 @@ fn show_change(session: &Session, id: u64) -> Result<(), Error> {
     session.output.print(&change, || {
         let mut text = format!("change {id}: {}\n", status_text(&change));
         for field in ["namespaceId", "author", "comment", "digest", "plan"] {
-            let value = Some(cell(&change[field])).filter(|value| !value.is_empty());
-            text.extend(value.map(|value| format!("{field}: {}\n", escape::line(&value))));
+            let value = Some(to_cell(&change[field])).filter(|value| !value.is_empty());
+            text.extend(value.map(|value| format!("{field}: {}\n", escape::one_line(&value))));
         }
         let row = |it: &Value| {
             let [kind, user, reason, text] =
-                ["type", "user", "reason", "text"].map(|f| cell(&it[f]));
+                ["type", "user", "reason", "text"].map(|f| to_cell(&it[f]));
             [format_json_time(&it["time"]), kind, user, reason, text]
         };
-        let events = elements(&change["events"]).map(row);
+        let events = json_elements(&change["events"]).map(row);
         text += &format!("\n{}\n", table(["TIME", "EVENT", "USER", "REASON", "DETAILS"], events));
-        text.extend(elements(&change["items"]).map(|item| cell(&item["diff"])));
+        text.extend(json_elements(&change["items"]).map(|item| to_cell(&item["diff"])));
         text
     })
 }
 
 /// Returns the unified diff of one item of a change, followed by its modified attributes.
 fn item_diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result<String, Error> {
-    let (id, group, data_id) = (id.to_string(), cell(&item["groupName"]), cell(&item["dataId"]));
+    let (id, group, data_id) =
+        (id.to_string(), to_cell(&item["groupName"]), to_cell(&item["dataId"]));
     let namespace = &*session.namespace;
     let pairs =
         [("namespaceId", namespace), ("id", &id), ("groupName", &group), ("dataId", &data_id)];
@@ -151,10 +153,12 @@ fn item_diff(session: &Session, id: u64, digest: &Value, item: &Value) -> Result
     };
     let stale = if item["stale"] == true { " (stale: the config has changed since)" } else { "" };
     let mut text = format!("--- {}{stale}\n+++ {}\n", label(before), label(after));
-    text +=
-        &nacre_reconcile::diff::unified_diff(&cell(&before["content"]), &cell(&after["content"]));
+    text += &nacre_reconcile::diff::unified_diff(
+        &to_cell(&before["content"]),
+        &to_cell(&after["content"]),
+    );
     for (name, new) in after.as_object().into_iter().flatten() {
-        if name != "content" && cell(new) != cell(&before[name]) {
+        if name != "content" && to_cell(new) != to_cell(&before[name]) {
             text += &format!("# {name}: {} -> {new}\n", before[name]);
         }
     }
@@ -184,8 +188,11 @@ pub fn submit_change(
     if proposal.propose || has_rollout(&change) {
         return Ok(change);
     }
-    let target =
-        ChangeTarget { id: id(&change), digest: Some(cell(&change["digest"])), comment: None };
+    let target = ChangeTarget {
+        id: change_id(&change),
+        digest: Some(to_cell(&change["digest"])),
+        comment: None,
+    };
     let published = send_action(session, &target, "publish");
     published.map_err(|error| error.context(format_args!("change {} was saved", target.id)))
 }
@@ -200,18 +207,18 @@ pub fn print_outcome(
         wait_seconds.map_or(Ok(()), |seconds| await_rollout(session, &mut change, seconds));
     session
         .output
-        .print(&change, || format!("change {}: {}\n", id(&change), status_text(&change)))?;
+        .print(&change, || format!("change {}: {}\n", change_id(&change), status_text(&change)))?;
     result
 }
 
 fn await_rollout(session: &Session, change: &mut Value, timeout_seconds: u64) -> Result<(), Error> {
-    let stages = elements(&change["plan"]["stages"]);
+    let stages = json_elements(&change["plan"]["stages"]);
     let bake_seconds: u64 = stages.filter_map(|stage| stage["bakeSeconds"].as_u64()).sum();
-    let (clock, id, mut reported) = (Epoch::now(), id(change), String::new());
+    let (clock, id, mut reported) = (Epoch::now(), change_id(change), String::new());
     let describe = |change: &Value| {
-        let details = elements(&change["events"]).last().map(|event| cell(&event["text"]));
+        let details = json_elements(&change["events"]).last().map(|event| to_cell(&event["text"]));
         let text = format!("change {id}: {}: {}", status_text(change), details.unwrap_or_default());
-        escape::line(text.trim_end_matches([':', ' '])).into_owned()
+        escape::one_line(text.trim_end_matches([':', ' '])).into_owned()
     };
     let mut progress = describe(change);
     // A lagging node may still report the change as a draft.

@@ -1,9 +1,9 @@
 //! Requests to a cluster: addresses, TLS, login and failover.
 
-use crate::args::Connection;
+use crate::args::ConnectionArgs;
 use crate::error::{Error, format_list};
 use crate::explain::DenialReason;
-use crate::http::{HttpClient, HttpError, Limits, Login, Method, Pair};
+use crate::http::{Auth, ClientLimits, HttpClient, HttpError, Method, Pair};
 use crate::output::{Output, note};
 use crate::variable::{self, Environment};
 use nacre_proto::list;
@@ -47,7 +47,7 @@ pub struct Session {
 
 impl Session {
     /// Whether the namespace was created. The server also accepts configs in uncreated namespaces.
-    pub fn has_namespace(&self) -> Result<bool, Error> {
+    pub fn namespace_exists(&self) -> Result<bool, Error> {
         let pairs = [("customNamespaceId", &*self.namespace)];
         Ok(self.namespace == PUBLIC
             || self.client.get("/v3/console/core/namespace/exist", &pairs)?)
@@ -72,12 +72,12 @@ struct ClusterNode {
 impl Client {
     /// Validates the options without connecting. The long-poll time `hold` extends the timeout.
     pub fn new(
-        options: &Connection,
+        options: &ConnectionArgs,
         environment: &Environment,
-        login: &Login,
+        login: &Auth,
         hold: Duration,
     ) -> Result<Self, Error> {
-        let get = |name| variable::get(environment, name);
+        let get = |name| variable::get_variable(environment, name);
         let addresses = options.server.as_deref().or(get(variable::SERVER)).unwrap_or("127.0.0.1");
         let context_path = options.context_path.as_deref().or(get(variable::CONTEXT_PATH));
         let ca_file = options.ca_file.as_deref().or(get(variable::CA_FILE).map(Path::new));
@@ -87,13 +87,14 @@ impl Client {
         let endpoints = endpoints
             .map_err(|reason| Error::Input(format!("invalid server address: {reason}")))?;
         let is_tls = |endpoint: &Endpoint| endpoint.scheme == "https";
-        let trust = endpoints.iter().any(is_tls).then(|| load_trust(ca_file)).transpose()?;
-        let has_credentials = !matches!(login, Login::None);
+        let trust = endpoints.iter().any(is_tls).then(|| load_trust_roots(ca_file)).transpose()?;
+        let has_credentials = !matches!(login, Auth::None);
         if has_credentials && endpoints.iter().any(|it| !is_tls(it) && !it.is_loopback()) {
             note("warning: credentials are sent without TLS");
         }
         let timeout = Duration::from_secs(options.timeout.unwrap_or(DEFAULT_TIMEOUT_SECONDS));
-        let (limits, clock) = (Limits { connections: JOBS, timeout: timeout + hold }, Epoch::now());
+        let (limits, clock) =
+            (ClientLimits { connections: JOBS, timeout: timeout + hold }, Epoch::now());
         let node = |endpoint: &Endpoint| {
             let (url, login) = (endpoint.url(), login.clone());
             let http =
@@ -147,7 +148,7 @@ impl Client {
         if node.is_connected.load(Ordering::Relaxed) {
             return Ok(());
         }
-        let (http, base) = (&node.http, node.http.base());
+        let (http, base) = (&node.http, node.http.base_url());
         let state =
             http.json(Method::Get, STATE_PATH, &[], &[]).map_err(|error| match error.status {
                 404 => Error::Input(format!(
@@ -165,7 +166,7 @@ impl Client {
         // Standalone servers that share an external database have different cluster IDs.
         let expected = self.cluster_id.get_or_init(|| id.to_owned());
         if expected != id && state["external_database"] != "true" {
-            let (id, expected) = (escape::line(id), escape::line(expected));
+            let (id, expected) = (escape::one_line(id), escape::one_line(expected));
             return Err(Error::Input(format!(
                 "{base} belongs to another cluster: its ID is {id}, not {expected}; check the \
                  addresses, or run the command again if the server was restored from a backup"
@@ -191,12 +192,12 @@ impl Client {
     }
 
     fn classify_error(&self, http: &HttpClient, error: &HttpError) -> Error {
-        let text = escape::line(&error.to_string()).into_owned();
+        let text = escape::one_line(&error.to_string()).into_owned();
         match error.status {
             0 if error.is_too_large() => Error::Request(text),
             0 => Error::Unavailable(text),
             401 | 403 => Error::Denied(format!("{text}{}", self.denial_hint(error.denial))),
-            _ if error.is_retryable() => Error::Unavailable(format!("{}: {text}", http.base())),
+            _ if error.is_retryable() => Error::Unavailable(format!("{}: {text}", http.base_url())),
             _ if CONFLICT_CODES.contains(&error.code) => Error::Conflict(text),
             // A 404 without an error code means an unknown route, not a missing resource.
             _ if error.is_not_found() && error.code != 0 => Error::NotFound(text),
@@ -253,11 +254,11 @@ impl Client {
         Ok(items)
     }
 
-    pub fn cluster_id(&self) -> Result<String, Error> {
+    pub fn fetch_cluster_id(&self) -> Result<String, Error> {
         self.call(|_| Ok(self.cluster_id.get().cloned().unwrap_or_default()))
     }
 
-    pub fn token(&self) -> Result<String, Error> {
+    pub fn login_token(&self) -> Result<String, Error> {
         let token = self.call(|http| Ok(http.token()))?.map(|token| token.to_string());
         token.ok_or_else(|| {
             Error::Request(
@@ -306,7 +307,7 @@ fn parse_endpoint(
     Ok(endpoint)
 }
 
-fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, Error> {
+fn load_trust_roots(ca_file: Option<&Path>) -> Result<TrustRoots, Error> {
     let Some(path) = ca_file else {
         return TrustRoots::system()
             .map_err(|error| Error::Input(format!("system trust store: {error}; use --ca-file")));
@@ -314,8 +315,8 @@ fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, Error> {
     let mut content = Vec::new();
     File::open(path)
         .and_then(|file| file.take(CA_FILE_BYTES_MAX).read_to_end(&mut content))
-        .map_err(|error| Error::file(path, error))?;
-    TrustRoots::from_file_content(&content).map_err(|error| Error::file(path, error))
+        .map_err(|error| Error::for_file(path, error))?;
+    TrustRoots::from_file_content(&content).map_err(|error| Error::for_file(path, error))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ pub mod api;
 pub mod content;
 pub mod delivery;
 
-use crate::args::{ConditionalWrite, ConfigName, ListFilter, Put, WriteMode};
+use crate::args::{ConditionalWriteArgs, ConfigName, ListFilter, PutArgs, WriteModeArgs};
 use crate::client::Session;
 use crate::error::Error;
 use crate::output::{format_time, note, table};
@@ -19,13 +19,13 @@ use std::path::Path;
 /// Maximum history entries that a rollback searches for the previous content.
 const ROLLBACK_ENTRIES_MAX: usize = 500;
 
-pub fn get(session: &Session, name: &ConfigName) -> Result<(), Error> {
+pub fn print_config(session: &Session, name: &ConfigName) -> Result<(), Error> {
     let key = Key::from(name);
-    let config = api::get_config(session, &key)?.ok_or_else(|| not_found(session, &key))?;
+    let config = api::get_config(session, &key)?.ok_or_else(|| not_found_error(session, &key))?;
     session.output.print_content(&json!(config), &config.content)
 }
 
-pub fn list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
+pub fn print_config_list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
     let mut all = api::list_configs(session, filter.group.as_deref())?;
     all.retain(|config| config.key.data_id.contains(filter.name.as_deref().unwrap_or_default()));
     session.output.print(&json!(all), || {
@@ -43,16 +43,18 @@ pub fn list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
     })
 }
 
-pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<(), Error> {
+pub fn put(session: &Session, put: &PutArgs, check_format: FormatCheck) -> Result<(), Error> {
     let key = Key::from(&put.name);
     let content = match put.file == Path::new("-") {
-        true => content::read(io::stdin().lock()),
-        false => File::open(&put.file).map_err(|error| error.to_string()).and_then(content::read),
+        true => content::read_content(io::stdin().lock()),
+        false => {
+            File::open(&put.file).map_err(|error| error.to_string()).and_then(content::read_content)
+        }
     };
-    let content = content.map_err(|reason| Error::file(&put.file, reason))?;
+    let content = content.map_err(|reason| Error::for_file(&put.file, reason))?;
     let mut validator = ContentValidator::new(check_format, put.no_validate);
     // The server rejects even a read of an illegal name, so prefer the validator's clearer error.
-    let current = match read_and_check_md5(session, &key, &put.write) {
+    let current = match read_config_and_check_md5(session, &key, &put.write) {
         Err(error @ Error::Request(_)) => {
             validator.check(&key, true, "text", &content);
             return validator.finish().and(Err(error));
@@ -66,11 +68,11 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
             current.metadata.clone()
         }
         None => {
-            if !session.has_namespace()? {
+            if !session.namespace_exists()? {
                 // Detect a mistyped namespace: listing fails if it is unknown and has no configs.
                 api::list_configs(session, Some(&key.group))?;
             }
-            new_metadata(&key)
+            default_metadata(&key)
         }
     };
     for (field, value) in [
@@ -95,10 +97,14 @@ pub fn put(session: &Session, put: &Put, check_format: FormatCheck) -> Result<()
     )
 }
 
-pub fn delete(session: &Session, name: &ConfigName, write: &ConditionalWrite) -> Result<(), Error> {
+pub fn delete(
+    session: &Session,
+    name: &ConfigName,
+    write: &ConditionalWriteArgs,
+) -> Result<(), Error> {
     let key = Key::from(name);
-    let current =
-        read_and_check_md5(session, &key, write)?.ok_or_else(|| not_found(session, &key))?;
+    let current = read_config_and_check_md5(session, &key, write)?
+        .ok_or_else(|| not_found_error(session, &key))?;
     write_and_report(session, key, Some(current), None, None, &write.mode)
 }
 
@@ -143,15 +149,15 @@ pub fn print_history_content(session: &Session, name: &ConfigName, id: u64) -> R
         .print_content(&history_entry_json(&entry), entry.content.as_deref().unwrap_or_default())
 }
 
-pub fn rollback(
+pub fn rollback_config(
     session: &Session,
     name: &ConfigName,
     to: Option<u64>,
     comment: Option<&str>,
-    write: &ConditionalWrite,
+    write: &ConditionalWriteArgs,
 ) -> Result<(), Error> {
     let key = Key::from(name);
-    let current = read_and_check_md5(session, &key, write)?;
+    let current = read_config_and_check_md5(session, &key, write)?;
     let is_formal = |entry: &HistoryEntry| entry.publish_type == "formal";
     let id = match to {
         Some(id) => id.to_string(),
@@ -180,7 +186,7 @@ pub fn rollback(
     write_and_report(session, key, current, Some((&content, &metadata)), comment, &write.mode)
 }
 
-pub fn new_metadata(key: &Key) -> Metadata {
+pub fn default_metadata(key: &Key) -> Metadata {
     Metadata { config_type: content::type_by_extension(&key.data_id).into(), ..Metadata::default() }
 }
 
@@ -191,7 +197,7 @@ fn write_and_report(
     current: Option<Config>,
     new: Option<(&str, &Metadata)>,
     comment: Option<&str>,
-    mode: &WriteMode,
+    mode: &WriteModeArgs,
 ) -> Result<(), Error> {
     if let Some(id) = current.as_ref().and_then(|config| config.rollout) {
         return Err(Error::Conflict(format!(
@@ -207,7 +213,7 @@ fn write_and_report(
     };
     match &current {
         _ if old == new => {}
-        Some(config) => config.warn_about_grays(),
+        Some(config) => config.warn_about_gray_releases(),
         None => api::warn_about_orphaned_gray_releases(session, &key),
     }
     let replaces = current.as_ref().map(|config| &*config.md5);
@@ -215,7 +221,7 @@ fn write_and_report(
     let mut md5 = new.map(|(content, _)| content::md5_hex(content));
     if old != new {
         if new.is_none() {
-            api::warn_about_links(session, &key);
+            api::warn_about_sharing_links(session, &key);
         }
         match new {
             _ if mode.dry_run => api::dry_run_write(session, &key, new, replaces)?,
@@ -247,13 +253,13 @@ fn write_and_report(
     });
     let suffix = if mode.dry_run { " (dry run)" } else { "" };
     session.output.print(&result, || format!("{action} {key}{suffix}\n"))?;
-    delivery::check_delivered(&pending)
+    delivery::fail_if_undelivered(&pending)
 }
 
-fn read_and_check_md5(
+fn read_config_and_check_md5(
     session: &Session,
     key: &Key,
-    write: &ConditionalWrite,
+    write: &ConditionalWriteArgs,
 ) -> Result<Option<Config>, Error> {
     match (api::get_config(session, key)?, &write.if_md5) {
         (None, Some(_)) => Err(Error::Conflict(format!("{key} does not exist"))),
@@ -273,7 +279,7 @@ fn reject_client_encrypted(key: &Key, data_key: &str, is_ciphertext: bool) -> Re
     Err(Error::Input(format!("{key} is encrypted by a client plugin; publish it with that client")))
 }
 
-fn not_found(session: &Session, key: &Key) -> Error {
+fn not_found_error(session: &Session, key: &Key) -> Error {
     Error::NotFound(format!("config {key} does not exist in namespace {}", session.namespace))
 }
 

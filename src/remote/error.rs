@@ -49,7 +49,7 @@ impl Error {
         }
     }
 
-    pub(crate) fn file(path: &Path, reason: impl Display) -> Self {
+    pub(crate) fn for_file(path: &Path, reason: impl Display) -> Self {
         Self::Input(format!("{}: {reason}", path.display()))
     }
 
@@ -65,7 +65,7 @@ impl Error {
 pub fn format_list(heading: &str, items: &[String]) -> String {
     let mut text = format!("{heading}:");
     for item in items.iter().take(LISTED_MAX) {
-        text += &format!("\n  {}", nacre_runtime::escape::line(item));
+        text += &format!("\n  {}", nacre_runtime::escape::one_line(item));
     }
     if items.len() > LISTED_MAX {
         text += &format!("\n  and {} more", items.len() - LISTED_MAX);

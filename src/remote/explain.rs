@@ -3,7 +3,7 @@
 //! All denials have the same status and code, as do all invalid parameters, so only their texts
 //! distinguish them.
 
-use crate::http::Login;
+use crate::http::Auth;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DenialReason {
@@ -33,13 +33,13 @@ const DENIAL_TEXTS: [(&str, DenialReason); 9] = [
 ];
 
 impl DenialReason {
-    fn parse(text: &str, login: &Login) -> Option<Self> {
+    fn parse(text: &str, login: &Auth) -> Option<Self> {
         let lowercase = text.to_ascii_lowercase();
         let row = DENIAL_TEXTS.iter().find(|(part, _)| lowercase.contains(part));
         match (row.map(|row| row.1), login) {
-            (Some(Self::UnknownUser | Self::Forbidden), Login::None) => Some(Self::LoginRequired),
-            (None, Login::None) if text.is_empty() => Some(Self::LoginRequired),
-            (Some(Self::UnknownUser), Login::Password { .. }) => Some(Self::WrongPassword),
+            (Some(Self::UnknownUser | Self::Forbidden), Auth::None) => Some(Self::LoginRequired),
+            (None, Auth::None) if text.is_empty() => Some(Self::LoginRequired),
+            (Some(Self::UnknownUser), Auth::Password { .. }) => Some(Self::WrongPassword),
             (reason, _) => reason,
         }
     }
@@ -51,9 +51,9 @@ impl DenialReason {
         )
     }
 
-    fn message(self, login: &Login) -> String {
+    fn message(self, login: &Auth) -> String {
         let text = match (self, login) {
-            (Self::Forbidden, Login::Password { user, .. }) => {
+            (Self::Forbidden, Auth::Password { user, .. }) => {
                 return format!("user {user} does not have the required permission");
             }
             (Self::Forbidden, _) => "the token's user does not have the required permission",
@@ -71,18 +71,22 @@ impl DenialReason {
     }
 }
 
-pub fn error_response(status: u16, text: &str, login: &Login) -> (String, Option<DenialReason>) {
+pub fn explain_error_response(
+    status: u16,
+    text: &str,
+    login: &Auth,
+) -> (String, Option<DenialReason>) {
     let message = match (status, text.starts_with('<')) {
         (413, true) => "the request exceeds the body size limit of a proxy".to_owned(),
         (401 | 403, true) => format!("HTTP {status}: access denied by a proxy or another server"),
         (_, true) => "an error page from a proxy or another server".to_owned(),
         (401 | 403, false) => return explain_denial(text, login),
-        (_, false) => explain_invalid(text),
+        (_, false) => explain_invalid_param(text),
     };
     (message, None)
 }
 
-fn explain_denial(text: &str, login: &Login) -> (String, Option<DenialReason>) {
+fn explain_denial(text: &str, login: &Auth) -> (String, Option<DenialReason>) {
     // When a batch is denied, the text starts with the name of the config.
     if let Some((config, rest)) = text.split_once(": ")
         && config.starts_with("failed to write ")
@@ -95,7 +99,7 @@ fn explain_denial(text: &str, login: &Login) -> (String, Option<DenialReason>) {
 }
 
 /// Explains a name validation error. Other texts only have their Java exception wrapper removed.
-pub fn explain_invalid(text: &str) -> String {
+pub fn explain_invalid_param(text: &str) -> String {
     let text = text.strip_prefix("caused: ").map_or(text, |text| text.trim_end_matches(';'));
     let parts = text.split_once("Param '").and_then(|(_, rest)| rest.split_once("' is illegal, "));
     let Some((name, problem)) = parts else { return text.to_owned() };
@@ -125,10 +129,10 @@ mod tests {
 
     #[test]
     fn every_auth_denial_gets_a_readable_message() {
-        let token = Login::Token("t".to_owned());
-        let password = Login::Password { user: "alice".to_owned(), password: "p".to_owned() };
+        let token = Auth::Token("t".to_owned());
+        let password = Auth::Password { user: "alice".to_owned(), password: "p".to_owned() };
         for (denial, login, expected) in [
-            (Denial::BadCredentials, &Login::None, "authentication is required"),
+            (Denial::BadCredentials, &Auth::None, "authentication is required"),
             (Denial::BadCredentials, &password, "wrong user name or password"),
             (Denial::BadCredentials, &token, "its user does not exist"),
             (Denial::InvalidToken, &token, "malformed"),
@@ -140,7 +144,7 @@ mod tests {
             (Denial::Forbidden, &token, "the token's user does not have"),
             (Denial::PolicyDenied, &token, "the policy service denied"),
         ] {
-            let (text, reason) = error_response(denial.status(), denial.text(), login);
+            let (text, reason) = explain_error_response(denial.status(), denial.text(), login);
             let is_token_rejected = reason.expect("a known denial").is_token_rejected();
             assert_eq!(is_token_rejected, text.starts_with("the token was rejected"), "{text}");
             assert!(text.contains(expected) && !text.contains("Code"), "{denial:?}: {text}");
@@ -150,8 +154,8 @@ mod tests {
     #[test]
     fn name_validation_errors_get_a_readable_message() {
         let too_long = ParamError::TooLong { name: "dataId", max: 256 }.to_string();
-        assert_eq!(explain_invalid(&too_long), "the data ID is longer than 256 characters");
+        assert_eq!(explain_invalid_param(&too_long), "the data ID is longer than 256 characters");
         let illegal = format!("caused: {};", ParamError::IllegalCharacters { name: "group" });
-        assert!(explain_invalid(&illegal).starts_with("the group has an illegal character"));
+        assert!(explain_invalid_param(&illegal).starts_with("the group has an illegal character"));
     }
 }

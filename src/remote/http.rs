@@ -34,7 +34,7 @@ pub type Pair<'a> = (&'a str, &'a str);
 type BodyResult = Result<Vec<u8>, HttpError>;
 
 #[derive(Clone, Default)]
-pub enum Login {
+pub enum Auth {
     #[default]
     None,
     Token(String),
@@ -70,7 +70,7 @@ impl HttpError {
         Self::new(0, text)
     }
 
-    pub fn rejected(text: impl Into<String>) -> Self {
+    pub fn permanent(text: impl Into<String>) -> Self {
         Self::new(LOCAL_ERROR, text)
     }
 
@@ -115,7 +115,7 @@ impl fmt::Display for HttpError {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
+pub struct ClientLimits {
     /// The maximum number of idle connections in the pool.
     pub connections: usize,
     pub timeout: Duration,
@@ -125,7 +125,7 @@ pub struct HttpClient {
     agent: Agent,
     /// The base URL, without a trailing slash.
     base: String,
-    login: Login,
+    login: Auth,
     token: ArcSwapOption<String>,
     clock: Epoch,
     /// Time of the last login, in ms since the start; 0 if there was none.
@@ -147,7 +147,7 @@ pub enum Method {
 }
 
 impl HttpClient {
-    pub fn new(address: &str, login: Login, limits: Limits, clock: Epoch) -> Self {
+    pub fn new(address: &str, login: Auth, limits: ClientLimits, clock: Epoch) -> Self {
         let base = base_url(address);
         // If the system trust store fails to load, each HTTPS request reports an unknown issuer.
         let trust = base.starts_with("https:").then(TrustRoots::system).and_then(Result::ok);
@@ -160,11 +160,11 @@ impl HttpClient {
         base: String,
         trust: Option<&TrustRoots>,
         user_agent: &str,
-        login: Login,
-        limits: Limits,
+        login: Auth,
+        limits: ClientLimits,
         clock: Epoch,
     ) -> Self {
-        let Limits { connections, timeout } = limits;
+        let ClientLimits { connections, timeout } = limits;
         let config = http::base_config(trust)
             .proxy(Proxy::try_from_env())
             .timeout_connect(Some(CONNECT_TIMEOUT))
@@ -173,7 +173,7 @@ impl HttpClient {
             .max_idle_connections_per_host(connections)
             .user_agent(user_agent);
         let token = match &login {
-            Login::Token(token) => Some(Arc::new(token.clone())),
+            Auth::Token(token) => Some(Arc::new(token.clone())),
             _ => None,
         };
         let resolver = PinnedResolver::new(&base);
@@ -190,7 +190,7 @@ impl HttpClient {
         }
     }
 
-    pub fn base(&self) -> &str {
+    pub fn base_url(&self) -> &str {
         &self.base
     }
 
@@ -222,7 +222,7 @@ impl HttpClient {
     }
 
     /// Sends a request and returns the body of a 200 response.
-    pub fn bytes(
+    pub fn call_raw(
         &self,
         method: Method,
         path: &str,
@@ -283,7 +283,7 @@ impl HttpClient {
         pairs: &[Pair<'_>],
         headers: &[Pair<'_>],
     ) -> Result<Value, HttpError> {
-        self.parse_json_data(path, &self.bytes(method, path, pairs, headers)?)
+        self.parse_json_data(path, &self.call_raw(method, path, pairs, headers)?)
     }
 
     fn parse_json_data(&self, path: &str, text: &[u8]) -> Result<Value, HttpError> {
@@ -379,11 +379,11 @@ impl HttpClient {
 
     /// Logs in at `path` if a password is configured. Later logins also use `path`.
     pub fn log_in_at(&self, path: &'static str) -> Result<(), HttpError> {
-        self.log_in(self.login_path.get_or_init(|| path))
+        self.send_login(self.login_path.get_or_init(|| path))
     }
 
-    fn log_in(&self, path: &str) -> Result<(), HttpError> {
-        let Login::Password { user, password } = &self.login else { return Ok(()) };
+    fn send_login(&self, path: &str) -> Result<(), HttpError> {
+        let Auth::Password { user, password } = &self.login else { return Ok(()) };
         self.logged_in_ms.store(self.clock.elapsed_ms().max(1), Ordering::Relaxed);
         let pairs = [("username", user.as_str()), ("password", password.as_str())];
         // Omit the token: the server would check even an expired token instead of the password.
@@ -412,7 +412,7 @@ impl HttpClient {
         let claim = |last| (now >= last + LOGIN_INTERVAL_MS).then_some(now);
         let claimed = self.logged_in_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim);
         if let (Ok(_), Some(path)) = (claimed, self.login_path.get()) {
-            let _ = self.log_in(path);
+            let _ = self.send_login(path);
         }
     }
 }
@@ -428,13 +428,13 @@ fn tls_hint(error: &rustls::Error) -> &'static str {
 }
 
 /// Parses an error response: Nacos' `Result` envelope, Spring's error JSON, or plain text.
-fn parse_error(status: u16, body: &[u8], login: &Login) -> HttpError {
+fn parse_error(status: u16, body: &[u8], login: &Auth) -> HttpError {
     const MESSAGE_CHARS_MAX: usize = 300;
     let body = String::from_utf8_lossy(body);
     let json: Value = serde_json::from_str(&body).unwrap_or_default();
     let message = ["data", "message"].iter().find_map(|key| json[key].as_str());
     let text: String = message.unwrap_or(body.trim()).chars().take(MESSAGE_CHARS_MAX).collect();
-    let (text, denial) = explain::error_response(status, &text, login);
+    let (text, denial) = explain::explain_error_response(status, &text, login);
     // Servers report an oversized page with a generic error code, so only the text identifies it.
     let exceeded = text.contains("too large").then_some(RequestLimit::ResponseSize);
     HttpError { status, code: json["code"].as_i64().unwrap_or(0), text, denial, exceeded }
@@ -487,8 +487,8 @@ mod tests {
 
     #[test]
     fn transport_errors_are_classified_by_type() {
-        let limits = Limits { connections: 1, timeout: CONNECT_TIMEOUT };
-        let client = HttpClient::new("127.0.0.1:1", Login::None, limits, Epoch::now());
+        let limits = ClientLimits { connections: 1, timeout: CONNECT_TIMEOUT };
+        let client = HttpClient::new("127.0.0.1:1", Auth::None, limits, Epoch::now());
         assert!(client.transport_error(http::Error::Timeout(ureq::Timeout::Global)).is_timeout());
         let tls = std::io::Error::other(rustls::Error::from(UnknownIssuer));
         assert!(client.transport_error(tls.into()).text.contains("--ca-file"));
@@ -498,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn envelopes_are_unwrapped() {
+    fn nacos_result_envelopes_are_unwrapped() {
         let data = json!({"data": [1], "message": null});
         for (code, expected) in [(0, Ok(json!([1]))), (200, Ok(json!([1])))] {
             let mut value = data.clone();
@@ -519,10 +519,10 @@ mod tests {
     #[test]
     fn parses_spring_plain_text_and_nacos_error_bodies() {
         let spring = br#"{"timestamp":1,"status":403,"error":"Forbidden","message":"no right"}"#;
-        assert_eq!(parse_error(403, spring, &Login::None).text, "access denied: no right");
-        assert_eq!(parse_error(400, b"caused: bad;\n", &Login::None).text, "bad");
+        assert_eq!(parse_error(403, spring, &Auth::None).text, "access denied: no right");
+        assert_eq!(parse_error(400, b"caused: bad;\n", &Auth::None).text, "bad");
         let result =
-            parse_error(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#, &Login::None);
+            parse_error(500, br#"{"code":20005,"message":"conflict","data":"md5"}"#, &Auth::None);
         assert_eq!((result.code, result.text.as_str()), (20_005, "md5"));
     }
 }

@@ -24,12 +24,12 @@ mod sync;
 pub mod variable;
 mod watch;
 
-use args::{CommonArgs, ConfigCommand, Connection, RemoteCommand, ServiceCommand};
+use args::{CommonArgs, ConfigCommand, ConnectionArgs, RemoteCommand, ServiceCommand};
 use client::{Client, Session};
 use config::content::FormatCheck;
 pub use error::Error;
 use error::SUCCESS;
-use http::Login;
+use http::Auth;
 use nacre_shards::key::PUBLIC;
 use output::Output;
 use serde_json::json;
@@ -38,7 +38,7 @@ use variable::Environment;
 
 pub struct Context<'a> {
     pub environment: &'a Environment,
-    pub login: Login,
+    pub login: Auth,
     pub check_format: FormatCheck,
 }
 
@@ -55,7 +55,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
         }
         RemoteCommand::Policy { options, command } => {
             with_session(options, false, context, |session| {
-                change::admin::run_policy(session, command)
+                change::admin::run_policy_command(session, command)
             })?;
         }
         RemoteCommand::Token { json, connection, command } => {
@@ -65,8 +65,8 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
         RemoteCommand::Service { options, command } => {
             let is_watch = matches!(command, ServiceCommand::Watch { .. });
             with_session(options, is_watch, context, |session| match command {
-                ServiceCommand::List(filter) => service::list(session, filter),
-                ServiceCommand::Get(name) => service::get(session, name),
+                ServiceCommand::List(filter) => service::list_services(session, filter),
+                ServiceCommand::Get(name) => service::print_instances(session, name),
                 ServiceCommand::Watch { name, count } => watch::service(session, name, *count),
             })?;
         }
@@ -75,7 +75,7 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
         }
         RemoteCommand::Instance { options, command } => {
             with_session(options, false, context, |session| {
-                service::set_enabled(session, command)
+                service::set_instances_enabled(session, command)
             })?;
         }
         RemoteCommand::Namespace { json, connection, command } => {
@@ -83,10 +83,10 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
             namespace::run(client, Output { json: *json }, command)?;
         }
         RemoteCommand::Login { connection, json } => {
-            if !matches!(context.login, Login::Password { .. }) {
+            if !matches!(context.login, Auth::Password { .. }) {
                 return Err(Error::Input("login needs --user or NACRE_USER".to_owned()));
             }
-            let token = new_client(connection, Duration::ZERO, context)?.token()?;
+            let token = new_client(connection, Duration::ZERO, context)?.login_token()?;
             Output { json: *json }
                 .print(&json!({ "accessToken": token }), || format!("{token}\n"))?;
         }
@@ -94,22 +94,22 @@ pub fn run(command: &RemoteCommand, context: &Context<'_>) -> Result<u8, Error> 
     Ok(SUCCESS)
 }
 
-pub fn status(connection: &Connection, json: bool, context: &Context<'_>) -> Result<u8, Error> {
+pub fn status(connection: &ConnectionArgs, json: bool, context: &Context<'_>) -> Result<u8, Error> {
     status::run(&new_client(connection, Duration::ZERO, context)?, Output { json })
 }
 
 fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) -> Result<u8, Error> {
     match command {
-        ConfigCommand::Get(name) => config::get(session, name)?,
+        ConfigCommand::Get(name) => config::print_config(session, name)?,
         ConfigCommand::Put(put) => config::put(session, put, check)?,
         ConfigCommand::Delete { name, write } => config::delete(session, name, write)?,
-        ConfigCommand::List(filter) => config::list(session, filter)?,
+        ConfigCommand::List(filter) => config::print_config_list(session, filter)?,
         ConfigCommand::History { name, id: Some(id), .. } => {
             config::print_history_content(session, name, *id)?
         }
         ConfigCommand::History { name, id: None, limit } => config::history(session, name, *limit)?,
         ConfigCommand::Rollback { name, to, comment, write } => {
-            config::rollback(session, name, *to, comment.as_deref(), write)?;
+            config::rollback_config(session, name, *to, comment.as_deref(), write)?;
         }
         ConfigCommand::Watch { name, count } => watch::watch_config(session, name, *count)?,
         ConfigCommand::Pull(pull) => sync::pull(session, pull)?,
@@ -120,7 +120,7 @@ fn run_config(session: &Session, command: &ConfigCommand, check: FormatCheck) ->
 }
 
 fn new_client(
-    connection: &Connection,
+    connection: &ConnectionArgs,
     hold: Duration,
     context: &Context<'_>,
 ) -> Result<Client, Error> {
@@ -133,7 +133,7 @@ fn with_session<T>(
     context: &Context<'_>,
     command: impl FnOnce(&Session) -> Result<T, Error>,
 ) -> Result<T, Error> {
-    let inherited = variable::get(context.environment, variable::NAMESPACE);
+    let inherited = variable::get_variable(context.environment, variable::NAMESPACE);
     let hold = if is_watch { watch::POLL_TIMEOUT } else { Duration::ZERO };
     let session = Session {
         client: new_client(&options.connection, hold, context)?,
@@ -143,7 +143,7 @@ fn with_session<T>(
     namespace::check_session_namespace(&session)?;
     if is_watch {
         // Connect first, or both the namespace check and the command would try a wrong password.
-        session.client.cluster_id()?;
+        session.client.fetch_cluster_id()?;
         namespace::warn_if_unknown(&session);
     }
     command(&session).map_err(|error| namespace::add_namespace_hint(&session, error))

@@ -37,13 +37,13 @@ struct Namespace {
 pub fn run(client: Client, output: Output, command: &NamespaceCommand) -> Result<(), Error> {
     let session = |id: &String, client| Session { client, namespace: id.clone(), output };
     let (action, id, dry_run, result) = match command {
-        NamespaceCommand::List => return list(&client, output),
+        NamespaceCommand::List => return list_namespaces(&client, output),
         NamespaceCommand::Create { id, name, description, dry_run } => {
             let name = name.as_deref().unwrap_or(id);
             ("create", id, *dry_run, create(&session(id, client), name, description, *dry_run))
         }
         NamespaceCommand::Delete { id, force, dry_run } => {
-            ("delete", id, *dry_run, delete(&session(id, client), *force, *dry_run))
+            ("delete", id, *dry_run, delete_namespace(&session(id, client), *force, *dry_run))
         }
     };
     result.map_err(|error| error.context(format_args!("failed to {action} namespace {id}")))?;
@@ -60,7 +60,7 @@ fn find_namespace(session: &Session) -> Result<Option<Namespace>, Error> {
     Ok(list_readable(&session.client)?.into_iter().find(|it| it.id == session.namespace))
 }
 
-fn list(client: &Client, output: Output) -> Result<(), Error> {
+fn list_namespaces(client: &Client, output: Output) -> Result<(), Error> {
     let all =
         list_readable(client).map_err(|error| error.context("failed to list the namespaces"))?;
     output.print(&json!(all), || {
@@ -73,7 +73,7 @@ fn list(client: &Client, output: Output) -> Result<(), Error> {
 
 fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Result<(), Error> {
     let id = &*session.namespace;
-    check_id(id).map_err(Error::Input)?;
+    check_namespace_id(id).map_err(Error::Input)?;
     if name.trim().is_empty() || name.contains(ILLEGAL_IN_NAME) {
         let illegal = String::from_iter(ILLEGAL_IN_NAME);
         return Err(Error::Input(format!("--name must not be blank or contain any of {illegal}")));
@@ -83,7 +83,7 @@ fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Re
         return Err(Error::Input(text));
     }
     let conflict = || Error::Conflict(format!("namespace {id} already exists"));
-    if session.has_namespace()? {
+    if session.namespace_exists()? {
         return Err(conflict());
     }
     if dry_run {
@@ -91,7 +91,7 @@ fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Re
     }
     let pairs =
         [("customNamespaceId", id), ("namespaceName", name), ("namespaceDesc", description)];
-    match write(session, Method::Post, &pairs) {
+    match submit(session, Method::Post, &pairs) {
         // The conflict may come from an earlier attempt that succeeded but lost its response.
         Err(Error::Conflict(_)) => {
             let is_ours = |it: &Namespace| {
@@ -103,13 +103,13 @@ fn create(session: &Session, name: &str, description: &str, dry_run: bool) -> Re
     }
 }
 
-fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
+fn delete_namespace(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
     let id = &*session.namespace;
     check_session_namespace(session)?;
     if id == PUBLIC {
         return Err(Error::Input("the namespace public cannot be deleted".to_owned()));
     }
-    if !session.has_namespace()? {
+    if !session.namespace_exists()? {
         return Err(Error::NotFound(unknown_namespace_message(session)));
     }
     let consequence = "deleting a namespace does not delete its configs and services; clients \
@@ -132,7 +132,7 @@ fn delete(session: &Session, force: bool, dry_run: bool) -> Result<(), Error> {
             return Err(error.context("cannot check that it is empty (--force skips this)"));
         }
     }
-    if dry_run { Ok(()) } else { write(session, Method::Delete, &[("namespaceId", id)]) }
+    if dry_run { Ok(()) } else { submit(session, Method::Delete, &[("namespaceId", id)]) }
 }
 
 /// Describes the configs and services of the namespace; `None` if it has none.
@@ -175,47 +175,50 @@ fn describe_contents(session: &Session) -> Result<Option<String>, Error> {
     Ok((!counts.is_empty()).then(|| counts.join(" and ")))
 }
 
-fn write(session: &Session, method: Method, pairs: &[Pair<'_>]) -> Result<(), Error> {
+fn submit(session: &Session, method: Method, pairs: &[Pair<'_>]) -> Result<(), Error> {
     match session.client.call(|http| http.json(method, NAMESPACE_PATH, pairs, &[]))? {
         Value::Bool(true) => Ok(()),
         other => Err(Error::Request(format!("unexpected response {other}"))),
     }
 }
 
-fn check_id(id: &str) -> Result<(), String> {
+fn check_namespace_id(id: &str) -> Result<(), String> {
     // The server would treat a blank namespace, such as an unset shell variable, as `public`.
     if id.trim().is_empty() {
         return Err("the namespace ID is blank; the default one is public".to_owned());
     }
     check::validate_params(&Params { namespace: Some(id), ..Params::default() }, usize::MAX)
         .map_err(|error| {
-            format!("invalid namespace {id:?}: {}", explain::explain_invalid(&error.to_string()))
+            format!(
+                "invalid namespace {id:?}: {}",
+                explain::explain_invalid_param(&error.to_string())
+            )
         })
 }
 
 pub fn check_session_namespace(session: &Session) -> Result<(), Error> {
-    check_id(&session.namespace)
-        .map_err(|reason| Error::Input(explain_display_name(session).unwrap_or(reason)))
+    check_namespace_id(&session.namespace)
+        .map_err(|reason| Error::Input(display_name_hint(session).unwrap_or(reason)))
 }
 
-fn explain_display_name(session: &Session) -> Option<String> {
+fn display_name_hint(session: &Session) -> Option<String> {
     let (input, all) = (&session.namespace, list_readable(&session.client).ok()?);
     let ids: Vec<_> = all.iter().filter(|it| it.name == *input).map(|it| &*it.id).collect();
     (!ids.is_empty() && all.iter().all(|it| it.id != *input)).then(|| {
         let ids = ids.join(" or ");
-        format!("{input:?} is the name of a namespace; specify its ID: {}", escape::line(&ids))
+        format!("{input:?} is the name of a namespace; specify its ID: {}", escape::one_line(&ids))
     })
 }
 
 pub fn unknown_namespace_message(session: &Session) -> String {
-    let remedy = explain_display_name(session);
+    let remedy = display_name_hint(session);
     let remedy = remedy.as_deref().unwrap_or("`nacre namespace list` shows the IDs");
     format!("namespace {} does not exist; {remedy}", session.namespace)
 }
 
 /// Warns if the namespace is unknown. That is no error: clients may use an ID without creating it.
 pub fn warn_if_unknown(session: &Session) {
-    if matches!(session.has_namespace(), Ok(false)) {
+    if matches!(session.namespace_exists(), Ok(false)) {
         note(&format!("warning: {}", unknown_namespace_message(session)));
     }
 }
@@ -223,12 +226,12 @@ pub fn warn_if_unknown(session: &Session) {
 pub fn add_namespace_hint(session: &Session, error: Error) -> Error {
     // Query the namespace only if connected, or each query would be another failed login.
     let is_unknown =
-        || session.client.is_connected() && matches!(session.has_namespace(), Ok(false));
+        || session.client.is_connected() && matches!(session.namespace_exists(), Ok(false));
     match error {
         Error::NotFound(text) if is_unknown() => {
             Error::NotFound(format!("{text}\n{}", unknown_namespace_message(session)))
         }
-        Error::Denied(text) if is_unknown() => Error::Denied(match explain_display_name(session) {
+        Error::Denied(text) if is_unknown() => Error::Denied(match display_name_hint(session) {
             Some(explanation) => explanation,
             None => format!("{text}\n{}", unknown_namespace_message(session)),
         }),

@@ -14,13 +14,13 @@ pub struct Output {
 impl Output {
     /// Prints `value` as one line of JSON with `--json`, and the result of `text` otherwise.
     pub fn print(self, value: &Value, text: impl FnOnce() -> String) -> Result<(), Error> {
-        write_stdout(&escape::output(&if self.json { format!("{value}\n") } else { text() }))
+        write_stdout(&escape::multiline(&if self.json { format!("{value}\n") } else { text() }))
     }
 
     /// Prints `value` as JSON, or the content byte for byte unless the output is a terminal.
     pub fn print_content(self, value: &Value, content: &str) -> Result<(), Error> {
         match self.json || io::stdout().is_terminal() {
-            true => self.print(value, || with_line_feeds(content)),
+            true => self.print(value, || terminate_lines(content)),
             false => write_stdout(content),
         }
     }
@@ -35,7 +35,7 @@ fn write_stdout(text: &str) -> Result<(), Error> {
 }
 
 pub fn note(text: &str) {
-    let _ = writeln!(io::stderr(), "nacre: {}", escape::line(text));
+    let _ = writeln!(io::stderr(), "nacre: {}", escape::one_line(text));
 }
 
 /// Like [`note`], but prints several lines to standard error. The caller must have escaped them.
@@ -43,11 +43,11 @@ pub fn note_lines(text: &str) {
     let _ = writeln!(io::stderr(), "nacre: {text}");
 }
 
-pub fn with_line_feeds(content: &str) -> String {
+pub fn terminate_lines(content: &str) -> String {
     content.lines().flat_map(|line| [line, "\n"]).collect()
 }
 
-pub fn cell(value: &Value) -> String {
+pub fn to_cell(value: &Value) -> String {
     match value {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
@@ -67,7 +67,7 @@ pub fn format_time(unix_ms: u64) -> String {
 pub fn table<const N: usize>(header: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let escaped = |cell: String| match cell.is_empty() {
         true => "-".to_owned(),
-        false => escape::line(&cell).into_owned(),
+        false => escape::one_line(&cell).into_owned(),
     };
     let rows = std::iter::once(header.map(str::to_owned)).chain(rows.map(|row| row.map(escaped)));
     let rows: Vec<_> = rows.collect();

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pinned_addresses_stay_until_a_refresh() {
+    fn pinned_dns_addresses_are_kept_until_refresh_is_called() {
         let resolver = PinnedResolver::new("http://127.0.0.1:8848/nacos");
         let [first, second] = ["127.0.0.2:8848", "127.0.0.1:8848"].map(|it| it.parse().unwrap());
         resolver.pin(vec![first]);

@@ -5,7 +5,7 @@ use crate::client::Session;
 use crate::error::Error;
 use crate::http::{Method, Pair};
 use crate::namespace;
-use crate::output::{cell, table};
+use crate::output::{table, to_cell};
 use nacre_runtime::escape;
 use nacre_transport::outbound::authority;
 use serde::{Deserialize, Serialize};
@@ -46,7 +46,7 @@ impl Instance {
     }
 }
 
-pub fn query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
+pub fn service_query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a>; 3] {
     [
         ("namespaceId", &session.namespace),
         ("groupName", &name.group),
@@ -54,7 +54,7 @@ pub fn query_params<'a>(session: &'a Session, name: &'a ServiceName) -> [Pair<'a
     ]
 }
 
-pub fn list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
+pub fn list_services(session: &Session, filter: &ListFilter) -> Result<(), Error> {
     let (group, name) = (filter.group.as_deref(), filter.name.as_deref());
     let pairs = [
         ("namespaceId", &*session.namespace),
@@ -79,8 +79,8 @@ pub fn list(session: &Session, filter: &ListFilter) -> Result<(), Error> {
     })
 }
 
-pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>, Error> {
-    let pairs = [&query_params(session, name)[..], &[REQUIRE_COMPLETE]].concat();
+pub fn fetch_instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>, Error> {
+    let pairs = [&service_query_params(session, name)[..], &[REQUIRE_COMPLETE]].concat();
     let all = session.client.get_paged("/v3/console/ns/instance/list", &pairs, usize::MAX);
     let mut all: Vec<Instance> = all.map_err(|error| match error {
         Error::NotFound(_) => Error::NotFound(format!(
@@ -93,29 +93,29 @@ pub fn instances(session: &Session, name: &ServiceName) -> Result<Vec<Instance>,
     Ok(all)
 }
 
-pub fn instance_table(instances: &[Instance]) -> String {
+pub fn format_instances(instances: &[Instance]) -> String {
     let rows = instances.iter().map(|it| {
         let [healthy, enabled, ephemeral] =
             [it.healthy, it.enabled, it.ephemeral].map(|flag| flag.to_string());
         let metadata = it.metadata.as_object().into_iter().flatten();
-        let metadata: Vec<_> = metadata.map(|(key, it)| format!("{key}={}", cell(it))).collect();
+        let metadata: Vec<_> = metadata.map(|(key, it)| format!("{key}={}", to_cell(it))).collect();
         let weight = it.weight.to_string();
         [it.address(), it.cluster.clone(), healthy, enabled, ephemeral, weight, metadata.join(",")]
     });
     table(["ADDRESS", "CLUSTER", "HEALTHY", "ENABLED", "EPHEMERAL", "WEIGHT", "METADATA"], rows)
 }
 
-pub fn get(session: &Session, name: &ServiceName) -> Result<(), Error> {
-    let all = instances(session, name)?;
-    session.output.print(&json!(all), || instance_table(&all))
+pub fn print_instances(session: &Session, name: &ServiceName) -> Result<(), Error> {
+    let all = fetch_instances(session, name)?;
+    session.output.print(&json!(all), || format_instances(&all))
 }
 
-pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), Error> {
+pub fn set_instances_enabled(session: &Session, command: &InstanceCommand) -> Result<(), Error> {
     let (targets, enabled, is_guarded) = match command {
         InstanceCommand::Enable(instances) => (instances, true, false),
         InstanceCommand::Disable { instances, force } => (instances, false, !force),
     };
-    let all = instances(session, &targets.name)?;
+    let all = fetch_instances(session, &targets.name)?;
     // Validate the addresses here, because the server silently accepts unknown ones.
     let selected = select_instances(&all, targets)?;
     let serving: Vec<_> = all.iter().filter(|it| it.enabled && it.healthy).collect();
@@ -128,7 +128,7 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
         |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "clusterName": it.cluster });
     let addresses = selected.iter().map(to_json).collect::<Value>().to_string();
     let change = [("instances", &*addresses), ("enabled", &*enabled.to_string())];
-    let pairs = [&query_params(session, &targets.name)[..], &change].concat();
+    let pairs = [&service_query_params(session, &targets.name)[..], &change].concat();
     session
         .client
         .call(|http| http.json(Method::Put, "/v3/console/nacre/instances", &pairs, &[]))
@@ -138,7 +138,7 @@ pub fn set_enabled(session: &Session, command: &InstanceCommand) -> Result<(), E
     let result = |it: &&Instance| json!({ "ip": it.ip, "port": it.port, "cluster": it.cluster, "enabled": enabled });
     session.output.print(&selected.iter().map(result).collect(), || {
         let state = if enabled { "enabled" } else { "disabled" };
-        selected.iter().map(|it| format!("{state} {}\n", escape::line(&it.address()))).collect()
+        selected.iter().map(|it| format!("{state} {}\n", escape::one_line(&it.address()))).collect()
     })
 }
 

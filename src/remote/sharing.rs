@@ -1,19 +1,19 @@
 //! `nacre sharing`: manages the exports and links that share resources between namespaces.
 
-use crate::args::sharing::{Link, ResourceSelector, SharingCommand, SharingRecordArgs};
+use crate::args::sharing::{LinkArgs, ResourceSelector, SharingCommand, SharingRecordArgs};
 use crate::client::Session;
 use crate::error::Error;
 use crate::http::Method;
-use crate::output::{cell, table};
+use crate::output::{table, to_cell};
 use serde_json::{Value, json};
 
 const PATH: &str = "/v3/console/core/sharing";
 
 pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
     match command {
-        SharingCommand::List => list(session),
+        SharingCommand::List => print_sharing_list(session),
         SharingCommand::Export { record, to, force } => {
-            let mut body = record_json(record);
+            let mut body = export_or_link_json(record);
             body["consumers"] = json!(to);
             if !force {
                 check_dependents(session, &record.name, &body)?;
@@ -34,11 +34,11 @@ pub fn run(session: &Session, command: &SharingCommand) -> Result<(), Error> {
     }
 }
 
-fn elements(list: &Value) -> impl Iterator<Item = &Value> {
+fn array_elements(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn record_json(SharingRecordArgs { selector, comment, .. }: &SharingRecordArgs) -> Value {
+fn export_or_link_json(SharingRecordArgs { selector, comment, .. }: &SharingRecordArgs) -> Value {
     json!({
         "kind": if selector.service.is_some() { "service" } else { "config" },
         "groupName": selector.group,
@@ -47,12 +47,12 @@ fn record_json(SharingRecordArgs { selector, comment, .. }: &SharingRecordArgs) 
     })
 }
 
-fn link_json(link: &Link) -> Value {
+fn link_json(link: &LinkArgs) -> Value {
     let source_list = link.from.iter().map(|source| {
         let (namespace, group) = source.split_once('/').unwrap_or((source, ""));
         json!({ "namespaceId": namespace, "groupName": group })
     });
-    let mut body = record_json(&link.record);
+    let mut body = export_or_link_json(&link.record);
     body["sources"] = source_list.collect();
     body["mode"] = link.merge.then_some("merge").into();
     body["minAvailable"] = link.min_available.into();
@@ -61,26 +61,27 @@ fn link_json(link: &Link) -> Value {
     body
 }
 
-fn fetch_records(session: &Session) -> Result<Value, Error> {
+fn fetch_sharing_records(session: &Session) -> Result<Value, Error> {
     session.client.get(PATH, &[("namespaceId", &session.namespace)])
 }
 
-fn qualified_name(record: &Value) -> String {
-    format!("{}/{}", cell(&record["namespaceId"]), cell(&record["name"]))
+fn namespaced_name(record: &Value) -> String {
+    format!("{}/{}", to_cell(&record["namespaceId"]), to_cell(&record["name"]))
 }
 
 /// Fails if replacing the export `name` with `new` could break the links that use it.
 fn check_dependents(session: &Session, name: &str, new: &Value) -> Result<(), Error> {
-    let all = fetch_records(session)?;
-    let Some(old) = elements(&all["exports"]).find(|it| it["name"] == name) else {
+    let all = fetch_sharing_records(session)?;
+    let Some(old) = array_elements(&all["exports"]).find(|it| it["name"] == name) else {
         return Ok(());
     };
     let covers =
         ["kind", "groupName", "pattern"].iter().all(|it| new[it] == old[it] || new[it] == "*");
-    let is_kept =
-        |link: &Value| covers && elements(&new["consumers"]).any(|it| *it == link["namespaceId"]);
+    let is_kept = |link: &Value| {
+        covers && array_elements(&new["consumers"]).any(|it| *it == link["namespaceId"])
+    };
     let affected: Vec<_> =
-        elements(&old["dependents"]).filter(|it| !is_kept(it)).map(qualified_name).collect();
+        array_elements(&old["dependents"]).filter(|it| !is_kept(it)).map(namespaced_name).collect();
     if affected.is_empty() {
         return Ok(());
     }
@@ -109,27 +110,28 @@ fn save_or_delete(
     session.output.print(&json, || format!("{verb}d {side} {name}\n"))
 }
 
-fn source_text(source: &Value) -> String {
-    let name = format!("{}/{}", cell(&source["namespaceId"]), cell(&source["groupName"]));
+fn format_link_source(source: &Value) -> String {
+    let name = format!("{}/{}", to_cell(&source["namespaceId"]), to_cell(&source["groupName"]));
     let warning = if source["exported"] == false { " (not exported)" } else { "" };
     format!("{}{warning}", name.trim_end_matches('/'))
 }
 
-fn list(session: &Session) -> Result<(), Error> {
-    let all = fetch_records(session)?;
-    let join =
-        |list, text: fn(&Value) -> String| elements(list).map(text).collect::<Vec<_>>().join(",");
+fn print_sharing_list(session: &Session) -> Result<(), Error> {
+    let all = fetch_sharing_records(session)?;
+    let join = |list, text: fn(&Value) -> String| {
+        array_elements(list).map(text).collect::<Vec<_>>().join(",")
+    };
     let mut rows = Vec::new();
     for side in ["export", "link", "offer"] {
-        for record in elements(&all[format!("{side}s")]) {
+        for record in array_elements(&all[format!("{side}s")]) {
             let namespaces = match side {
-                "export" => format!("to {}", join(&record["consumers"], cell)),
-                "link" => format!("from {}", join(&record["sources"], source_text)),
-                _ => format!("from {}", cell(&record["namespaceId"])),
+                "export" => format!("to {}", join(&record["consumers"], to_cell)),
+                "link" => format!("from {}", join(&record["sources"], format_link_source)),
+                _ => format!("from {}", to_cell(&record["namespaceId"])),
             };
             let [name, kind, group, pattern, mode] =
-                ["name", "kind", "groupName", "pattern", "mode"].map(|it| cell(&record[it]));
-            let dependents = join(&record["dependents"], qualified_name);
+                ["name", "kind", "groupName", "pattern", "mode"].map(|it| to_cell(&record[it]));
+            let dependents = join(&record["dependents"], namespaced_name);
             rows.push([side.to_owned(), name, kind, group, pattern, mode, namespaces, dependents]);
         }
     }
@@ -150,8 +152,13 @@ fn print_sources(session: &Session, selector: &ResourceSelector) -> Result<(), E
     let found: Value = session.client.get(&format!("/v3/console/{path}/sources"), &pairs)?;
     session.output.print(&found, || {
         let row = |it: &Value| {
-            [source_text(it), cell(&found["link"]), cell(&it["active"]), cell(&it[field])]
+            [
+                format_link_source(it),
+                to_cell(&found["link"]),
+                to_cell(&it["active"]),
+                to_cell(&it[field]),
+            ]
         };
-        table(["SOURCE", "LINK", "ACTIVE", title], elements(&found["sources"]).map(row))
+        table(["SOURCE", "LINK", "ACTIVE", title], array_elements(&found["sources"]).map(row))
     })
 }

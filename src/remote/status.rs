@@ -3,13 +3,13 @@
 use crate::client::{Client, JOBS, STATE_PATH};
 use crate::error::{EXIT_NEGATIVE, Error, SUCCESS};
 use crate::http::{HttpClient, Method};
-use crate::output::{Output, cell, note, table};
+use crate::output::{Output, note, table, to_cell};
 use crate::parallel;
 use nacre_runtime::escape;
 use serde_json::{Value, json};
 
 pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
-    let cluster_id = client.cluster_id()?;
+    let cluster_id = client.fetch_cluster_id()?;
     let servers = parallel::map(&client.servers(), JOBS, |http| server_status(http, &cluster_id));
     let members = match client.get::<Vec<Value>>("/v3/console/core/cluster/nodes", &[]) {
         Ok(members) => Some(members.iter().map(member_status).collect::<Vec<_>>()),
@@ -27,7 +27,7 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
     let status = json!({ "healthy": healthy, "clusterId": cluster_id, "servers": servers, "members": members });
     output.print(&status, || {
         let verdict = if healthy { "healthy" } else { "needs attention" };
-        let mut text = format!("Cluster {}: {verdict}\n\n", escape::line(&cluster_id));
+        let mut text = format!("Cluster {}: {verdict}\n\n", escape::one_line(&cluster_id));
         if let Some(members) = &members
             && members.iter().all(|member| member["leader"] != true)
         {
@@ -35,10 +35,10 @@ pub fn run(client: &Client, output: Output) -> Result<u8, Error> {
             let all = members.len();
             text += &format!("No leader: {up} of {all} members are up; writes are rejected\n\n");
         }
-        let row = |it: &Value| ["url", "version", "ready", "error"].map(|key| cell(&it[key]));
+        let row = |it: &Value| ["url", "version", "ready", "error"].map(|key| to_cell(&it[key]));
         text += &table(["SERVER", "VERSION", "READY", "ERROR"], servers.iter().map(row));
         if let Some(members) = &members {
-            let row = |it: &Value| ["address", "state", "leader"].map(|key| cell(&it[key]));
+            let row = |it: &Value| ["address", "state", "leader"].map(|key| to_cell(&it[key]));
             text.push('\n');
             text += &table(["MEMBER", "STATE", "LEADER"], members.iter().map(row));
         }
@@ -63,14 +63,14 @@ fn server_status(http: &HttpClient, cluster_id: &str) -> Value {
         }
     };
     let version = state.unwrap_or_default().get("version").cloned();
-    json!({ "url": http.base(), "version": version, "ready": error.is_none(), "error": error })
+    json!({ "url": http.base_url(), "version": version, "ready": error.is_none(), "error": error })
 }
 
 fn member_status(member: &Value) -> Value {
     // The API names the leader by its host and Raft port.
-    let (address, details) = (cell(&member["address"]), &member["extendInfo"]);
+    let (address, details) = (to_cell(&member["address"]), &member["extendInfo"]);
     let leader = &details["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"]["leader"];
     let host = address.rsplit_once(':').map_or("", |(host, _)| host);
-    let is_leader = *leader == format!("{host}:{}", cell(&details["raftPort"]));
+    let is_leader = *leader == format!("{host}:{}", to_cell(&details["raftPort"]));
     json!({ "address": address, "state": member["state"], "leader": is_leader })
 }

@@ -13,7 +13,7 @@ mod state;
 mod upload;
 mod workspace;
 
-use crate::args::{Apply, Diff, Pull};
+use crate::args::{ApplyArgs, DiffArgs, PullArgs};
 use crate::client::{JOBS, Session};
 use crate::config::api;
 use crate::config::content::{self, ContentValidator, FormatCheck};
@@ -33,29 +33,29 @@ use workspace::{Item, Workspace};
 /// Maximum number of configs downloaded before they are processed.
 const DOWNLOADS_MAX: usize = 32;
 
-pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
+pub fn pull(session: &Session, pull: &PullArgs) -> Result<(), Error> {
     let path = &pull.scope.directory;
     let decide = |versions: &_| plan::decide_pull(versions, pull.prune, pull.force);
     let mut workspace =
         Workspace::load(session, &pull.scope, ConfigDirectory::open(path)?, decide)?;
     if !pull.force {
-        workspace.check_target("use --force")?;
+        workspace.check_sync_target("use --force")?;
     }
     names::check_file_names(workspace.items.iter().map(|item| &item.key))?;
     let remedy = "Commit or copy your edits, then use --force and merge them.";
     let mut report = SyncReport::start(session.output, &workspace.items, pull.dry_run, remedy)?;
     if pull.dry_run {
         workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));
-        return report.finish(Ok(()), &[]);
+        return report.summarize(Ok(()), &[]);
     }
     let directory = match workspace.directory.take() {
         Some(directory) => directory,
         None => {
-            std::fs::create_dir_all(path).map_err(|error| Error::file(path, error))?;
-            let directory = open_existing(path)?;
+            std::fs::create_dir_all(path).map_err(|error| Error::for_file(path, error))?;
+            let directory = open_existing_directory(path)?;
             directory.lock()?;
             if workspace.source.is_empty() {
-                workspace.source = source::name(path)?;
+                workspace.source = source::source_name(path)?;
             }
             directory
         }
@@ -67,7 +67,7 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
     let is_first = !workspace.sources.contains(&workspace.source)
         && directory.scan(None).is_ok_and(|files| files.is_empty());
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
-    let result = download_each(session, &mut items, |item, config| {
+    let result = download_configs(session, &mut items, |item, config| {
         let content = config.map(|config| &*config.content);
         directory.replace_config(&item.key, item.content.as_deref(), content)?;
         item.set_synchronized(item.versions.server.clone());
@@ -85,16 +85,16 @@ pub fn pull(session: &Session, pull: &Pull) -> Result<(), Error> {
             &unowned.map(|it| (it, false)).collect::<Vec<_>>(),
         );
     }
-    report.finish(result, &[])
+    report.summarize(result, &[])
 }
 
-pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result<u8, Error> {
+pub fn diff(session: &Session, diff: &DiffArgs, check_format: FormatCheck) -> Result<u8, Error> {
     let mut workspace = plan_apply(session, diff, PlanMode::Diff, check_format)?;
     workspace.items.iter_mut().for_each(|item| item.versions.record.diffed = None);
     let (mut changes, mut text) = (Vec::new(), String::new());
     let differs = |item: &&mut Item| item.action.is_write() || item.action.is_conflict();
     let mut items: Vec<_> = workspace.items.iter_mut().filter(differs).collect();
-    download_each(session, &mut items, |item, config| {
+    download_configs(session, &mut items, |item, config| {
         let (old, new) = (config.map(|config| &*config.content), item.content.as_deref());
         let versions = &mut item.versions;
         let has_changed = versions.has_changed_on_server();
@@ -106,7 +106,7 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
         }
         versions.record.diffed = Some(versions.server.clone().unwrap_or_default());
         let label = |side, content: Option<&str>| match content {
-            Some(_) => format!("{side}/{}", names::path(&item.key)),
+            Some(_) => format!("{side}/{}", names::path_of(&item.key)),
             None => "/dev/null".to_owned(),
         };
         let mut unified =
@@ -143,16 +143,16 @@ pub fn diff(session: &Session, diff: &Diff, check_format: FormatCheck) -> Result
     Ok(if changes.is_empty() && superseded.is_empty() { SUCCESS } else { EXIT_NEGATIVE })
 }
 
-pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Result<(), Error> {
+pub fn apply(session: &Session, apply: &ApplyArgs, check_format: FormatCheck) -> Result<(), Error> {
     let mode = &apply.mode;
     let mut workspace =
         plan_apply(session, &apply.changes, PlanMode::Apply { force: apply.force }, check_format)?;
     if !apply.force {
-        workspace.check_target("run config diff first")?;
+        workspace.check_sync_target("run config diff first")?;
     }
     check_deletion_limit(&workspace.items, apply.max_deletions)?;
     let mut remedy = conflict_hint(session, &apply.changes, &workspace);
-    if apply.proposal.is_requested() {
+    if apply.proposal.is_proposal_requested() {
         remedy += "\nRepeat --propose or --rollout there; otherwise apply publishes directly.";
     }
     let mut report = SyncReport::start(session.output, &workspace.items, mode.dry_run, &remedy)?;
@@ -164,15 +164,17 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
             false => pending::cancel_change(session, change)?,
         }
     }
-    if apply.proposal.is_requested() && workspace.items.iter().any(|item| item.action.is_write()) {
-        return upload::propose(session, &mut workspace, apply, &mut report);
+    if apply.proposal.is_proposal_requested()
+        && workspace.items.iter().any(|item| item.action.is_write())
+    {
+        return upload::propose_change(session, &mut workspace, apply, &mut report);
     }
     if apply.comment.is_some() {
-        note_unused_comment(&workspace.items);
+        warn_if_comment_is_unused(&workspace.items);
     }
     if mode.dry_run {
         let result = upload::write_changes(session, &mut workspace, apply, &mut report);
-        return report.finish(result, &[]);
+        return report.summarize(result, &[]);
     }
     // Save the state now, so that a read-only directory fails before the first publish.
     workspace.save()?;
@@ -182,7 +184,7 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         .and_then(|()| upload::confirm_unchanged(session, &workspace))
         .and_then(|()| upload::log_no_op_apply(session, &workspace));
     if result.is_ok() {
-        workspace.set_applied();
+        workspace.record_applied_digest();
         upload::record_unchanged_baselines(session, &workspace, apply.force);
     }
     let result = result.and(workspace.save());
@@ -190,7 +192,7 @@ pub fn apply(session: &Session, apply: &Apply, check_format: FormatCheck) -> Res
         true => delivery::wait_for_delivery(session, expected, mode.wait_timeout),
         false => Vec::new(),
     };
-    report.finish(result.and(delivery::check_delivered(&pending)), &pending)
+    report.summarize(result.and(delivery::fail_if_undelivered(&pending)), &pending)
 }
 
 /// Returns the config versions that `--wait` expects clients to receive. Includes unchanged
@@ -208,13 +210,13 @@ fn expected_versions(session: &Session, items: &[Item]) -> Result<Vec<ExpectedVe
     Ok(expected)
 }
 
-fn conflict_hint(session: &Session, options: &Diff, workspace: &Workspace) -> String {
+fn conflict_hint(session: &Session, options: &DiffArgs, workspace: &Workspace) -> String {
     let is_plain = |it: char| it.is_ascii_alphanumeric() || "_-.:/,".contains(it);
     let quote = |word: &str| match word.chars().all(is_plain) {
         true => word.to_owned(),
-        false => format!("'{}'", escape::line(word).replace('\'', r"'\''")),
+        false => format!("'{}'", escape::one_line(word).replace('\'', r"'\''")),
     };
-    let servers: Vec<_> = session.client.servers().iter().map(|http| http.base()).collect();
+    let servers: Vec<_> = session.client.servers().iter().map(|http| http.base_url()).collect();
     let mut arguments = quote(&options.scope.directory.to_string_lossy());
     for (flag, value) in [
         ("--server", Some(&servers.join(","))),
@@ -258,7 +260,7 @@ fn conflict_hint(session: &Session, options: &Diff, workspace: &Workspace) -> St
     )
 }
 
-fn note_unused_comment(items: &[Item]) {
+fn warn_if_comment_is_unused(items: &[Item]) {
     if items.iter().any(|item| item.action == Action::Delete) {
         note("the comment is stored only with publishes, not with deletions");
     } else if !items.iter().any(|item| item.action.is_write()) {
@@ -266,8 +268,9 @@ fn note_unused_comment(items: &[Item]) {
     }
 }
 
-fn open_existing(path: &Path) -> Result<ConfigDirectory, Error> {
-    ConfigDirectory::open(path)?.ok_or_else(|| Error::file(path, "the directory does not exist"))
+fn open_existing_directory(path: &Path) -> Result<ConfigDirectory, Error> {
+    ConfigDirectory::open(path)?
+        .ok_or_else(|| Error::for_file(path, "the directory does not exist"))
 }
 
 #[derive(Clone, Copy)]
@@ -278,7 +281,7 @@ enum PlanMode {
 
 fn plan_apply(
     session: &Session,
-    options: &Diff,
+    options: &DiffArgs,
     mode: PlanMode,
     check_format: FormatCheck,
 ) -> Result<Workspace, Error> {
@@ -289,9 +292,9 @@ fn plan_apply(
         PlanMode::Diff => plan::decide_apply(&versions.after_diff(), options.prune, false),
     };
     let mut workspace =
-        Workspace::load(session, &options.scope, Some(open_existing(path)?), decide)?;
+        Workspace::load(session, &options.scope, Some(open_existing_directory(path)?), decide)?;
     if workspace.items.iter().all(|item| item.content.is_none()) {
-        return Err(Error::file(path, "no config files found; the layout is GROUP/DATA_ID"));
+        return Err(Error::for_file(path, "no config files found; the layout is GROUP/DATA_ID"));
     }
     workspace.detect_outdated_checkout(options, matches!(mode, PlanMode::Apply { force: true }));
     if workspace.items.iter().any(|item| item.action == Action::Delete) {
@@ -314,7 +317,7 @@ fn plan_apply(
         note(&format!(
             "warning: drift cannot be detected without the state file, because {}; --prune deletes \
              only what this working copy applied or pulled",
-            unsupported.reason()
+            unsupported.message()
         ));
         if !unverified.is_empty() {
             note_lines(&format_list(
@@ -342,7 +345,7 @@ fn check_deletion_limit(items: &[Item], max_deletions: Option<usize>) -> Result<
     )))
 }
 
-fn download_each(
+fn download_configs(
     session: &Session,
     items: &mut [&mut Item],
     mut visit: impl FnMut(&mut Item, Option<&api::Config>) -> Result<(), Error>,

@@ -14,7 +14,7 @@ pub const ALL: [&str; 7] = [SERVER, CONTEXT_PATH, CA_FILE, USER, PASSWORD, TOKEN
 pub type Environment = [(String, String)];
 
 /// The value of a variable, unless it is unset or empty.
-pub fn get<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
+pub fn get_variable<'a>(environment: &'a Environment, name: &str) -> Option<&'a str> {
     let (_, value) = environment.iter().find(|(other, _)| other == name)?;
     Some(value.as_str()).filter(|value| !value.is_empty())
 }

@@ -5,7 +5,7 @@ use crate::client::Session;
 use crate::config::api::Key;
 use crate::error::Error;
 use crate::http::Method;
-use crate::output::{format_time, note, with_line_feeds};
+use crate::output::{format_time, note, terminate_lines};
 use crate::service;
 use nacre_runtime::clock::wall_ms;
 use serde::Deserialize;
@@ -35,7 +35,7 @@ pub fn watch_config(session: &Session, name: &ConfigName, count: Option<u64>) ->
             let pairs = [("Listening-Configs", &*probe)];
             let headers = [("Long-Pulling-Timeout", &*POLL_TIMEOUT.as_millis().to_string())];
             let path = "/v1/cs/configs/listener";
-            session.client.call(|http| http.bytes(Method::Post, path, &pairs, &headers))?;
+            session.client.call(|http| http.call_raw(Method::Post, path, &pairs, &headers))?;
         }
         // The client API returns the same variant (maybe gray) that the long poll compares.
         session
@@ -50,7 +50,7 @@ pub fn watch_config(session: &Session, name: &ConfigName, count: Option<u64>) ->
             format!(
                 "--- {} {key} {state}\n{}",
                 format_time(now_ms),
-                with_line_feeds(content.map_or("", |it| it))
+                terminate_lines(content.map_or("", |it| it))
             )
         })
     })
@@ -58,7 +58,7 @@ pub fn watch_config(session: &Session, name: &ConfigName, count: Option<u64>) ->
 
 pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Result<(), Error> {
     #[derive(Deserialize)]
-    struct Changes {
+    struct ChangesResponse {
         since: u64,
     }
     let mut revision = 0;
@@ -66,10 +66,12 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
         if previous.is_some() {
             // Reset the revision, so that the poll after an error returns immediately.
             let since = std::mem::take(&mut revision).to_string();
-            let pairs = [&service::query_params(session, name)[..], &[("since", &*since)]].concat();
-            revision = session.client.get::<Changes>("/v3/console/nacre/changes", &pairs)?.since;
+            let pairs =
+                [&service::service_query_params(session, name)[..], &[("since", &*since)]].concat();
+            revision =
+                session.client.get::<ChangesResponse>("/v3/console/nacre/changes", &pairs)?.since;
         }
-        match service::instances(session, name) {
+        match service::fetch_instances(session, name) {
             Err(Error::NotFound(_)) => Ok(Vec::new()),
             result => result.inspect_err(|_| revision = 0),
         }
@@ -77,7 +79,7 @@ pub fn service(session: &Session, name: &ServiceName, count: Option<u64>) -> Res
     print_changes(count, next, |instances| {
         let now_ms = wall_ms();
         session.output.print(&json!({ "time": now_ms, "instances": instances }), || {
-            format!("--- {}\n{}", format_time(now_ms), service::instance_table(instances))
+            format!("--- {}\n{}", format_time(now_ms), service::format_instances(instances))
         })
     })
 }

@@ -31,7 +31,7 @@ struct EpochState {
 
 /// Upper bounds of the times and revisions that earlier runs of this node served to clients.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct EarlierRuns {
+pub struct EarlierRunBounds {
     /// Upper bound of the timestamps that earlier runs served, in Unix milliseconds.
     pub unix_ms: u64,
     pub revision: u64,
@@ -40,12 +40,12 @@ pub struct EarlierRuns {
 impl Epoch {
     /// Reads the monotonic and the system clock. Call it once per process.
     pub fn now() -> Self {
-        Self::after_earlier_runs(EarlierRuns::default())
+        Self::after_earlier_runs(EarlierRunBounds::default())
     }
 
     /// Like [`Epoch::now`], but never reuses the service revisions of this node's earlier runs.
     #[allow(clippy::disallowed_methods)] // Only this module reads clocks.
-    pub fn after_earlier_runs(before: EarlierRuns) -> Self {
+    pub fn after_earlier_runs(before: EarlierRunBounds) -> Self {
         let (start, wall_ms) = read_both_clocks();
         let time = EpochState {
             unix_time: UnixTime::new(wall_ms, before.unix_ms),
@@ -107,7 +107,7 @@ impl ClockSync {
     }
 
     /// Calls `before` with the later of node time and system time, then resynchronizes the two.
-    pub fn sync(&mut self, before: impl FnOnce(u64)) -> ClockStep {
+    pub fn sync_with_system_clock(&mut self, before: impl FnOnce(u64)) -> ClockStep {
         before(self.epoch.unix_ms().max(wall_ms()));
         let (at, wall_ms) = read_both_clocks();
         let elapsed_ms = at.duration_since(self.epoch.start).as_millis() as u64;
@@ -146,7 +146,7 @@ pub struct Clock {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Tick {
+pub struct ClockTick {
     pub now: Now,
     /// The time since the previous iteration in ms if it exceeds [`STALL_MS`], else 0. A sleep
     /// counts only beyond its planned end ([`Clock::record_sleep`]).
@@ -164,7 +164,7 @@ impl Clock {
         self.epoch
     }
 
-    pub fn tick(&mut self) -> Tick {
+    pub fn start_iteration(&mut self) -> ClockTick {
         let elapsed_ms = self.elapsed_ms();
         self.advance(elapsed_ms)
     }
@@ -180,12 +180,12 @@ impl Clock {
         self.epoch.start.elapsed().as_nanos() as u64
     }
 
-    fn advance(&mut self, elapsed_ms: u64) -> Tick {
+    fn advance(&mut self, elapsed_ms: u64) -> ClockTick {
         // `Instant` is already monotonic; `max` makes that assumption explicit.
         let tick_ms = elapsed_ms.max(self.last_ms);
         let gap_ms = tick_ms - self.last_ms;
         self.last_ms = tick_ms;
-        Tick {
+        ClockTick {
             now: Now { tick_ms, unix_ms: self.epoch.time.unix_time.at(tick_ms) },
             stall_ms: if gap_ms > STALL_MS { gap_ms } else { 0 },
         }
@@ -206,12 +206,12 @@ mod tests {
         clock.last_ms = 10_000;
         let unix_ms = clock.epoch.time.unix_time.at(0);
         let at = |tick_ms| Now { tick_ms, unix_ms: unix_ms + tick_ms };
-        assert_eq!(clock.advance(11_000), Tick { now: at(11_000), stall_ms: 0 });
-        assert_eq!(clock.advance(12_001), Tick { now: at(12_001), stall_ms: 1_001 });
-        assert_eq!(clock.advance(12_002), Tick { now: at(12_002), stall_ms: 0 });
+        assert_eq!(clock.advance(11_000), ClockTick { now: at(11_000), stall_ms: 0 });
+        assert_eq!(clock.advance(12_001), ClockTick { now: at(12_001), stall_ms: 1_001 });
+        assert_eq!(clock.advance(12_002), ClockTick { now: at(12_002), stall_ms: 0 });
         assert_eq!(
             clock.advance(12_000),
-            Tick { now: at(12_002), stall_ms: 0 },
+            ClockTick { now: at(12_002), stall_ms: 0 },
             "time never goes back"
         );
     }
@@ -222,9 +222,9 @@ mod tests {
         clock.epoch.start = clock.epoch.start.checked_sub(Duration::from_secs(100)).unwrap();
         clock.last_ms = 10_000;
         clock.record_sleep(None);
-        assert_eq!(clock.tick().stall_ms, 0);
+        assert_eq!(clock.start_iteration().stall_ms, 0);
         clock.last_ms = 10_000;
         clock.record_sleep(Some(90_000));
-        assert!(clock.tick().stall_ms >= 10_000, "woken ten seconds late");
+        assert!(clock.start_iteration().stall_ms >= 10_000, "woken ten seconds late");
     }
 }

@@ -41,14 +41,14 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Kind {
+pub enum IoApi {
     /// Needs Linux 6.1 and a host that allows it.
     IoUring,
     /// Runs on every Linux.
     Epoll,
 }
 
-impl Kind {
+impl IoApi {
     pub fn name(self) -> &'static str {
         match self {
             Self::IoUring => "io_uring",
@@ -58,8 +58,8 @@ impl Kind {
 }
 
 #[derive(Debug, Clone)]
-pub struct Config {
-    pub kind: Kind,
+pub struct EngineConfig {
+    pub kind: IoApi,
     /// Maximum connections of this core. Rings are added as they fill up, each with as many slots
     /// as the open-files limit allows.
     pub connections_max: u32,
@@ -72,10 +72,10 @@ pub struct Config {
     pub backlog_bytes_max: usize,
 }
 
-impl Default for Config {
+impl Default for EngineConfig {
     fn default() -> Self {
         Self {
-            kind: Kind::IoUring,
+            kind: IoApi::IoUring,
             connections_max: 1_000_000,
             ring_slots: None,
             receive_buffers: limits::RECEIVE_BUFFERS,
@@ -88,7 +88,7 @@ impl Default for Config {
 pub trait Handler {
     fn on_accepted(&mut self, sends: &mut SendQueues, socket: Socket, peer: SocketAddr);
     /// Bytes were received, in order. The slice is valid only during this call.
-    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]);
+    fn on_data(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]);
     /// The kernel accepted bytes; `backlog_bytes` are still queued. For small sends that leave no
     /// backlog the call may come late.
     fn on_sent(&mut self, sends: &mut SendQueues, socket: Socket, backlog_bytes: usize);
@@ -97,11 +97,11 @@ pub trait Handler {
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct Progress {
+pub struct TurnProgress {
     pub events: usize,
     /// More events are pending, so a client that seems idle may have sent something.
     pub has_more: bool,
-    /// The descriptor given to [`Engine::watch_executor`] is readable.
+    /// The descriptor given to [`Engine::watch_executor_fd`] is readable.
     pub has_task_events: bool,
 }
 
@@ -125,10 +125,10 @@ macro_rules! either {
 impl Engine {
     /// `core_waker` is an eventfd that other threads write to wake the core; it need not be read.
     /// Fails if the host lacks a required feature or resource; the error names the remedy.
-    pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
+    pub fn new(config: &EngineConfig, core_waker: impl AsFd) -> Result<Self, EngineError> {
         Ok(Self(match config.kind {
-            Kind::IoUring => Backend::IoUring(Box::new(uring::Engine::new(config, core_waker)?)),
-            Kind::Epoll => Backend::Epoll(Box::new(epoll::Engine::new(config, core_waker)?)),
+            IoApi::IoUring => Backend::IoUring(Box::new(uring::Engine::new(config, core_waker)?)),
+            IoApi::Epoll => Backend::Epoll(Box::new(epoll::Engine::new(config, core_waker)?)),
         }))
     }
 
@@ -171,7 +171,7 @@ impl Engine {
     /// Sends queued data, fetches events and calls the handler. Never blocks. `now_ms` comes from
     /// any monotonic clock. Stops after the batch that reaches [`limits::EVENTS_PER_TURN_MAX`]
     /// events.
-    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
+    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> TurnProgress {
         either!(self, engine => engine.run_turn(now_ms, handler))
     }
 
@@ -191,8 +191,8 @@ impl Engine {
     }
 
     /// Makes [`Self::wait`] return when `descriptor` is readable; see
-    /// [`Progress::has_task_events`]. Fails at the per-user limit of epoll watches.
-    pub fn watch_executor(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
+    /// [`TurnProgress::has_task_events`]. Fails at the per-user limit of epoll watches.
+    pub fn watch_executor_fd(&mut self, descriptor: OwnedFd) -> std::io::Result<()> {
         either!(self, engine => engine.watch_executor(descriptor))
     }
 

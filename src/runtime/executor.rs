@@ -1,8 +1,8 @@
 //! The executor of one thread, with its timers and the descriptors that tasks wait for.
 //!
 //! Each core runs one executor. The core's event loop (the reactor) is one of its tasks, and does
-//! the sleeping: when [`has_ready`] returns false, it blocks in the socket engine until a socket or
-//! [`event_descriptor`] is ready or the time of [`next_timer`] has passed, and then calls
+//! the sleeping: when [`has_ready_task`] returns false, it blocks in the socket engine until a socket or
+//! [`event_descriptor`] is ready or the time of [`time_to_next_timer`] has passed, and then calls
 //! [`poll_events`]. Threads without such a loop (tools, tests) sleep in [`run`] itself.
 //!
 //! Invariants:
@@ -85,8 +85,8 @@ impl Drop for ShutdownGuard {
         // Loop, because dropping a waker or a task may release another task.
         loop {
             self.0.timers.clear();
-            self.0.descriptors.clear();
-            if self.0.tasks.clear() == 0 {
+            self.0.descriptors.wake_all_and_clear();
+            if self.0.tasks.drop_ready_tasks() == 0 {
                 break;
             }
         }
@@ -137,13 +137,13 @@ impl LocalExecutor {
     /// Blocks if no task is ready; otherwise polls the descriptors every `ROUNDS_PER_POLL` rounds.
     fn park(&self) {
         #[cfg(any(test, feature = "simulation"))]
-        if simulated::is_active() {
+        if simulated::is_simulation_running() {
             return self.park_simulated();
         }
         let rounds = self.rounds_since_poll.get() + 1;
         self.rounds_since_poll.set(rounds);
         self.timers.wake_expired();
-        if self.has_ready() {
+        if self.has_ready_task() {
             if rounds >= ROUNDS_PER_POLL {
                 self.poll_events(Some(Duration::ZERO));
             }
@@ -158,15 +158,15 @@ impl LocalExecutor {
         simulated::advance_round();
         self.timers.wake_expired();
         self.poll_events(Some(Duration::ZERO));
-        if !self.has_ready() {
-            simulated::advance(
+        if !self.has_ready_task() {
+            simulated::advance_clock(
                 self.timers.next_timeout().expect("a timer, or all tasks wait forever"),
             );
             self.timers.wake_expired();
         }
     }
 
-    fn has_ready(&self) -> bool {
+    fn has_ready_task(&self) -> bool {
         !self.tasks.is_empty() || self.root.is_woken()
     }
 
@@ -187,11 +187,11 @@ pub async fn yield_now() {
 }
 
 /// Returns true if another task of this thread, or the future given to [`run`], is ready.
-pub fn has_ready() -> bool {
-    CURRENT.with_borrow(|local| local.as_ref().is_some_and(|local| local.has_ready()))
+pub fn has_ready_task() -> bool {
+    CURRENT.with_borrow(|local| local.as_ref().is_some_and(|local| local.has_ready_task()))
 }
 
-pub fn next_timer() -> Option<Duration> {
+pub fn time_to_next_timer() -> Option<Duration> {
     CURRENT.with_borrow(|local| local.as_ref().and_then(|local| local.timers.next_timeout()))
 }
 
@@ -201,7 +201,7 @@ pub fn event_descriptor() -> io::Result<OwnedFd> {
 }
 
 /// Wakes the tasks whose timers are due, without a system call.
-pub fn fire_timers() {
+pub fn fire_due_timers() {
     current().timers.wake_expired();
 }
 

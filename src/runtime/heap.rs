@@ -106,13 +106,13 @@ pub fn allocated() -> u64 {
     live_bytes() + RESERVED.load(Relaxed)
 }
 
-pub fn set_limit(bytes: u64) {
+pub fn set_heap_limit(bytes: u64) {
     LIMIT.store(bytes, Relaxed);
 }
 
 /// Returns true if `bytes` more fit under the memory limit. Otherwise counts a rejection.
 pub fn admit(bytes: usize) -> bool {
-    record_admission(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
+    count_if_rejected(allocated() + bytes as u64 <= LIMIT.load(Relaxed))
 }
 
 pub fn limit() -> u64 {
@@ -139,7 +139,7 @@ pub fn reserve(bytes: usize) -> Option<Reservation> {
     let (bytes, free) = (bytes as u64, limit().saturating_sub(live_bytes()));
     let add = |reserved: u64| reserved.checked_add(bytes).filter(|total| *total <= free);
     let is_reserved = RESERVED.fetch_update(Relaxed, Relaxed, add).is_ok();
-    record_admission(is_reserved).then(|| Reservation(bytes))
+    count_if_rejected(is_reserved).then(|| Reservation(bytes))
 }
 
 /// Reserves memory for `copies` copies of a value of `bytes` bytes. Small values always succeed.
@@ -170,14 +170,14 @@ pub fn admit_request(buffered: usize, request: usize) -> bool {
 /// reservation in use is already counted as allocated.
 pub fn admit_backlog(bytes: usize) -> bool {
     let limit = || LIMIT.load(Relaxed).saturating_add(LIMIT.load(Relaxed) / 16);
-    bytes <= UNCHECKED_BYTES || record_admission(live_bytes() <= limit())
+    bytes <= UNCHECKED_BYTES || count_if_rejected(live_bytes() <= limit())
 }
 
 pub fn rejection_count() -> u64 {
     REJECTIONS.load(Relaxed)
 }
 
-pub fn record_admission(is_admitted: bool) -> bool {
+pub fn count_if_rejected(is_admitted: bool) -> bool {
     if !is_admitted {
         REJECTIONS.fetch_add(1, Relaxed);
     }

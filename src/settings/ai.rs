@@ -34,7 +34,7 @@ pub struct AiSettings {
 /// Reads the AI registry's settings; `None` if the registry, naming or config is disabled.
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSettings> {
     if !reader.flag(&keys::AI) || settings.function_mode != FunctionMode::All {
-        reader.layers.deactivate(&DEPENDENT_KEYS);
+        reader.layers.mark_keys_unused(&DEPENDENT_KEYS);
         return None;
     }
     let registry = nacre_ai::Settings {
@@ -46,7 +46,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSet
         registry_port: reader.integer(&keys::AI_REGISTRY_PORT) as u16,
         tool_import: reader.flag(&keys::AI_TOOL_IMPORT),
         tool_import_allowed: read_tool_import_allowlist(reader),
-        import_endpoints: import_endpoints(reader),
+        import_endpoints: read_import_endpoints(reader),
     };
     let (is_on, port) = (registry.mcp_registry || registry.skill_registry, registry.registry_port);
     let console = settings.console.iter().flat_map(|console| &console.addresses);
@@ -57,7 +57,7 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<AiSet
         reader.reject(&keys::AI_REGISTRY_PORT, &text, origin, reason.to_owned());
     }
     if !is_on {
-        reader.layers.deactivate(&[&keys::AI_REGISTRY_PORT]);
+        reader.layers.mark_keys_unused(&[&keys::AI_REGISTRY_PORT]);
     }
     let hosts = settings.http.iter().filter(|_| is_on);
     let addresses = hosts.map(|address| SocketAddr::new(address.ip(), port)).collect();
@@ -69,20 +69,20 @@ fn read_tool_import_allowlist(reader: &mut Reader<'_>) -> Vec<String> {
     let (value, origin) = reader.text(key);
     let entries = || list::words(&value);
     if let Some(entry) = entries().find(|entry| Network::parse(entry).is_none()) {
-        let reason = format!("invalid entry '{entry}'; allowed: {}", key.value_type.allowed());
+        let reason = format!("invalid entry '{entry}'; allowed: {}", key.value_type.describe());
         reader.reject(key, &value, origin, reason);
     }
     entries().map(str::to_owned).collect()
 }
 
-fn import_endpoints(reader: &mut Reader<'_>) -> BTreeMap<String, String> {
+fn read_import_endpoints(reader: &mut Reader<'_>) -> BTreeMap<String, String> {
     let mut endpoints = BTreeMap::new();
     if reader.flag(&keys::AI_IMPORT_OFFICIAL) {
         endpoints.insert("mcp-official".to_owned(), OFFICIAL_MCP_REGISTRY.to_owned());
     }
     let key = &keys::AI_IMPORT_ENDPOINT;
     if !reader.flag(&keys::AI_IMPORT_REGISTRY) {
-        reader.layers.deactivate(&[key]);
+        reader.layers.mark_keys_unused(&[key]);
         return endpoints;
     }
     let (url, origin) = reader.text(key);

@@ -91,10 +91,10 @@ impl Settings {
 /// is off, unless it is a default key of Nacos ([`ignored_key_warning`]).
 pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings {
     let clients =
-        optional_flag(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
+        read_optional_flag(reader, &keys::AUTH).unwrap_or(external_address(settings).is_some());
     let kind = read_provider_kind(reader);
-    let admin = optional_flag(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
-    let console = optional_flag(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
+    let admin = read_optional_flag(reader, &keys::AUTH_ADMIN).unwrap_or(clients);
+    let console = read_optional_flag(reader, &keys::AUTH_CONSOLE).unwrap_or(clients);
     AuthSettings {
         clients,
         admin,
@@ -108,13 +108,13 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> AuthSettings
         },
         directory: (kind == ProviderKind::Ldap).then(|| ldap::read(reader)),
         oidc: if kind == ProviderKind::Oidc { oidc::read(reader) } else { None },
-        ext_authz: super::ext_authz::read(reader).map(Arc::new),
+        ext_authz: super::ext_authz::read_settings(reader).map(Arc::new),
         signer: read_signer(reader),
         key_in_file: key_comes_from_file(reader),
     }
 }
 
-fn optional_flag(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
+fn read_optional_flag(reader: &mut Reader<'_>, key: &Key) -> Option<bool> {
     reader.valid_value(key).and_then(|(value, _)| keys::parse_bool(&value))
 }
 

@@ -8,7 +8,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<BackupSettings> {
     let interval = Duration::from_secs(reader.integer(&keys::BACKUP_INTERVAL));
     let keep = reader.integer(&keys::BACKUP_KEEP) as usize;
     if directory.is_empty() {
-        reader.layers.deactivate(&[&keys::BACKUP_INTERVAL, &keys::BACKUP_KEEP]);
+        reader.layers.mark_keys_unused(&[&keys::BACKUP_INTERVAL, &keys::BACKUP_KEEP]);
     }
     (!directory.is_empty()).then(|| BackupSettings { directory: directory.into(), interval, keep })
 }

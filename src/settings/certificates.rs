@@ -68,11 +68,11 @@ pub struct CertificateFiles {
 impl CertificateSettings {
     pub fn read_files(&self) -> Result<CertificateFiles, String> {
         let (local_identity, key) = match &self.local_identity {
-            IdentitySource::Files { chain, key, .. } => (read(chain)?, read(key)?),
-            IdentitySource::Store { path, .. } => (read(path)?, Vec::new()),
+            IdentitySource::Files { chain, key, .. } => (load(chain)?, load(key)?),
+            IdentitySource::Store { path, .. } => (load(path)?, Vec::new()),
         };
         let trusted = match &self.trusted {
-            Some(TrustSource::File(path) | TrustSource::Store { path, .. }) => read(path)?,
+            Some(TrustSource::File(path) | TrustSource::Store { path, .. }) => load(path)?,
             None => Vec::new(),
         };
         Ok(CertificateFiles { local_identity, key, trusted })
@@ -178,7 +178,7 @@ fn add_path_context<E: std::fmt::Display>(path: &Path) -> impl Fn(E) -> String {
 }
 
 /// Reads a file: text is converted to UTF-8, binary content is unchanged.
-fn read(path: &Path) -> Result<Vec<u8>, String> {
+fn load(path: &Path) -> Result<Vec<u8>, String> {
     let bytes = read_bounded(path).map_err(|error| add_path_context(path)(error.to_string()))?;
     match bytes.first() {
         Some(&DER_FIRST_BYTE) => Ok(bytes),

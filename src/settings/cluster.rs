@@ -134,7 +134,7 @@ pub(super) fn read(
         listen: listen.collect(),
         members: members.into_iter().collect(),
         secret,
-        secret_file: secret_file(reader),
+        secret_file: read_secret_file_path(reader),
         unreachable_retention_ms: reader.integer(&keys::UNREACHABLE_RETENTION),
         rebalances_clients: reader.flag(&keys::BALANCE),
         bootstrap: match reader.text(&keys::BOOTSTRAP).0.to_ascii_lowercase().as_str() {
@@ -260,7 +260,7 @@ pub fn read_secret_file(path: &Path) -> Result<String, String> {
     text::decode(&bytes).map(|read| read.text).map_err(|reason| reason.to_string())
 }
 
-fn secret_file(reader: &mut Reader<'_>) -> Option<PathBuf> {
+fn read_secret_file_path(reader: &mut Reader<'_>) -> Option<PathBuf> {
     let (path, _) = reader.valid_value(&keys::CLUSTER_SECRET_FILE)?;
     Some(path).filter(|path| !path.is_empty()).map(PathBuf::from)
 }

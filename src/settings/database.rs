@@ -57,7 +57,7 @@ pub(super) fn read(reader: &mut Reader<'_>, reads_configs: bool) -> Option<Datab
     (!settings.targets.is_empty()).then_some(settings)
 }
 
-pub(super) fn warnings(
+pub(super) fn unused_key_warnings(
     reader: &mut Reader<'_>,
     database: Option<&DatabaseSettings>,
 ) -> Vec<String> {

@@ -36,11 +36,11 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> Option<nacre
     Some(nacre_dns::DnsSettings {
         zone: read_zone(reader)?,
         networks,
-        namespaces: namespaces(reader, settings, as_nacos),
+        namespaces: read_served_namespaces(reader, settings, as_nacos),
         ttl_s: ttl_s.or(as_nacos.then_some(NACOS_TTL_S)),
         upstreams: read_upstreams(reader, &listen),
         upstream_timeout: timeout_ms.map_or(timeout, Duration::from_millis),
-        own_ip: own_ip(reader, &listen),
+        own_ip: read_own_ip(reader, &listen),
         listen,
     })
 }
@@ -110,7 +110,7 @@ fn read_list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Optio
     match parts.map(|part| read(part).ok_or(part)).collect() {
         Ok(list) => list,
         Err(part) => {
-            let reason = format!("invalid entry '{part}'; allowed: {}", key.value_type.allowed());
+            let reason = format!("invalid entry '{part}'; allowed: {}", key.value_type.describe());
             reader.reject(key, &value, origin, reason);
             Vec::new()
         }
@@ -119,7 +119,11 @@ fn read_list<T>(reader: &mut Reader<'_>, key: &Key, read: impl Fn(&str) -> Optio
 
 /// Returns the namespaces that DNS serves; `None` for all. DNS has no authentication, so a list is
 /// required if client authentication or a policy service is enabled.
-fn namespaces(reader: &mut Reader<'_>, settings: &Settings, as_nacos: bool) -> Option<Vec<String>> {
+fn read_served_namespaces(
+    reader: &mut Reader<'_>,
+    settings: &Settings,
+    as_nacos: bool,
+) -> Option<Vec<String>> {
     let fits = |name: &str| name.len() <= LABEL_BYTES_MAX;
     let mut listed =
         read_list(reader, &keys::DNS_NAMESPACES, |name| fits(name).then(|| name.to_owned()));
@@ -200,7 +204,7 @@ fn read_upstreams(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> Vec<SocketA
     Vec::new()
 }
 
-fn own_ip(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> IpAddr {
+fn read_own_ip(reader: &mut Reader<'_>, listen: &[SocketAddr]) -> IpAddr {
     let listened = listen.iter().map(SocketAddr::ip).find(|ip| !ip.is_unspecified());
     let named = || reader.valid_value(&keys::OWN_ADDRESS).and_then(|(value, _)| value.parse().ok());
     listened.or_else(named).unwrap_or(Ipv4Addr::LOCALHOST.into())

@@ -5,9 +5,9 @@ use nacre_auth::limits::POLICY_NAMESPACES_MAX;
 use nacre_proto::list;
 use std::time::Duration;
 
-pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
+pub(super) fn read_settings(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
     let (address, origin) = reader.text(&keys::EXT_AUTHZ);
-    let namespaces = namespaces(reader, address.is_empty());
+    let namespaces = read_namespaces(reader, address.is_empty());
     if address.is_empty() {
         return None;
     }
@@ -30,7 +30,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> Option<ExtAuthzSettings> {
 
 /// Reads the namespaces subject to external authorization. Setting only the address or only the
 /// namespaces is an error, because the operator would rely on checks that never run.
-fn namespaces(reader: &mut Reader<'_>, lacks_address: bool) -> Vec<String> {
+fn read_namespaces(reader: &mut Reader<'_>, lacks_address: bool) -> Vec<String> {
     let key = &keys::EXT_AUTHZ_NAMESPACES;
     let (text, origin) = reader.text(key);
     let names = list::words(&text);

@@ -17,7 +17,7 @@ const SWITCHES: [(&Key, Module); 8] = [
 ];
 
 /// Reads `nacos.functionMode`. Nacos' modes `microservice` and `ai` enable both modules.
-pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
+pub(super) fn read_function_mode(reader: &mut Reader<'_>) -> FunctionMode {
     match reader.text(&keys::FUNCTION_MODE).0.to_ascii_lowercase().as_str() {
         "naming" => FunctionMode::Naming,
         "config" => FunctionMode::Config,
@@ -25,7 +25,7 @@ pub(super) fn read(reader: &mut Reader<'_>) -> FunctionMode {
     }
 }
 
-pub(super) fn warnings(reader: &mut Reader<'_>, mode: FunctionMode) -> Vec<String> {
+pub(super) fn ignored_setting_warnings(reader: &mut Reader<'_>, mode: FunctionMode) -> Vec<String> {
     let mut warnings = Vec::new();
     for (key, module) in SWITCHES.into_iter().filter(|(_, module)| !mode.serves(*module)) {
         if reader.valid_value(key).is_some_and(|(value, _)| keys::parse_bool(&value) != Some(false))

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 const LISTED_MAX: usize = 20;
 
-pub(super) fn warnings(
+pub(super) fn collect_warnings(
     reader: &mut Reader<'_>,
     sources: &Sources,
     settings: &Settings,
@@ -30,7 +30,7 @@ pub(super) fn warnings(
         ),
         (
             "unsupported features are ignored:",
-            layers.unsupported_features().into_iter().map(str::to_owned).collect(),
+            layers.enabled_unsupported_keys().into_iter().map(str::to_owned).collect(),
         ),
         (
             "values contain invisible characters, such as no-break spaces:",
@@ -48,9 +48,10 @@ pub(super) fn warnings(
         .map(|(cause, names)| format!("{cause} {}", format_list(names)))
         .collect();
     warnings.extend(non_utf8_warning(reader, sources));
-    warnings.extend(settings.inventory.ignored.iter().filter_map(override_or_file_warning));
+    warnings
+        .extend(settings.inventory.ignored.iter().filter_map(overridden_or_unread_file_warning));
     warnings.extend(standalone_warning(reader, settings));
-    warnings.extend(ignored_mode_warning(sources, settings));
+    warnings.extend(ignored_mode_variable_warning(sources, settings));
     warnings.extend(auth::ignored_key_warning(reader));
     warnings.extend(super::ldap::ignored_template_warning(reader, settings));
     warnings.extend(plugins::unknown_control_plugin_warning(reader));
@@ -76,7 +77,7 @@ pub(super) fn inactive_key_warnings(settings: &Settings) -> Vec<String> {
     by_feature.into_iter().map(warning).collect()
 }
 
-fn override_or_file_warning(
+fn overridden_or_unread_file_warning(
     IgnoredSetting { name, origin, reason }: &IgnoredSetting,
 ) -> Option<String> {
     match reason {
@@ -89,7 +90,7 @@ fn override_or_file_warning(
     }
 }
 
-fn ignored_mode_warning(sources: &Sources, settings: &Settings) -> Option<String> {
+fn ignored_mode_variable_warning(sources: &Sources, settings: &Settings) -> Option<String> {
     let (_, mode) = sources.environment.iter().find(|(name, _)| name == image::MODE)?;
     let opposite = if settings.cluster.is_some() { "standalone" } else { "cluster" };
     (mode == opposite && image::conf_directory(&sources.environment).is_none()).then(|| {

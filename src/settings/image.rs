@@ -18,7 +18,7 @@ pub fn conf_directory(environment: &[(String, String)]) -> Option<PathBuf> {
 }
 
 /// Maps `MODE` to a value of `nacos.standalone`. Unknown modes are kept, so that validation fails.
-pub fn standalone_value(mode: &str) -> &str {
+pub fn mode_to_standalone_value(mode: &str) -> &str {
     match mode.trim() {
         "standalone" => "true",
         "cluster" => "false",

@@ -107,7 +107,7 @@ impl fmt::Display for IgnoreReason {
 impl SettingsInventory {
     /// Call this after all features have read their keys, because unread keys count as inactive.
     pub(super) fn new(layers: &SettingLayers) -> Self {
-        let active = keys::USED.iter().filter(|key| layers.is_active(key));
+        let active = keys::USED.iter().filter(|key| layers.is_key_in_use(key));
         let effective = active.filter_map(|key| effective_setting(layers, key)).collect();
         let ignored = layers.assignments().into_iter().filter_map(|assignment| {
             let reason = ignore_reason(layers, assignment)?;
@@ -124,7 +124,8 @@ impl SettingsInventory {
     /// The configured keys that apply only to Nacos. Spring and Tomcat keys are grouped by prefix.
     pub fn nacos_only_names(&self) -> Vec<String> {
         let ignored = self.ignored.iter().filter(|it| it.reason == IgnoreReason::NotApplicable);
-        let mut names: Vec<_> = ignored.map(|it| keys::summary_name(&it.name)).collect();
+        let mut names: Vec<_> =
+            ignored.map(|it| keys::ignored_key_display_name(&it.name)).collect();
         names.sort_unstable();
         names.dedup();
         names
@@ -150,11 +151,11 @@ fn is_publicly_known_key(key: &Key, value: &str) -> bool {
 }
 
 fn ignore_reason(layers: &SettingLayers, assignment: &Assignment) -> Option<IgnoreReason> {
-    let value = layers.resolve(&assignment.value.raw).unwrap_or_default();
+    let value = layers.substitute(&assignment.value.raw).unwrap_or_default();
     let key = match assignment.lookup {
         KeyLookup::Used { key, .. } => key,
         KeyLookup::Unknown => return Some(IgnoreReason::Unknown),
-        KeyLookup::Unsupported(name, _) if layers.unsupported_features().contains(&name) => {
+        KeyLookup::Unsupported(name, _) if layers.enabled_unsupported_keys().contains(&name) => {
             return Some(IgnoreReason::Unsupported);
         }
         KeyLookup::Unsupported(..) | KeyLookup::Tolerated(_) => {
@@ -162,7 +163,8 @@ fn ignore_reason(layers: &SettingLayers, assignment: &Assignment) -> Option<Igno
         }
     };
     if let Some(winner) = layers.overriding_value(key, &assignment.value) {
-        let differs = !value.is_empty() && layers.resolve(&winner.raw).is_ok_and(|it| it != value);
+        let differs =
+            !value.is_empty() && layers.substitute(&winner.raw).is_ok_and(|it| it != value);
         let conflicts = differs
             && matches!(
                 (&winner.origin, &assignment.value.origin),
@@ -171,7 +173,7 @@ fn ignore_reason(layers: &SettingLayers, assignment: &Assignment) -> Option<Igno
             );
         return Some(IgnoreReason::Overridden { by: winner.origin.clone(), conflicts });
     }
-    if !layers.is_active(key) {
+    if !layers.is_key_in_use(key) {
         let found = PREREQUISITES.iter().find(|(part, _)| key.name.contains(part));
         let requires = found.map_or("a feature that is disabled", |(_, requires)| requires);
         let is_default = value.is_empty() || value.eq_ignore_ascii_case(key.default);

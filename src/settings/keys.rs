@@ -683,7 +683,7 @@ pub fn lookup(name: &str) -> KeyLookup {
     let lower = name.to_ascii_lowercase();
     // An ignored prefix must not hide a misspelling of a supported key.
     if IGNORED_PREFIXES.iter().any(|prefix| lower.starts_with(prefix))
-        && suggest::correct_typo(name).is_none()
+        && suggest::intended_key_if_typo(name).is_none()
     {
         return KeyLookup::Tolerated(None);
     }
@@ -691,7 +691,7 @@ pub fn lookup(name: &str) -> KeyLookup {
 }
 
 /// The name to report for an ignored key. A library's keys (e.g. Tomcat's) share one: `PREFIX*`.
-pub fn summary_name(name: &str) -> String {
+pub fn ignored_key_display_name(name: &str) -> String {
     let mut libraries = IGNORED_PREFIXES.iter().filter(|library| !library.starts_with("nacos."));
     let prefix = libraries.find(|library| name.starts_with(**library));
     prefix.map_or_else(|| name.to_owned(), |prefix| format!("{prefix}*"))
@@ -704,7 +704,7 @@ pub fn is_auth_key(name: &str) -> bool {
     // Unknown keys of the OIDC plugin are exempt, because earlier releases accepted them.
     let is_oidc = name.to_ascii_lowercase().starts_with("nacos.core.auth.plugin.oidc.");
     let is_below = !is_oidc && relaxed_name(name).starts_with(&relaxed_name(ROOT));
-    is_below || suggest::correct_typo(name).is_some_and(|key| key.starts_with(ROOT))
+    is_below || suggest::intended_key_if_typo(name).is_some_and(|key| key.starts_with(ROOT))
 }
 
 /// Whether an unknown environment variable was probably meant as a setting. The `NACOS_` prefix
@@ -715,7 +715,7 @@ pub fn is_misspelt_variable(name: &str) -> bool {
     is_plugin
         || ["DB_URL_", "DB_USER_", "DB_PASSWORD_"].into_iter().any(is_indexed)
         || name.starts_with("NACOS_")
-            && (is_auth_key(name) || suggest::correct_typo(name).is_some())
+            && (is_auth_key(name) || suggest::intended_key_if_typo(name).is_some())
 }
 
 /// Normalizes a name for comparison: lower case, without separators and invisible characters.

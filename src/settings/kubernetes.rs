@@ -41,7 +41,7 @@ fn read_import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSet
         None => keys::KUBERNETES_GROUP.default.to_owned(),
     };
     let metadata_units_max = settings.naming.metadata_chars_max as usize;
-    let namespaces = namespaces(reader, &keys::KUBERNETES_NAMESPACES, Ok)?;
+    let namespaces = read_namespace_map(reader, &keys::KUBERNETES_NAMESPACES, Ok)?;
     let selector = reader.text(&keys::KUBERNETES_SELECTOR).0;
     Some(ImportSettings {
         rules: ImportRules { mark: SETTINGS_MARK, namespaces, group, metadata_units_max },
@@ -51,7 +51,7 @@ fn read_import(reader: &mut Reader<'_>, settings: &Settings) -> Option<ImportSet
 
 fn read_export(reader: &mut Reader<'_>) -> Option<ExportSettings> {
     let namespaces =
-        read_explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.explicit().clone();
+        read_explicit_namespaces(reader, &keys::KUBERNETES_PUBLISH)?.explicit_mappings().clone();
     let (owner, origin) = reader.text(&keys::KUBERNETES_OWNER);
     let fits = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     let has_valid_ends = !owner.starts_with('-') && !owner.ends_with('-');
@@ -70,10 +70,10 @@ fn read_explicit_namespaces(reader: &mut Reader<'_>, key: &Key) -> Option<Namesp
         true => Err("* is not supported here: list each namespace".to_owned()),
         false => Ok(all),
     };
-    namespaces(reader, key, only)
+    read_namespace_map(reader, key, only)
 }
 
-fn namespaces<T>(
+fn read_namespace_map<T>(
     reader: &mut Reader<'_>,
     key: &Key,
     validate: impl FnOnce(NamespaceMap) -> Result<T, String>,
@@ -81,7 +81,7 @@ fn namespaces<T>(
     let (text, origin) = reader.text(key);
     let read = NamespaceMap::parse(&text).map_err(|error| error.to_string()).and_then(validate);
     let reject = |reason| {
-        let reason = format!("{reason}; allowed: {}", key.value_type.allowed());
+        let reason = format!("{reason}; allowed: {}", key.value_type.describe());
         reader.reject(key, &text, origin, reason);
     };
     read.map_err(reject).ok()

@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_address_is_an_error() {
+    fn invalid_member_address_is_an_error() {
         for list in ["a:1|b:1", "a:88x", "a:0", "http://a:1", "a:1\\nb:1", "- a:1", "[a:1,b:1]"] {
             assert!(parse(list).is_err(), "{list}");
         }

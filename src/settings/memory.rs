@@ -22,17 +22,17 @@ pub(super) fn read(reader: &mut Reader<'_>) -> MemorySettings {
     };
     let instances = |text: &str| parse_quota(text, |number| number.parse().ok());
     MemorySettings {
-        limit: read_parsed(reader, &keys::MEMORY_LIMIT, limit),
+        limit: read_parsed_setting(reader, &keys::MEMORY_LIMIT, limit),
         quotas: Quotas {
-            instances: read_parsed(reader, &keys::INSTANCE_QUOTA, instances),
-            stored_bytes: read_parsed(reader, &keys::STORAGE_QUOTA, |text| {
+            instances: read_parsed_setting(reader, &keys::INSTANCE_QUOTA, instances),
+            stored_bytes: read_parsed_setting(reader, &keys::STORAGE_QUOTA, |text| {
                 parse_quota(text, parse_size)
             }),
         },
     }
 }
 
-fn read_parsed<T: Default>(
+fn read_parsed_setting<T: Default>(
     reader: &mut Reader<'_>,
     key: &Key,
     parse: impl Fn(&str) -> Option<T>,

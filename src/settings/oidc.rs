@@ -97,7 +97,7 @@ fn read_algorithms(reader: &mut Reader<'_>) -> Vec<Algorithm> {
     }
 }
 
-pub(super) fn warnings(settings: &Settings) -> Vec<String> {
+pub(super) fn collect_warnings(settings: &Settings) -> Vec<String> {
     let Some(oidc) = &settings.auth.oidc else { return Vec::new() };
     let mut warnings = Vec::new();
     if let Ok(issuer) = Endpoint::parse(&oidc.issuer)

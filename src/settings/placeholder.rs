@@ -16,11 +16,11 @@ pub const VALUE_BYTES_MAX: usize = 64 * 1024;
 const OPEN: &str = "${";
 
 /// Resolves all placeholders in `text`. `find` returns the unresolved value of a name.
-pub fn resolve(text: &str, find: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
-    expand(text, find, 0)
+pub fn substitute(text: &str, find: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
+    expand_text(text, find, 0)
 }
 
-fn expand(
+fn expand_text(
     text: &str,
     find: &dyn Fn(&str) -> Option<String>,
     depth: usize,
@@ -46,7 +46,7 @@ fn expand(
             (Some(end), None) => {
                 out.push_str(before);
                 out.push_str(&expand_placeholder(&text[inside..*end], find, depth)?);
-                out = check_size(out)?;
+                out = check_expanded_size(out)?;
                 at = end + 1;
                 continue;
             }
@@ -54,7 +54,7 @@ fn expand(
         at = inside;
     }
     out.push_str(&text[at..]);
-    check_size(out)
+    check_expanded_size(out)
 }
 
 fn expand_placeholder(
@@ -66,13 +66,13 @@ fn expand_placeholder(
     if !inside.contains(OPEN)
         && let Some(value) = find(inside)
     {
-        return expand(&value, find, depth + 1);
+        return expand_text(&value, find, depth + 1);
     }
     let (name, default) = split_name_and_default(inside);
-    let name = expand(&name.replace("\\:", ":"), find, depth + 1)?;
+    let name = expand_text(&name.replace("\\:", ":"), find, depth + 1)?;
     match (find(&name), default) {
-        (Some(value), _) => expand(&value, find, depth + 1),
-        (None, Some(default)) => expand(default, find, depth + 1),
+        (Some(value), _) => expand_text(&value, find, depth + 1),
+        (None, Some(default)) => expand_text(default, find, depth + 1),
         (None, None) => Err(format!("${{{name}}} is not set and has no default")),
     }
 }
@@ -113,7 +113,7 @@ fn closing_braces(text: &str) -> HashMap<usize, usize> {
     ends
 }
 
-fn check_size(text: String) -> Result<String, String> {
+fn check_expanded_size(text: String) -> Result<String, String> {
     if text.len() > VALUE_BYTES_MAX {
         return Err(format!(
             "the value exceeds {VALUE_BYTES_MAX} bytes after placeholder expansion"
@@ -175,16 +175,16 @@ mod tests {
             ("", ""),
         ];
         for (text, expected) in cases {
-            assert_eq!(resolve(text, &lookup_test_value).as_deref(), Ok(expected), "{text}");
+            assert_eq!(substitute(text, &lookup_test_value).as_deref(), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn missing_circular_and_oversized_values_are_errors() {
+    fn missing_circular_and_oversized_placeholders_are_errors() {
         for (text, part) in
             [("${MISSING}", "is not set"), ("${LOOP}", "circular"), ("${DOUBLE}", "exceeds")]
         {
-            let error = resolve(text, &lookup_test_value).unwrap_err();
+            let error = substitute(text, &lookup_test_value).unwrap_err();
             assert!(error.contains(part), "{text}: {error}");
         }
     }
@@ -192,7 +192,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn resolving_arbitrary_text_never_panics(text in r"[${}:\\A-C你]{0,60}") {
-            let _ = resolve(&text, &lookup_test_value);
+            let _ = substitute(&text, &lookup_test_value);
         }
     }
 }

@@ -30,13 +30,13 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> PluginSettin
     PluginSettings {
         encryption: reader.flag(&keys::ENCRYPTION),
         formats: reader.flag(&keys::FORMAT_CHECK),
-        imported_types: imported_types(reader),
+        imported_types: read_importable_types(reader),
         webhook: if settings.serves(Module::Config) { read_webhook(reader) } else { None },
         rules: read_rules_directory(reader, &settings.data),
     }
 }
 
-fn imported_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
+fn read_importable_types(reader: &mut Reader<'_>) -> Option<Vec<String>> {
     if !reader.flag(&keys::WHITELIST) {
         return None;
     }

@@ -165,7 +165,7 @@ impl SettingLayers {
         for (name, value) in variables {
             if is_image && name == image::MODE {
                 let origin = Origin::Environment { name: name.clone() };
-                let value = image::standalone_value(value).to_owned();
+                let value = image::mode_to_standalone_value(value).to_owned();
                 self.add_assignment(ENV_LAYER, keys::STANDALONE.name, value, origin);
             }
             let is_dotted = name.starts_with("nacos.") || name.starts_with("nacre.");
@@ -241,7 +241,7 @@ impl SettingLayers {
         };
         for given in self.values.values() {
             // Errors are ignored here and reported when the value is read.
-            _ = placeholder::resolve(&given.raw, &find);
+            _ = placeholder::substitute(&given.raw, &find);
         }
         referenced.into_inner()
     }
@@ -256,12 +256,12 @@ impl SettingLayers {
         self.values.get(key.name).filter(|winner| *winner != value)
     }
 
-    pub fn is_active(&self, key: &Key) -> bool {
+    pub fn is_key_in_use(&self, key: &Key) -> bool {
         self.active.borrow().contains(key.name)
     }
 
     /// Marks keys as validated but without effect.
-    pub fn deactivate(&self, keys: &[&Key]) {
+    pub fn mark_keys_unused(&self, keys: &[&Key]) {
         self.active.borrow_mut().retain(|name| keys.iter().all(|key| key.name != *name));
     }
 
@@ -276,14 +276,14 @@ impl SettingLayers {
     pub fn keys_with_invisible_chars(&self) -> BTreeSet<&'static str> {
         let is_odd = |character: char| character != ' ' && is_invisible(character);
         let has_odd =
-            |value: &RawValue| self.resolve(&value.raw).is_ok_and(|text| text.contains(is_odd));
+            |value: &RawValue| self.substitute(&value.raw).is_ok_and(|text| text.contains(is_odd));
         let odd = self.values.iter().filter(|(_, value)| has_odd(value));
         odd.map(|(name, _)| *name).collect()
     }
 
-    pub fn unsupported_features(&self) -> Vec<&'static str> {
+    pub fn enabled_unsupported_keys(&self) -> Vec<&'static str> {
         let is_enabled = |(value_type, raw_value): &(ValueType, RawValue)| {
-            let value = self.resolve(&raw_value.raw).unwrap_or_default();
+            let value = self.substitute(&raw_value.raw).unwrap_or_default();
             match value_type {
                 ValueType::Flag => keys::parse_bool(&value) == Some(true),
                 _ => !value.is_empty(),
@@ -303,7 +303,7 @@ impl SettingLayers {
     /// Like [`SettingLayers::value`], but does not mark the key as active.
     pub fn peek(&self, key: &Key) -> Result<Option<(String, Origin)>, SettingError> {
         let Some(raw_value) = self.values.get(key.name) else { return Ok(None) };
-        let value = self.resolve(&raw_value.raw).map_err(|reason| SettingError {
+        let value = self.substitute(&raw_value.raw).map_err(|reason| SettingError {
             key: key.name.to_owned(),
             value: if key.is_sensitive(&raw_value.raw) {
                 NOT_SHOWN.to_owned()
@@ -316,10 +316,10 @@ impl SettingLayers {
         Ok((!value.is_empty()).then(|| (value, raw_value.origin.clone())))
     }
 
-    pub(super) fn resolve(&self, raw: &str) -> Result<String, String> {
+    pub(super) fn substitute(&self, raw: &str) -> Result<String, String> {
         let find =
             |name: &str| self.find_placeholder_value(name).map(|(_, value)| value.to_owned());
-        let resolved = placeholder::resolve(raw, &find)?;
+        let resolved = placeholder::substitute(raw, &find)?;
         let value = resolved.trim_matches(is_invisible);
         Ok(if value == "\"\"" { String::new() } else { value.to_owned() })
     }
@@ -400,12 +400,12 @@ mod tests {
         layers
     }
 
-    fn port(layers: &SettingLayers) -> Option<String> {
+    fn port_of(layers: &SettingLayers) -> Option<String> {
         layers.value(&PORT).unwrap().map(|(value, _)| value)
     }
 
     #[test]
-    fn later_sources_and_canonical_names_take_precedence() {
+    fn later_sources_override_earlier_and_canonical_names_override_aliases() {
         let own = "nacos.server.main.port=1";
         let both = "nacos.server.main.port=1\nserver.port=2";
         let swapped = "server.port=2\nnacos.server.main.port=1";
@@ -422,7 +422,7 @@ mod tests {
         ] {
             let layers = layers(file, environment, flags);
             assert_eq!(
-                port(&layers).as_deref(),
+                port_of(&layers).as_deref(),
                 Some(expected),
                 "{file} {environment:?} {flags:?}"
             );
@@ -439,16 +439,16 @@ mod tests {
         assert_eq!(auth(&[]).as_deref(), Some("false"));
         assert_eq!(auth(&[("NACOS_AUTH_ENABLE", "true")]).as_deref(), Some("true"));
         let layers = layers("base.port=900\nserver.port=${base.port}1", &[], &[]);
-        assert_eq!(port(&layers).as_deref(), Some("9001"));
+        assert_eq!(port_of(&layers).as_deref(), Some("9001"));
         let layers = self::layers("server.port=${my.base-port}", &[("MY_BASE_PORT", "9")], &[]);
-        assert_eq!(port(&layers).as_deref(), Some("9"));
+        assert_eq!(port_of(&layers).as_deref(), Some("9"));
     }
 
     #[test]
     fn empty_values_count_as_unset() {
         for file in ["server.port=", "server.port=  ", "server.port=\"\"", "server.port=${X:}", ""]
         {
-            assert_eq!(port(&layers(file, &[], &[])), None, "{file}");
+            assert_eq!(port_of(&layers(file, &[], &[])), None, "{file}");
         }
         let file = "spring.sql.init.platform=${SPRING_DATASOURCE_PLATFORM:\"\"}";
         assert_eq!(layers(file, &[], &[]).value(&DATASOURCE), Ok(None));
@@ -490,7 +490,7 @@ mod tests {
     #[test]
     fn keys_used_by_placeholders_are_not_unknown() {
         let layers = layers("base.port=900\nbase.host=h\nserver.port=${base.port}1", &[], &[]);
-        assert_eq!(port(&layers).as_deref(), Some("9001"));
+        assert_eq!(port_of(&layers).as_deref(), Some("9001"));
         assert_eq!(
             layers.unknown_names().iter().map(|(name, _)| *name).collect::<Vec<_>>(),
             ["base.host"]
@@ -505,12 +505,12 @@ mod tests {
             "server.port=\u{A0}7\u{200B}",
             "\u{3000}server.port=7",
         ] {
-            assert_eq!(port(&layers(file, &[], &[])).as_deref(), Some("7"), "{file:?}");
+            assert_eq!(port_of(&layers(file, &[], &[])).as_deref(), Some("7"), "{file:?}");
         }
     }
 
     #[test]
-    fn errors_name_key_and_origin_but_no_secret() {
+    fn setting_errors_name_key_and_origin_but_hide_secrets() {
         let layers = layers("a=1\nserver.port=${NOWHERE}", &[], &[]);
         let error = layers.value(&PORT).unwrap_err().to_string();
         assert_eq!(

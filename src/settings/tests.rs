@@ -15,7 +15,7 @@ fn read(file: &str) -> Result<Settings, Vec<SettingError>> {
     Settings::read(&build_sources(file, &[]))
 }
 
-fn only_error(file: &str) -> String {
+fn expect_error(file: &str) -> String {
     let errors = read(file).expect_err(file);
     assert_eq!(errors.len(), 1, "{file}: {errors:?}");
     errors[0].to_string()
@@ -74,7 +74,7 @@ fn validates_ports_and_context_paths() {
         assert_eq!(settings.context_path, expected);
     }
     for bad in ["64536", "0", "-1", "8848x", "http"] {
-        let text = only_error(&format!("\nserver.port={bad}"));
+        let text = expect_error(&format!("\nserver.port={bad}"));
         assert_eq!(
             text,
             format!(
@@ -85,7 +85,7 @@ fn validates_ports_and_context_paths() {
     }
     for bad in ["/a b", "/../etc", "/a?b"] {
         assert!(
-            only_error(&format!("nacos.server.contextPath={bad}")).contains("allowed"),
+            expect_error(&format!("nacos.server.contextPath={bad}")).contains("allowed"),
             "{bad}"
         );
     }
@@ -112,9 +112,9 @@ fn parses_listen_addresses() {
     let settings = read("nacos.remote.grpc.listen.ip=127.0.0.2").unwrap();
     assert_eq!(settings.http[0].to_string(), "127.0.0.1:8848");
     assert_eq!(settings.grpc[0].to_string(), "127.0.0.2:9848");
-    assert!(only_error("server.address=not an address").contains("nor a resolvable host name"));
+    assert!(expect_error("server.address=not an address").contains("nor a resolvable host name"));
     let many: Vec<_> = (1..=17).map(|last| format!("127.0.0.{last}")).collect();
-    assert!(only_error(&format!("server.address={}", many.join(","))).contains("at most 16"));
+    assert!(expect_error(&format!("server.address={}", many.join(","))).contains("at most 16"));
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn reads_auth_switches_and_signing_key() {
         assert!(read(&format!("nacos.core.auth.system.type={fine}")).is_ok(), "{fine}");
     }
     assert!(
-        only_error("nacos.core.auth.system.type=saml")
+        expect_error("nacos.core.auth.system.type=saml")
             .contains("unsupported authentication provider")
     );
     let ldap = "nacos.core.auth.system.type=ldap\nnacos.core.auth.ldap.password=hidden\n";
@@ -159,11 +159,11 @@ fn reads_auth_switches_and_signing_key() {
     assert_eq!((&*directory.attribute, &directory.template), ("uid", &None));
     assert!(read("").unwrap().auth.directory.is_none());
     assert!(directory.trust.is_none(), "plaintext LDAP needs no CA");
-    let text = only_error(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));
+    let text = expect_error(&format!("{ldap}nacos.core.auth.ldap.url=x:636"));
     assert!(text.contains("ldaps://localhost:636") && !text.contains("hidden"), "{text}");
     let with_tls = format!("{ldap}nacos.core.auth.ldap.url=ldaps://x\nnacre.auth.ldap.ca-file=");
     for no_authority in ["/nowhere/ca.pem", concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml")] {
-        let text = only_error(&format!("{with_tls}{no_authority}"));
+        let text = expect_error(&format!("{with_tls}{no_authority}"));
         assert!(text.contains("nacre.auth.ldap.ca-file"), "{text}");
         assert!(text.contains("a PEM file with CA certificates"), "{text}");
     }
@@ -173,7 +173,7 @@ fn reads_auth_switches_and_signing_key() {
         assert!(read(&format!("{name}={key}")).unwrap().auth.signer.is_some(), "{name}");
     }
     assert!(read(&format!("{KEY}=")).unwrap().auth.signer.is_none(), "empty is not set");
-    let text = only_error(&format!("{KEY}=c2hvcnQ="));
+    let text = expect_error(&format!("{KEY}=c2hvcnQ="));
     assert!(text.contains("shorter than 32 bytes") && !text.contains("c2hvcnQ"), "{text}");
 }
 
@@ -200,7 +200,7 @@ fn publicly_known_token_key_is_replaced_by_a_generated_key() {
 }
 
 #[test]
-fn validates_oidc_settings() {
+fn invalid_oidc_settings_are_rejected() {
     const OIDC: &str = "nacos.core.auth.system.type=oidc\nnacos.core.auth.plugin.oidc.";
     let with_issuer = |lines: &str| format!("{OIDC}issuer-uri=http://[::1]:1/main/\n{lines}");
     let good = with_issuer("nacos.core.auth.plugin.oidc.client-id=me");
@@ -223,13 +223,13 @@ fn validates_oidc_settings() {
         (format!("{good}\nnacre.auth.oidc.algorithms=none"), "some of RS256"),
         (format!("{good}\nnacre.auth.oidc.clock-skew=601"), "clock-skew"),
     ] {
-        let text = only_error(&lines);
+        let text = expect_error(&lines);
         assert!(text.contains(part), "{lines}: {text}");
     }
 }
 
 #[test]
-fn unsafe_unsupported_settings_are_rejected() {
+fn unsupported_settings_that_are_unsafe_to_ignore_are_rejected() {
     for (file, part) in [
         ("spring.sql.init.platform=oracle", "unsupported database"),
         ("spring.datasource.platform=postgresql", "set db.url.0"),
@@ -240,7 +240,7 @@ fn unsafe_unsupported_settings_are_rejected() {
         ("a=1\nspring.config.activate.on-profile=dev\nserver.port=1", "profile-specific"),
         ("nacos.deployment.type=console", "console-only"),
     ] {
-        let text = only_error(file);
+        let text = expect_error(file);
         assert!(text.contains(part), "{text}");
         assert!(text.contains("app.properties line"), "{text}");
     }
@@ -267,15 +267,16 @@ fn linearizable_reads_are_rejected_with_an_external_database() {
     let setting = "nacre.config.linearizable-reads=true";
     assert!(read(setting).unwrap().consistency.linearizable_reads);
     let database = "spring.sql.init.platform=mysql\ndb.user.0=u\ndb.url.0=jdbc:mysql://a/n";
-    assert!(only_error(&format!("{setting}\n{database}")).contains("external database"));
+    assert!(expect_error(&format!("{setting}\n{database}")).contains("external database"));
 }
 
 #[test]
 #[cfg(feature = "sql")]
 fn credentials_in_a_database_url_are_rejected_and_not_shown() {
     for hosts in ["u:SECRET@a", "u:SECRET/x@a", "address=(host=a)(password=SECRET)"] {
-        let text =
-            only_error(&format!("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://{hosts}/n"));
+        let text = expect_error(&format!(
+            "spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://{hosts}/n"
+        ));
         assert!(text.contains("set db.user") && !text.contains("SECRET"), "{text}");
     }
 }
@@ -301,7 +302,8 @@ fn reads_external_database_settings() {
     );
     let unused = read("db.url.0=jdbc:mysql://a/n").unwrap();
     assert!(unused.database.is_none() && unused.warnings.concat().contains("db.url.0 is ignored"));
-    let text = only_error("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://a/n?password=p1x");
+    let text =
+        expect_error("spring.sql.init.platform=mysql\ndb.url.0=jdbc:mysql://a/n?password=p1x");
     assert!(text.contains("\"password\" is not supported") && !text.contains("p1x"), "{text}");
 }
 
@@ -341,13 +343,13 @@ fn unknown_keys_produce_one_warning() {
 
 #[test]
 fn misspelt_auth_key_fails_startup() {
-    let text = only_error("a=1\nnacos.core.auth.enable=true");
+    let text = expect_error("a=1\nnacos.core.auth.enable=true");
     assert_eq!(
         text,
         "nacos.core.auth.enable = \"true\" (app.properties line 2): unknown authentication key; \
          the nearest is nacos.core.auth.enabled"
     );
-    let text = only_error("nacos.core.auth.plugin.nacos.token.secret=hidden");
+    let text = expect_error("nacos.core.auth.plugin.nacos.token.secret=hidden");
     assert!(text.contains("secret.key") && !text.contains("hidden"), "{text}");
     let mut sources = build_sources("", &[("nacos.core.auth.enable", "true")]);
     sources.environment = vec![("NACOS_AUTH_ENABLED".to_owned(), "true".to_owned())];
@@ -368,11 +370,13 @@ fn accepts_nacos_3_3_key_names() {
     let file = "nacos.plugin.auth.type=ldap\nnacos.core.auth.system.type=nacos\n\
                 nacos.plugin.auth.ldap.base-dn=dc=new\nnacos.core.auth.ldap.basedc=dc=old";
     assert_eq!(read(file).unwrap().auth.directory.expect("a directory").base, "dc=new");
-    assert!(only_error("nacos.plugin.datasource-dialect.type=dm").contains("unsupported database"));
+    assert!(
+        expect_error("nacos.plugin.datasource-dialect.type=dm").contains("unsupported database")
+    );
 }
 
 #[test]
-fn reads_files_in_other_encodings() {
+fn settings_files_in_encodings_other_than_utf8_are_read() {
     let read = |bytes: Vec<u8>| {
         let file = Some(("app.properties".into(), bytes));
         Settings::read(&Sources { file, cpus: vec![0], ..Sources::default() })
@@ -418,13 +422,13 @@ fn ineffective_settings_produce_warnings() {
 }
 
 #[test]
-fn cpu_quota_limits_default_shards() {
+fn cpu_quota_limits_the_default_shard_count() {
     for (file, shards) in [("", 2), ("nacre.cores=0-2", 3), ("nacre.shards=16", 16)] {
         let sources = Sources { cpu_limit: Some(2), ..build_sources(file, &[]) };
         let cores = Settings::read(&sources).unwrap().cores;
         assert_eq!((cores.len(), cores.is_pinned), (shards, false), "{file}");
     }
-    assert!(only_error("nacre.shards=0").contains("1 to 128"));
+    assert!(expect_error("nacre.shards=0").contains("1 to 128"));
 }
 
 #[test]
@@ -437,11 +441,11 @@ fn parses_cpu_lists() {
     }
     for bad in ["x", "0,,1", "1-0", "0,0", "0-1,1", "-", "0-65535", "70000"] {
         assert!(
-            only_error(&format!("nacre.cores={bad}")).contains("allowed: CPU numbers"),
+            expect_error(&format!("nacre.cores={bad}")).contains("allowed: CPU numbers"),
             "{bad}"
         );
     }
-    assert!(only_error("nacre.cores=0,9").contains("may run on CPUs 0,1,2,3"));
+    assert!(expect_error("nacre.cores=0,9").contains("may run on CPUs 0,1,2,3"));
 }
 
 #[test]
@@ -457,8 +461,8 @@ fn validates_log_settings() {
     let settings = read("nacre.log=warn,nacre=debug\nnacre.log.format=JSON").unwrap();
     assert_eq!(settings.log.filter.as_deref(), Some("warn,nacre=debug"));
     assert!(settings.log.json);
-    assert!(only_error("nacre.log=nacre=loud").contains("levels such as"));
-    assert!(only_error("nacre.log.format=xml").contains("one of text, json"));
+    assert!(expect_error("nacre.log=nacre=loud").contains("levels such as"));
+    assert!(expect_error("nacre.log.format=xml").contains("one of text, json"));
 }
 
 #[test]
@@ -471,7 +475,7 @@ fn all_errors_are_reported_together() {
 
 #[test]
 fn malformed_properties_file_is_rejected() {
-    assert!(only_error("a=\\u12").contains("line 1: \\u must be followed"));
+    assert!(expect_error("a=\\u12").contains("line 1: \\u must be followed"));
 }
 
 #[test]
@@ -485,7 +489,7 @@ fn flags_override_the_file() {
 }
 
 #[test]
-fn data_directory_ignores_the_properties_file() {
+fn data_directory_cannot_be_set_in_the_properties_file() {
     let mut sources = build_sources("nacre.data=/from/file", &[]);
     assert_eq!(Settings::data_directory(&sources), Ok(PathBuf::from("./data")));
     sources.environment = vec![("NACRE_DATA".to_owned(), "/from/environment".to_owned())];
@@ -509,7 +513,7 @@ fn reads_http_api_settings() {
         (settings.naming.client_expired_ms, settings.naming.expire_instance),
         (60_000, false)
     );
-    let text = only_error("nacre.http.trusted-proxies=10.0.0.0/8");
+    let text = expect_error("nacre.http.trusted-proxies=10.0.0.0/8");
     assert!(text.contains("IP addresses, separated by commas"), "{text}");
 }
 
@@ -518,7 +522,7 @@ fn parses_health_check_targets_as_networks() {
     let settings = read("nacre.health.allow-targets=127.0.0.0/8, ::1").unwrap();
     let targets = ["127.0.0.0/8", "::1"].map(|text| Network::parse(text).unwrap());
     assert_eq!(settings.naming.probe_targets, targets);
-    let text = only_error("nacre.health.allow-targets=127.0.0.0/33");
+    let text = expect_error("nacre.health.allow-targets=127.0.0.0/33");
     assert!(text.contains("127.0.0.0/33"), "{text}");
 }
 
@@ -532,9 +536,9 @@ fn xds_port_opens_only_if_both_istio_settings_are_enabled() {
     for one in on.lines() {
         assert_eq!(read(one).unwrap().grpc_addrs().len(), 1, "{one}");
     }
-    let taken = only_error(&format!("{on}nacos.istio.mcp.server.port=9848"));
+    let taken = expect_error(&format!("{on}nacos.istio.mcp.server.port=9848"));
     assert!(taken.contains("another port"), "{taken}");
-    assert!(only_error("nacos.istio.domain.suffix=a b").contains("allowed: a domain"));
+    assert!(expect_error("nacos.istio.domain.suffix=a b").contains("allowed: a domain"));
 }
 
 #[test]
@@ -548,7 +552,7 @@ fn anonymous_xds_access_requires_networks_and_namespaces() {
         (format!("{networks}=istiod\n{namespaces}=dev"), "invalid entry 'istiod'".to_owned()),
         (format!("{networks}=::1\n{namespaces}=*"), "invalid entry '*'".to_owned()),
     ] {
-        assert!(only_error(&text).contains(&expected), "{}", only_error(&text));
+        assert!(expect_error(&text).contains(&expected), "{}", expect_error(&text));
     }
 }
 
@@ -563,7 +567,7 @@ fn validates_dns_settings() {
     assert_eq!(dns.upstreams, upstreams);
     assert_eq!((dns.own_ip.to_string(), dns.namespaces), ("127.0.0.1".to_owned(), None));
     let open = "server.address=0.0.0.0\nnacre.dns.port=53";
-    assert!(only_error(open).contains("nacre.dns.namespaces"), "{}", only_error(open));
+    assert!(expect_error(open).contains("nacre.dns.namespaces"), "{}", expect_error(open));
     let named = format!("{open}\nnacre.dns.namespaces=public,dev\nnacos.server.ip=10.0.0.9");
     let dns = read(&named).unwrap().dns.expect("a port");
     assert_eq!(dns.namespaces, Some(vec!["public".to_owned(), "dev".to_owned()]));
@@ -577,12 +581,12 @@ fn validates_dns_settings() {
         ("nacre.dns.port=53\nnacre.dns.upstream=127.0.0.1", "this node itself"),
         ("nacre.dns.port=53\nnacre.dns.upstream=10.0.0.1,10.0.0.2,10.0.0.3,10.0.0.4", "at most 3"),
     ] {
-        assert!(only_error(more).contains(expected), "{}", only_error(more));
+        assert!(expect_error(more).contains(expected), "{}", expect_error(more));
     }
 }
 
 #[test]
-fn reads_nacos_plugin_settings() {
+fn nacos_plugin_settings_are_parsed() {
     const HOOKS: &str = "nacos.core.config.plugin";
     const CONTROL: &str = "nacos.plugin.control";
     let plugins = |file: &str| read(file).unwrap().plugins;
@@ -592,7 +596,7 @@ fn reads_nacos_plugin_settings() {
     let types = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=yml, JSON");
     assert_eq!(plugins(&types).imported_types, Some(vec!["yaml".into(), "json".into()]));
     let odd = format!("{HOOKS}.whitelist.enabled=true\n{HOOKS}.whitelist.suffixs=ini");
-    assert!(only_error(&odd).contains("invalid config type 'ini'"));
+    assert!(expect_error(&odd).contains("invalid config type 'ini'"));
     let on = format!("{CONTROL}.manager.type=nacos");
     assert_eq!(plugins(&on).rules, Some("./data".into()));
     let with_basedir = format!("{on}\n{CONTROL}.rule.local.basedir=/opt/nacos");
@@ -609,7 +613,7 @@ fn function_mode_disables_integrations_of_the_disabled_module() {
         let settings = read(&format!("FUNCTION_MODE={value}")).unwrap();
         assert_eq!((settings.function_mode, settings.warnings.len()), (mode, 0), "{value}");
     }
-    assert!(only_error("nacos.functionMode=both").contains("all, naming, config"));
+    assert!(expect_error("nacos.functionMode=both").contains("all, naming, config"));
     let file = "nacos.functionMode=config\nnacre.dns.port=8600\nnacre.kubernetes.enabled=true\n\
                 nacos.extension.naming.istio.enabled=true\nnacos.istio.mcp.server.enabled=true";
     let settings = read(file).unwrap();
@@ -638,5 +642,5 @@ fn nacos_style_dns_listens_on_loopback_by_default() {
     assert!(serves([10, 1, 2, 3]) && !serves([203, 0, 113, 1]));
     assert_eq!(dns.namespaces, Some(vec!["public".to_owned()]));
     let forwarding = format!("{file}\nnacos.naming.dns.forward-enabled=true");
-    assert!(only_error(&forwarding).contains("set nacos.naming.dns.forward-servers"));
+    assert!(expect_error(&forwarding).contains("set nacos.naming.dns.forward-servers"));
 }

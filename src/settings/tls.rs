@@ -29,7 +29,7 @@ fn read_grpc(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
         let reason = "TLS needs a certificate and its private key: set \
                    nacos.remote.server.rpc.tls.certChainFile and .certPrivateKey; `nacre tls \
                    DIRECTORY` creates test certificates";
-        reject(reader, &keys::TLS, reason);
+        reject_setting(reader, &keys::TLS, reason);
         return None;
     };
     let trusted = read_path(reader, &keys::TLS_TRUST).map(TrustSource::File);
@@ -39,7 +39,7 @@ fn read_grpc(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
         true => ClientAuthMode::Required,
     };
     if clients != ClientAuthMode::Required {
-        reader.layers.deactivate(&[&keys::TLS_TRUST]);
+        reader.layers.mark_keys_unused(&[&keys::TLS_TRUST]);
     }
     let certificates = CertificateSettings {
         alpn: "h2",
@@ -65,7 +65,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
     let local_identity = [&keys::HTTPS_CHAIN, &keys::HTTPS_KEY].map(|key| read_path(reader, key));
     let (local_identity, key) = match (local_identity, read_path(reader, &keys::HTTPS_STORE)) {
         ([Some(chain), Some(key)], _) => {
-            reader.layers.deactivate(&[&keys::HTTPS_STORE]);
+            reader.layers.mark_keys_unused(&[&keys::HTTPS_STORE]);
             (
                 IdentitySource::Files { chain, key, password: RedactedString::default() },
                 &keys::HTTPS_CHAIN,
@@ -86,7 +86,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
                 (_, Some(_)) => &keys::HTTPS_CHAIN,
                 _ => &keys::HTTPS_KEY,
             };
-            reject(reader, blamed_key, reason);
+            reject_setting(reader, blamed_key, reason);
             return None;
         }
     };
@@ -102,7 +102,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
         .or_else(|| store.map(|path| TrustSource::Store { path, password }));
     if clients == ClientAuthMode::None {
         let unused = [&keys::HTTPS_TRUST, &keys::HTTPS_TRUST_STORE, &keys::HTTPS_TRUST_PASSWORD];
-        reader.layers.deactivate(&unused);
+        reader.layers.mark_keys_unused(&unused);
     }
     let certificates = CertificateSettings {
         alpn: "http/1.1",
@@ -128,17 +128,17 @@ fn validate_certificates(
     {
         let trust = if certificates.alpn == "h2" { &keys::TLS_TRUST } else { &keys::HTTPS_TRUST };
         let reason = format!("mTLS needs a CA for client certificates: set {}", trust.name);
-        reject(reader, clients, &reason);
+        reject_setting(reader, clients, &reason);
         return None;
     }
     let loaded = certificates.read_files().and_then(|files| certificates.build_config(&files));
     if let Err(reason) = &loaded {
-        reject(reader, key, reason);
+        reject_setting(reader, key, reason);
     }
     loaded.is_ok().then_some(certificates)
 }
 
-fn reject(reader: &mut Reader<'_>, key: &Key, reason: &str) {
+fn reject_setting(reader: &mut Reader<'_>, key: &Key, reason: &str) {
     let (value, origin) = reader.text(key);
     reader.reject(key, &value, origin, reason.to_owned());
 }

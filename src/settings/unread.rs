@@ -16,7 +16,7 @@ pub fn find_ignored_files(directories: &[PathBuf], read: Option<&Path>) -> Vec<I
     let mut seen: BTreeSet<_> =
         read.and_then(|path| path.canonicalize().ok()).into_iter().collect();
     let mut ignored = Vec::new();
-    for path in directories.iter().flat_map(|directory| candidate_files(directory)) {
+    for path in directories.iter().flat_map(|directory| possible_settings_files(directory)) {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
         if let Some(reason) = ignore_reason(&name)
             && path.is_file()
@@ -28,7 +28,7 @@ pub fn find_ignored_files(directories: &[PathBuf], read: Option<&Path>) -> Vec<I
     ignored
 }
 
-fn candidate_files(directory: &Path) -> Vec<PathBuf> {
+fn possible_settings_files(directory: &Path) -> Vec<PathBuf> {
     let is_jar = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "jar");
     let is_current = directory.as_os_str().is_empty();
     let mut paths = directory_entries(if is_current { Path::new(".") } else { directory });

@@ -7,7 +7,7 @@ use std::path::Path;
 
 pub(super) fn reject_unsupported(reader: &mut Reader<'_>) {
     reject_console_only(reader);
-    reject_missing_features(reader);
+    reject_features_not_compiled_in(reader);
     reject_profile_sections(reader);
 }
 
@@ -43,7 +43,7 @@ pub(super) fn reject_unknown_auth_keys(reader: &mut Reader<'_>) {
     }
 }
 
-fn reject_missing_features(reader: &mut Reader<'_>) {
+fn reject_features_not_compiled_in(reader: &mut Reader<'_>) {
     let kubernetes = [
         &keys::KUBERNETES,
         &keys::KUBERNETES_AS_NACOS,
@@ -75,7 +75,7 @@ fn reject_console_only(reader: &mut Reader<'_>) {
     if configured.as_ref().is_some_and(|(value, _)| value.eq_ignore_ascii_case("console")) {
         let reason = "a console-only deployment is not supported; allowed: merged, which serves the \
                    console on every node";
-        reject_if_set(reader, &keys::DEPLOYMENT, configured, reason);
+        reject_setting_if_present(reader, &keys::DEPLOYMENT, configured, reason);
     }
 }
 
@@ -84,11 +84,11 @@ fn reject_profile_sections(reader: &mut Reader<'_>) {
     if matches!(configured, Some((_, Origin::File { .. }))) {
         let reason = "profile-specific sections are not supported, all lines of the file would \
                    apply; allowed: a file without such sections";
-        reject_if_set(reader, &keys::PROFILE, configured, reason);
+        reject_setting_if_present(reader, &keys::PROFILE, configured, reason);
     }
 }
 
-fn reject_if_set(
+fn reject_setting_if_present(
     reader: &mut Reader<'_>,
     key: &Key,
     configured: Option<(String, Origin)>,

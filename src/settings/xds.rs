@@ -38,18 +38,18 @@ pub(super) fn read(reader: &mut Reader<'_>, settings: &Settings) -> XdsSettings 
         reader.reject(&keys::XDS_PORT, &text, origin, reason);
     }
     if !is_on {
-        reader.layers.deactivate(&[&keys::XDS_MODULE, &keys::XDS_SERVER, &keys::XDS_PORT]);
+        reader.layers.mark_keys_unused(&[&keys::XDS_MODULE, &keys::XDS_SERVER, &keys::XDS_PORT]);
     }
     let hosts = settings.grpc.iter().filter(|_| is_on);
     let addresses = hosts.map(|at| SocketAddr::new(at.ip(), port)).collect();
     let (networks_key, namespaces_key) = (&keys::XDS_NETWORKS, &keys::XDS_NAMESPACES);
     let namespace = |id: &str| (!id.contains('*')).then(|| id.to_owned());
-    let networks = read_paired_list(reader, networks_key, namespaces_key, Network::parse);
-    let namespaces = read_paired_list(reader, namespaces_key, networks_key, namespace);
+    let networks = read_list_requiring_key(reader, networks_key, namespaces_key, Network::parse);
+    let namespaces = read_list_requiring_key(reader, namespaces_key, networks_key, namespace);
     XdsSettings { addresses, domain, networks, namespaces }
 }
 
-fn read_paired_list<T>(
+fn read_list_requiring_key<T>(
     reader: &mut Reader<'_>,
     key: &Key,
     required: &Key,
@@ -62,7 +62,7 @@ fn read_paired_list<T>(
     let reason = match parsed {
         Ok(list) if list.is_empty() || !is_alone => return list,
         Ok(_) => format!("requires {}; allowed: both keys, or neither", required.name),
-        Err(entry) => format!("invalid entry '{entry}'; allowed: {}", key.value_type.allowed()),
+        Err(entry) => format!("invalid entry '{entry}'; allowed: {}", key.value_type.describe()),
     };
     reader.reject(key, &value, origin, reason);
     Vec::new()

@@ -47,7 +47,7 @@ impl From<SqlError> for WriteError {
 }
 
 /// Executes a command in one transaction, retrying if it conflicts with another transaction.
-pub fn run(
+pub fn run_in_transaction(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
     tenants: TenantMapping,
@@ -92,7 +92,7 @@ fn execute_command(
 ) -> Result<TransactionResult, SqlError> {
     match command {
         Command::Publish(_) | Command::Remove(_) => {
-            configs::change_config(session, scratch, tenants, command)
+            configs::execute_config_command(session, scratch, tenants, command)
         }
         Command::Batch(batch) => batch::execute_batch(session, scratch, tenants, batch),
         Command::CreateNamespace(draft) | Command::UpdateNamespace(draft) => {

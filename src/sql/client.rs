@@ -118,12 +118,13 @@ impl Database {
 
     async fn process_reports(self: Rc<Self>) {
         loop {
-            if self.drain_reports() > 0 {
+            if self.handle_queued_reports() > 0 {
                 executor::yield_now().await;
                 continue;
             }
             let core_waker = &self.channels.core_waker;
-            if !core_waker.park(|| self.drain_reports() == 0, self.wake_fd.readable()).await {
+            if !core_waker.park(|| self.handle_queued_reports() == 0, self.wake_fd.readable()).await
+            {
                 return;
             }
         }
@@ -131,7 +132,7 @@ impl Database {
 
     /// Processes the database thread's reports and returns their number. Changed rows are
     /// published, and listeners notified, before the writers get their replies.
-    fn drain_reports(&self) -> usize {
+    fn handle_queued_reports(&self) -> usize {
         let (mut count, mut replies, mut is_changed) = (0, Vec::new(), false);
         while let Ok(report) = self.channels.reports.try_recv() {
             count += 1;

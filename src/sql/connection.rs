@@ -22,7 +22,7 @@ fn open_session(target: &DatabaseTarget) -> Result<(i32, Box<dyn Session>), SqlE
     Ok(match target.platform {
         Platform::MySql => {
             let mut session = super::mysql::MySql::connect(target)?;
-            (session.zone_lead_s()?, Box::new(session))
+            (session.zone_lead_seconds()?, Box::new(session))
         }
         Platform::PostgreSql => (0, Box::new(super::postgres::Postgres::connect(target)?)),
     })

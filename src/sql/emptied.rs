@@ -12,14 +12,14 @@ use std::time::Instant;
 
 /// Whether each account table has rows, and whether an administrator exists.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct AccountTableUsage {
+pub struct AccountTableState {
     users: bool,
     roles: bool,
     permissions: bool,
     administrator: bool,
 }
 
-impl AccountTableUsage {
+impl AccountTableState {
     pub fn new<'a>(rows: impl Iterator<Item = &'a StoredRow>) -> Self {
         let mut occupancy = Self::default();
         for row in rows {
@@ -49,7 +49,7 @@ pub struct RestoreDetector {
     /// The incarnations of the served tables (IDs that change on re-creation), and their read time.
     incarnations: Option<(Vec<u64>, Instant)>,
     /// While a database restore is suspected: the account tables' state, and since when.
-    suspected_restore: Option<(AccountTableUsage, Instant)>,
+    suspected_restore: Option<(AccountTableState, Instant)>,
 }
 
 impl RestoreDetector {
@@ -57,7 +57,7 @@ impl RestoreDetector {
         self.suspected_restore.is_some()
     }
 
-    /// Call this before reading the account rows; [`RestoreDetector::keep_old_rows`] needs it.
+    /// Call this before reading the account rows; [`RestoreDetector::should_serve_old_rows`] needs it.
     pub fn read_incarnations_if_due(
         &self,
         session: &mut dyn Session,
@@ -69,10 +69,10 @@ impl RestoreDetector {
 
     /// Whether to keep serving the old account rows although the tables are now in the state
     /// `current`. `may_restore` is true if there is other evidence of a database restore.
-    pub fn keep_old_rows(
+    pub fn should_serve_old_rows(
         &mut self,
         session: &mut dyn Session,
-        (served, current): (AccountTableUsage, AccountTableUsage),
+        (served, current): (AccountTableState, AccountTableState),
         probed: Option<Vec<u64>>,
         (now, may_restore): (Instant, bool),
     ) -> Result<bool, SqlError> {

@@ -6,8 +6,8 @@
 use super::leftover::{self, HistoryChange};
 use super::limits::CONFIGS_PER_BATCH;
 use super::rows::{
-    self, ConfigRow, NAMESPACE_COPY_AUTHOR, Origin, RowFingerprint, TenantMapping, describe_config,
-    encode_baseline,
+    self, ConfigRow, NAMESPACE_COPY_AUTHOR, RowFingerprint, RowMeta, TenantMapping,
+    describe_config, encode_baseline,
 };
 use super::session::{Row, Session, SqlError, Value};
 use super::statements as sql;
@@ -88,7 +88,7 @@ impl ConfigRows {
         };
         let (values, mut entry) = (key_values(tenants, key), Self::new(key.clone()));
         session.for_each_row(configs, &values, &mut |row| {
-            entry.formal_rows.push(rows::parse_config(row, tenants))
+            entry.formal_rows.push(rows::parse_config_row(row, tenants))
         })?;
         session.for_each_row(grays, &values, &mut |row| match rows::parse_gray(row, tenants) {
             Ok(gray) => entry.grays.push(gray),
@@ -99,7 +99,7 @@ impl ConfigRows {
         entry.grays.retain(|row| row.mark.key.as_ref() == Some(key));
         if entry.needs_history() || entry.may_have_leftovers(tenants) {
             let changes = read_last_changes(session, tenants, key)?;
-            let is_leftover = |(slot, row): &(RowId, &Origin)| {
+            let is_leftover = |(slot, row): &(RowId, &RowMeta)| {
                 leftover::is_leftover(row, changes.iter().filter(|it| it.gray == slot.gray))
             };
             let leftovers = entry.leftover_candidates(tenants).into_iter().filter(is_leftover);
@@ -121,17 +121,17 @@ impl ConfigRows {
         let index =
             |mark: &RowFingerprint| keys.iter().position(|key| mark.key.as_ref() == Some(key));
         session.for_each_row(
-            &sql::batch_statement(sql::CONFIG, CONFIGS_PER_BATCH),
+            &sql::to_batch_statement(sql::CONFIG, CONFIGS_PER_BATCH),
             &values,
             &mut |row| {
-                let config = rows::parse_config(row, tenants);
+                let config = rows::parse_config_row(row, tenants);
                 if let Some(at) = index(&config.mark) {
                     entries[at].formal_rows.push(config);
                 }
             },
         )?;
         session.for_each_row(
-            &sql::batch_statement(sql::GRAYS, CONFIGS_PER_BATCH),
+            &sql::to_batch_statement(sql::GRAYS, CONFIGS_PER_BATCH),
             &values,
             &mut |row| {
                 let gray = rows::parse_gray(row, tenants);
@@ -174,14 +174,14 @@ impl ConfigRows {
     }
 
     /// Returns the rows that may be obsolete, as they exist under only one of `''` and `public`.
-    fn leftover_candidates(&self, tenants: TenantMapping) -> Vec<(RowId, &Origin)> {
+    fn leftover_candidates(&self, tenants: TenantMapping) -> Vec<(RowId, &RowMeta)> {
         let slots = self.row_ids();
         let is_alone = |slot: &RowId| slots.iter().filter(|it| it.gray == slot.gray).count() == 1;
         let origins = self.formal_rows.iter().map(|row| &row.origin);
         let rows = slots.iter().cloned().zip(origins.chain(self.grays.iter().map(|it| &it.origin)));
         let is_stored_under_both_names = tenants.is_stored_under_both_names(&self.key);
         rows.filter(|(slot, row)| {
-            is_stored_under_both_names && is_alone(slot) && leftover::is_candidate(row)
+            is_stored_under_both_names && is_alone(slot) && leftover::may_be_leftover(row)
         })
         .collect()
     }
@@ -259,9 +259,9 @@ fn choose_row<'a, T>(
 
 /// Returns whether to serve the row under `public` rather than the one under `''`, and whether that
 /// hides an edit of the other row. `last_tenant` is the tenant of the last change in history.
-fn compare_rows(named: &Origin, empty: &Origin, last_tenant: Option<&str>) -> (bool, bool) {
+fn compare_rows(named: &RowMeta, empty: &RowMeta, last_tenant: Option<&str>) -> (bool, bool) {
     let differ = named.md5 != empty.md5;
-    let is_edited = |row: &Origin| row.stored_md5.is_some_and(|stored| stored != row.md5);
+    let is_edited = |row: &RowMeta| row.stored_md5.is_some_and(|stored| stored != row.md5);
     if named.is_copy == empty.is_copy {
         // nacre always marks the `''` row as a copy, so an unmarked one was written by Nacos 2.
         let by_time = named.modified_ms > empty.modified_ms + ROUNDING_MS;
@@ -294,21 +294,21 @@ mod tests {
     const PUBLIC_WINS: (bool, bool) = (true, false);
     const EMPTY_WINS: (bool, bool) = (false, false);
 
-    fn row(content: &str, modified_ms: u64) -> Origin {
+    fn row(content: &str, modified_ms: u64) -> RowMeta {
         let (tenant, md5) = (String::new(), Md5::digest(content));
-        Origin { tenant, modified_ms, is_copy: false, md5, stored_md5: Some(md5), baseline: None }
+        RowMeta { tenant, modified_ms, is_copy: false, md5, stored_md5: Some(md5), baseline: None }
     }
 
-    fn copy(content: &str, modified_ms: u64) -> Origin {
-        Origin { is_copy: true, ..row(content, modified_ms) }
+    fn copied(content: &str, modified_ms: u64) -> RowMeta {
+        RowMeta { is_copy: true, ..row(content, modified_ms) }
     }
 
     #[test]
-    fn baseline_identifies_the_edited_row_regardless_of_times() {
+    fn baseline_md5_identifies_the_edited_row_regardless_of_timestamps() {
         for time in [0, 5_000, 9_000] {
-            let copy_of_a = |content| Origin {
+            let copy_of_a = |content| RowMeta {
                 baseline: Some(encode_baseline(Md5::digest("a"))),
-                ..copy(content, time)
+                ..copied(content, time)
             };
             assert_eq!(compare_rows(&row("a", 5_000), &copy_of_a("a"), None), PUBLIC_WINS);
             assert_eq!(compare_rows(&row("b", 5_000), &copy_of_a("a"), None), PUBLIC_WINS);
@@ -319,15 +319,15 @@ mod tests {
     }
 
     #[test]
-    fn copy_without_a_baseline_is_served_only_if_edited() {
-        let edited = Origin { md5: Md5::digest("b"), ..copy("a", 5_000) };
+    fn copied_row_without_a_baseline_md5_is_served_only_if_edited() {
+        let edited = RowMeta { md5: Md5::digest("b"), ..copied("a", 5_000) };
         assert_eq!(compare_rows(&row("a", 5_000), &edited, None), EMPTY_WINS);
         assert_eq!(compare_rows(&edited, &row("a", 5_000), None), PUBLIC_WINS);
         assert_eq!(compare_rows(&edited, &row("c", 5_000), None), (false, true));
-        assert_eq!(compare_rows(&row("a", 5_000), &copy("b", 9_000), None), EMPTY_WINS);
-        assert_eq!(compare_rows(&row("b", 8_000), &copy("a", 9_000), None), PUBLIC_WINS);
+        assert_eq!(compare_rows(&row("a", 5_000), &copied("b", 9_000), None), EMPTY_WINS);
+        assert_eq!(compare_rows(&row("b", 8_000), &copied("a", 9_000), None), PUBLIC_WINS);
         // Nacos 3 copied this config to `public`, then Nacos 2 edited it in another time zone.
-        assert_eq!(compare_rows(&copy("a", 9_000), &row("b", 1_000), None), EMPTY_WINS);
+        assert_eq!(compare_rows(&copied("a", 9_000), &row("b", 1_000), None), EMPTY_WINS);
     }
 
     #[test]

@@ -53,7 +53,7 @@ pub fn execute(
         StateQuery::Row { key, number } => {
             let rows = session.read(sql::HISTORY_ROW, &[(*number).into()])?;
             let row = parse_rows(rows, tenants, true).pop().filter(|row| row.key == *key);
-            row_reply(row)
+            history_row_reply(row)
         }
         StateQuery::Previous { key, id } => {
             let values =
@@ -62,7 +62,7 @@ pub fn execute(
             if rows.is_empty() {
                 rows = session.read(sql::HISTORY_BEFORE, &values)?;
             }
-            row_reply(parse_rows(rows, tenants, true).pop())
+            history_row_reply(parse_rows(rows, tenants, true).pop())
         }
         StateQuery::Namespaces
         | StateQuery::Baselines { .. }
@@ -76,7 +76,7 @@ pub fn execute(
 
 /// Builds the reply, or `NoMemory` if the row exceeds the memory budget. The size can only be
 /// checked after the read, but this thread reads only one row at a time.
-fn row_reply(row: Option<HistoryRow>) -> StateReply {
+fn history_row_reply(row: Option<HistoryRow>) -> StateReply {
     let bytes = row.as_ref().and_then(|row| row.content.as_ref()).map_or(0, String::len);
     match heap::reserve_copies(bytes, HistoryRow::CONTENT_COPIES - 1) {
         Some(_) => StateReply::Row(row.map(Box::new)),
@@ -118,7 +118,7 @@ fn parse_row(mut row: Row, tenants: TenantMapping, with_content: bool) -> Option
         number,
         operation,
         at_ms,
-        key: tenants.key(&data_id, &group, &tenant)?,
+        key: tenants.config_key(&data_id, &group, &tenant)?,
         gray: rule.map(|(kind, expression, priority)| GrayRuleInfo {
             name: gray.into(),
             kind,

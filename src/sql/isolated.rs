@@ -17,7 +17,7 @@ impl IsolatedSession {
         Self(Some(session))
     }
 
-    fn call<T>(
+    fn call_isolated<T>(
         &mut self,
         call: impl FnOnce(&mut dyn Session) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
@@ -40,27 +40,27 @@ impl Session for IsolatedSession {
         values: &[Value],
         take: &mut dyn FnMut(Row),
     ) -> Result<(), SqlError> {
-        self.call(|session| session.for_each_row(statement, values, take))
+        self.call_isolated(|session| session.for_each_row(statement, values, take))
     }
 
     fn write(&mut self, statement: &str, values: &[Value]) -> Result<u64, SqlError> {
-        self.call(|session| session.write(statement, values))
+        self.call_isolated(|session| session.write(statement, values))
     }
 
     fn begin(&mut self) -> Result<(), SqlError> {
-        self.call(|session| session.begin())
+        self.call_isolated(|session| session.begin())
     }
 
     fn commit(&mut self) -> Result<(), SqlError> {
-        self.call(|session| session.commit())
+        self.call_isolated(|session| session.commit())
     }
 
     fn roll_back(&mut self) -> Result<(), SqlError> {
-        self.call(|session| session.roll_back())
+        self.call_isolated(|session| session.roll_back())
     }
 
     fn is_writable(&mut self) -> Result<bool, SqlError> {
-        self.call(|session| session.is_writable())
+        self.call_isolated(|session| session.is_writable())
     }
 }
 

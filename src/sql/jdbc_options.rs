@@ -112,7 +112,7 @@ fn parse_ssl_mode(value: &str) -> Option<Encryption> {
 mod tests {
     use super::*;
 
-    fn encryption_for(platform: Platform, parameters: &str) -> Encryption {
+    fn url_encryption(platform: Platform, parameters: &str) -> Encryption {
         let mut options = JdbcOptions::default();
         for parameter in parameters.split('&').filter(|it| !it.is_empty()) {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn mysql_parameters_combine_into_one_mode() {
+    fn mysql_ssl_parameters_combine_into_one_tls_mode() {
         for (parameters, expected) in [
             ("", Encryption::Preferred),
             ("useSSL=false", Encryption::None),
@@ -142,12 +142,12 @@ mod tests {
             ("sslMode=VERIFY_CA&useSSL=false", Encryption::Verified(VerifyMode::Ca)),
             ("sslMode=verify-full", Encryption::Verified(VerifyMode::Full)),
         ] {
-            assert_eq!(encryption_for(Platform::MySql, parameters), expected, "{parameters}");
+            assert_eq!(url_encryption(Platform::MySql, parameters), expected, "{parameters}");
         }
     }
 
     #[test]
-    fn postgresql_parameters_combine_into_one_mode() {
+    fn postgresql_ssl_parameters_combine_into_one_tls_mode() {
         for (parameters, expected) in [
             ("", Encryption::Preferred),
             ("ssl=false", Encryption::None),
@@ -159,12 +159,12 @@ mod tests {
             ("sslmode=verify-ca", Encryption::Verified(VerifyMode::Ca)),
             ("ssl=true&sslmode=verify-full", Encryption::Verified(VerifyMode::Full)),
         ] {
-            assert_eq!(encryption_for(Platform::PostgreSql, parameters), expected, "{parameters}");
+            assert_eq!(url_encryption(Platform::PostgreSql, parameters), expected, "{parameters}");
         }
     }
 
     #[test]
-    fn invalid_values_are_rejected() {
+    fn invalid_tls_option_values_are_rejected() {
         for (platform, name, value, expected) in [
             (Platform::MySql, "sslMode", "VERIFY", "VERIFY_CA or VERIFY_IDENTITY"),
             (Platform::MySql, "useSSL", "1", "true or false"),

@@ -99,11 +99,11 @@ impl TableSchemas {
             self.missing_additions().iter().map(|addition| addition.feature).collect();
         features.dedup();
         // A database without `config_info` is not a legacy schema; its first query will fail.
-        (!features.is_empty() && self.has("config_info", "")).then(|| features.join("; "))
+        (!features.is_empty() && self.exists("config_info", "")).then(|| features.join("; "))
     }
 
     /// Whether a column exists or, if `column` is empty, a table.
-    pub fn has(&self, table: &str, column: &str) -> bool {
+    pub fn exists(&self, table: &str, column: &str) -> bool {
         let columns = self.0.get(table);
         columns.is_some_and(|columns| column.is_empty() || columns.contains(column))
     }
@@ -111,10 +111,11 @@ impl TableSchemas {
     fn missing_additions(&self) -> Vec<&'static SchemaAddition> {
         let all = ADDITIONS.iter();
         // Report a missing table once, not each of its columns.
-        let is_relevant =
-            |addition: &&SchemaAddition| addition.column.is_empty() || self.has(addition.table, "");
+        let is_relevant = |addition: &&SchemaAddition| {
+            addition.column.is_empty() || self.exists(addition.table, "")
+        };
         all.filter(is_relevant)
-            .filter(|addition| !self.has(addition.table, addition.column))
+            .filter(|addition| !self.exists(addition.table, addition.column))
             .collect()
     }
 }
@@ -131,7 +132,7 @@ enum AdaptedStatement {
     },
 }
 
-pub struct LegacySession {
+pub struct LegacySchemaSession {
     inner: Box<dyn Session>,
     tables: TableSchemas,
     adapted: HashMap<String, AdaptedStatement>,
@@ -144,7 +145,7 @@ pub fn adapt_session(
     let tables = TableSchemas::read(&mut *session)?;
     let Some(features) = tables.unsupported_features() else { return Ok((session, None)) };
     Ok((
-        Box::new(LegacySession { inner: session, tables, adapted: HashMap::new() }),
+        Box::new(LegacySchemaSession { inner: session, tables, adapted: HashMap::new() }),
         Some(features),
     ))
 }
@@ -154,7 +155,7 @@ pub fn unsupported_features(session: &mut dyn Session) -> Result<Option<String>,
     Ok(TableSchemas::read(session)?.unsupported_features())
 }
 
-impl LegacySession {
+impl LegacySchemaSession {
     fn adapted_statement(&mut self, statement: &str) -> AdaptedStatement {
         if let Some(cached) = self.adapted.get(statement) {
             return cached.clone();
@@ -165,7 +166,7 @@ impl LegacySession {
     }
 }
 
-impl Session for LegacySession {
+impl Session for LegacySchemaSession {
     fn for_each_row(
         &mut self,
         statement: &str,
@@ -265,12 +266,12 @@ const GRAY_TABLE: &str = "config_info_gray";
 /// columns that `statement` uses. Returns `None` if those tables are missing too.
 fn legacy_gray_subquery(statement: &str, tables: &TableSchemas) -> Option<String> {
     let existing =
-        LEGACY_GRAY_TABLES.iter().enumerate().filter(|(_, (table, ..))| tables.has(table, ""));
+        LEGACY_GRAY_TABLES.iter().enumerate().filter(|(_, (table, ..))| tables.exists(table, ""));
     let selects = existing.map(|(at, (table, name, rule))| {
         // Interleave the IDs of the beta and tag tables, so that they cannot collide.
         let mut select = format!("SELECT id * 2 + {at} AS id");
         for column in GRAY_COLUMNS.iter().filter(|column| statement.contains(**column)) {
-            match tables.has(table, column) {
+            match tables.exists(table, column) {
                 true => select.push_str(&format!(", {column}")),
                 false => select.push_str(&format!(", '' AS {column}")),
             }
@@ -312,7 +313,7 @@ fn remove_column(statement: &str, column: &str) -> Option<(String, Option<usize>
 mod tests {
     use super::*;
 
-    fn tables() -> TableSchemas {
+    fn v1_tables() -> TableSchemas {
         let columns = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect();
         let old = &GRAY_COLUMNS[..10];
         let tables = ["config_info", "his_config_info", "config_info_beta", "config_info_tag"];
@@ -322,14 +323,14 @@ mod tests {
     }
 
     fn adapt_for_nacos_1_4(statement: &str) -> (String, Vec<(usize, Option<&'static str>)>) {
-        match adapt_statement(statement, &tables()) {
+        match adapt_statement(statement, &v1_tables()) {
             AdaptedStatement::Rewritten { text, omitted } => (text, omitted),
             other => panic!("{other:?}"),
         }
     }
 
     #[test]
-    fn missing_columns_are_omitted_from_statements() {
+    fn columns_missing_from_a_legacy_schema_are_omitted_from_statements() {
         let (text, omitted) = adapt_for_nacos_1_4(sql::SET_CONFIG);
         assert!(!text.contains("encrypted_data_key"), "{text}");
         assert!(text.ends_with("c_schema = ? WHERE id = ?"), "{text}");
@@ -345,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn every_statement_adapts_to_the_old_schema() {
+    fn every_sql_statement_adapts_to_the_legacy_nacos_schema() {
         for statement in [
             sql::CONFIG,
             sql::CONFIG_LOCKED,
@@ -373,11 +374,11 @@ mod tests {
             sql::HISTORY_BEFORE,
         ] {
             if let AdaptedStatement::Rewritten { text, omitted } =
-                adapt_statement(statement, &tables())
+                adapt_statement(statement, &v1_tables())
             {
                 let count = |text: &str| text.matches('?').count();
                 assert_eq!(count(&text) + omitted.len(), count(statement), "{text}");
-                for addition in tables().missing_additions() {
+                for addition in v1_tables().missing_additions() {
                     let uses_table = text.contains(&format!(" {} ", addition.table));
                     let is_constant = text.contains(&format!("'' AS {}", addition.column));
                     let named = !addition.column.is_empty()
@@ -399,7 +400,10 @@ mod tests {
         assert!(!text.contains("FOR UPDATE"), "{text}");
         for statement in [sql::ADD_GRAY, sql::SET_GRAY, sql::DROP_GRAY] {
             assert!(
-                matches!(adapt_statement(statement, &tables()), AdaptedStatement::MissingTable(_)),
+                matches!(
+                    adapt_statement(statement, &v1_tables()),
+                    AdaptedStatement::MissingTable(_)
+                ),
                 "{statement}"
             );
         }

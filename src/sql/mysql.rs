@@ -4,7 +4,7 @@ use super::ca;
 use super::session::{Row, Session, SqlError, Value};
 use super::statements::{expand_tags, expand_time_columns};
 use super::target::{DatabaseTarget, Encryption};
-use super::zone::Zone;
+use super::zone::JdbcZone;
 use mysql::consts::CapabilityFlags;
 use mysql::prelude::Queryable;
 use mysql::{Conn, DriverError, Error, OptsBuilder, Params, SslOpts};
@@ -42,7 +42,7 @@ pub struct MySql {
     translations: HashMap<String, TranslatedStatement>,
     /// The server's `max_allowed_packet`.
     packet_bytes: usize,
-    zone: Option<Zone>,
+    zone: Option<JdbcZone>,
     /// The session's UTC offset in seconds, if it was set from `zone`.
     offset_s: Option<i32>,
 }
@@ -69,7 +69,7 @@ impl MySql {
 
     /// The seconds by which the URL's time zone is ahead of the server's. Call it before any
     /// statement, while the session is still in the server's zone.
-    pub fn zone_lead_s(&mut self) -> Result<i32, SqlError> {
+    pub fn zone_lead_seconds(&mut self) -> Result<i32, SqlError> {
         let Some(zone) = self.zone else { return Ok(0) };
         let own =
             self.query_one_row("SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW())")?.next_text();
@@ -84,7 +84,7 @@ impl MySql {
     /// Keeps the session in the URL's time zone. It is set as an offset, because most servers have
     /// no time zone tables; the offset changes with daylight saving time.
     fn apply_time_zone(&mut self) -> Result<(), SqlError> {
-        let offset_s = self.zone.map(Zone::offset_s);
+        let offset_s = self.zone.map(JdbcZone::offset_s);
         if let Some(seconds) = offset_s.filter(|_| offset_s != self.offset_s) {
             let (sign, minutes) = (if seconds < 0 { '-' } else { '+' }, seconds.abs() / 60);
             let set = format!("SET time_zone = '{sign}{:02}:{:02}'", minutes / 60, minutes % 60);
@@ -101,7 +101,7 @@ impl MySql {
     ) -> Result<(mysql::Statement, Params), SqlError> {
         self.apply_time_zone()?;
         if !self.translations.contains_key(statement) {
-            self.translations.insert(statement.to_owned(), translate(statement));
+            self.translations.insert(statement.to_owned(), translate_to_mysql(statement));
         }
         let TranslatedStatement { text, order } = &self.translations[statement];
         let sent: Vec<_> = order.iter().map(|at| to_mysql_value(&values[*at])).collect();
@@ -249,7 +249,7 @@ struct TranslatedStatement {
 /// Translates a statement to MySQL: an insert needs no `RETURNING`, and times are rounded up to
 /// whole seconds. Nacos polls with `gmt_modified >=` its last poll time, which has milliseconds, so
 /// it would miss a time that was rounded down.
-fn translate(statement: &str) -> TranslatedStatement {
+fn translate_to_mysql(statement: &str) -> TranslatedStatement {
     let text = statement.split(" RETURNING ").next().unwrap_or(statement);
     let text = text.replace("SOON()", "(NOW() + INTERVAL 1 SECOND)");
     let text = text.replace("CLOCK()", "UNIX_TIMESTAMP()");
@@ -337,14 +337,14 @@ mod tests {
             ("INSERT INTO t (a) VALUES (?) RETURNING id", "INSERT INTO t (a) VALUES (?)"),
             ("UPDATE t SET a = SOON()", "UPDATE t SET a = (NOW() + INTERVAL 1 SECOND)"),
         ] {
-            assert_eq!(translate(statement).text, expected);
+            assert_eq!(translate_to_mysql(statement).text, expected);
         }
     }
 
     #[test]
-    fn exact_comparison_binds_its_value_twice() {
+    fn byte_exact_comparison_binds_its_value_twice() {
         let TranslatedStatement { text, order } =
-            translate("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
+            translate_to_mysql("UPDATE t SET a = ? WHERE (b == ?) LIMIT ?");
         let exact = "(b = ? AND CAST(CONVERT(b USING utf8mb4) AS BINARY) = CAST(? AS BINARY))";
         assert_eq!(text, format!("UPDATE t SET a = ? WHERE ({exact}) LIMIT ?"));
         assert_eq!(order, [0, 1, 1, 2]);

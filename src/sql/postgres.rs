@@ -145,7 +145,7 @@ impl Postgres {
         take: &mut dyn FnMut(Row),
     ) -> Result<u64, SqlError> {
         let Self { client, driver, .. } = self;
-        let statement = translate(statement);
+        let statement = translate_statement(statement);
         // The server infers the types of the values from the statement.
         let values: Vec<_> = values.iter().map(|value| (value, Type::UNKNOWN)).collect();
         let mut query = pin!(client.query_typed_raw(&statement, values));
@@ -210,7 +210,7 @@ impl Session for Postgres {
 }
 
 /// Translates a statement to PostgreSQL: numbered parameters, identifier quotes and time functions.
-fn translate(statement: &str) -> String {
+fn translate_statement(statement: &str) -> String {
     let text = statement.replace('`', "\"").replace("SOON()", "NOW()");
     let text = text.replace("CLOCK()", "CAST(EXTRACT(EPOCH FROM NOW()) AS bigint)");
     let text = text.replace("DIGEST()", "md5(content)").replace(" == ?", " = ?");
@@ -332,7 +332,7 @@ mod tests {
                  CAST(EXTRACT(EPOCH FROM CAST(a AS timestamptz)) * 1000 AS bigint) END FROM t",
             ),
         ] {
-            assert_eq!(translate(statement), expected);
+            assert_eq!(translate_statement(statement), expected);
         }
     }
 }

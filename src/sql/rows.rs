@@ -39,7 +39,7 @@ impl TenantMapping {
     }
 
     /// Returns a row's config key; `None` if its name is invalid or its namespace is not served.
-    pub fn key(&self, data_id: &str, group: &str, tenant: &str) -> Option<ConfigKey> {
+    pub fn config_key(&self, data_id: &str, group: &str, tenant: &str) -> Option<ConfigKey> {
         let name = ConfigName { data_id, group, namespace: self.namespace(tenant)? };
         ConfigKey::new(name).ok()
     }
@@ -82,7 +82,7 @@ impl RowFingerprint {
         let is_lossy = columns.iter().any(|column| matches!(column, Value::Lossy(_)));
         let (id, [data_id, group, tenant]) = (row.next_number(), [(); 3].map(|()| row.next_text()));
         let (content_bytes, _digest) = (row.next_number(), row.next_text());
-        let key = tenants.key(&data_id, &group, &tenant).filter(|_| has_name);
+        let key = tenants.config_key(&data_id, &group, &tenant).filter(|_| has_name);
         let problem = match &key {
             None if has_name && tenants.namespace(&tenant).is_none() => None,
             None => Some(format!(
@@ -106,7 +106,7 @@ pub fn describe_config(key: &ConfigKey) -> String {
 
 /// A row's authorship and time, used to choose between a default-namespace config's two rows.
 #[derive(Debug, Clone)]
-pub struct Origin {
+pub struct RowMeta {
     pub tenant: String,
     pub modified_ms: u64,
     /// True if the row's author is [`NAMESPACE_COPY_AUTHOR`].
@@ -122,13 +122,13 @@ pub struct Origin {
 #[derive(Debug, Clone)]
 pub struct ConfigRow<T> {
     pub mark: RowFingerprint,
-    pub origin: Origin,
+    pub origin: RowMeta,
     pub value: T,
 }
 
 struct CommonColumns {
     mark: RowFingerprint,
-    origin: Origin,
+    origin: RowMeta,
     created_ms: u64,
     content: String,
     app_name: String,
@@ -147,7 +147,7 @@ impl CommonColumns {
         let (own, content) = ([(); N].map(|()| row.next_text()), row.next_text());
         let is_copy = user == NAMESPACE_COPY_AUTHOR;
         let has_baseline = is_copy && ip.starts_with(BASELINE_PREFIX);
-        let origin = Origin {
+        let origin = RowMeta {
             tenant,
             modified_ms,
             is_copy,
@@ -180,7 +180,7 @@ impl CommonColumns {
     }
 }
 
-pub fn parse_config(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
+pub fn parse_config_row(row: Row, tenants: TenantMapping) -> ConfigRow<Variant> {
     let (common, [description, usage, effect, config_type, schema, tags]) =
         CommonColumns::read(row, tenants);
     let details = Details {

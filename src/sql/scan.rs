@@ -43,7 +43,7 @@ impl TableScan {
         (self.cursor, self.is_urgent) = (0, true);
     }
 
-    pub fn set_urgent(&mut self) {
+    pub fn finish_pass_without_pauses(&mut self) {
         self.is_urgent = true;
     }
 
@@ -65,7 +65,7 @@ impl TableScan {
     }
 
     /// Records a row. If its id belonged to another config before, returns that config.
-    pub fn record(&mut self, mark: &RowFingerprint) -> Option<ConfigKey> {
+    pub fn record_row(&mut self, mark: &RowFingerprint) -> Option<ConfigKey> {
         let RowFingerprint { id, fingerprint, content_bytes, key, problem } = mark;
         self.missing.remove(id);
         match problem {
@@ -85,11 +85,11 @@ impl TableScan {
     /// Removes the recorded row with this id, unless the id now belongs to another config.
     pub fn remove_row(&mut self, id: u64, key: &ConfigKey) {
         if self.recorded.get(&id).is_some_and(|row| row.key.as_ref() == Some(key)) {
-            self.remove(id);
+            self.forget_row(id);
         }
     }
 
-    fn remove(&mut self, id: u64) -> Option<ConfigKey> {
+    fn forget_row(&mut self, id: u64) -> Option<ConfigKey> {
         self.problems.remove(&id);
         self.missing.remove(&id);
         self.recorded.remove(&id)?.key
@@ -126,7 +126,7 @@ impl TableScan {
             end = mark.id;
             self.missing.remove(&mark.id);
             if !self.is_unchanged(&mark) {
-                changed.extend(self.record(&mark));
+                changed.extend(self.record_row(&mark));
                 changed.extend(mark.key);
             }
         }
@@ -138,7 +138,7 @@ impl TableScan {
             || (may_restore && present.is_empty() && self.cursor == 0);
         for id in vanished {
             if !is_suspect || now - *self.missing.entry(id).or_insert(now) >= RESTORE_GRACE {
-                changed.extend(self.remove(id));
+                changed.extend(self.forget_row(id));
             }
         }
         self.cursor = if is_last { 0 } else { end };

@@ -108,7 +108,7 @@ pub const FINGERPRINTS_OF_CONFIG: [Statement; 2] = [
 ];
 
 /// Rewrites a statement that selects one config so that it selects `count` configs.
-pub fn batch_statement(statement: Statement, count: usize) -> String {
+pub fn to_batch_statement(statement: Statement, count: usize) -> String {
     statement.replace(named!(), &vec![concat!("(", named!(), ")"); count].join(" OR "))
 }
 

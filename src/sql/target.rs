@@ -1,7 +1,7 @@
 //! Parses JDBC URLs, as used in Nacos' settings.
 
 use super::jdbc_options::JdbcOptions;
-use super::zone::Zone;
+use super::zone::JdbcZone;
 use nacre_transport::tls::VerifyMode;
 use std::fmt;
 use std::path::PathBuf;
@@ -67,7 +67,7 @@ pub struct DatabaseTarget {
     pub connect_timeout: Duration,
     pub response_timeout: Duration,
     /// MySQL's `serverTimezone`; `None`: the server's own zone.
-    pub zone: Option<Zone>,
+    pub zone: Option<JdbcZone>,
     pub ignored: Vec<String>,
 }
 
@@ -246,7 +246,7 @@ impl DatabaseTarget {
                 self.zone = match value {
                     "" | "SERVER" => None,
                     _ => Some(
-                        Zone::parse(value)
+                        JdbcZone::parse(value)
                             .ok_or_else(|| invalid_value_error(name, value, allowed))?,
                     ),
                 };

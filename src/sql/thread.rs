@@ -15,7 +15,7 @@ use super::rows::TenantMapping;
 use super::session::{Row, SqlError};
 use super::statements as sql;
 use super::target::DatabaseTarget;
-use super::watcher::{TableWatcher, Verification};
+use super::watcher::{PendingVerification, TableWatcher};
 use nacre_proto::code::Code;
 use nacre_runtime::channels::CoreWaker;
 use nacre_shards::durable::answer::{CommandRejection, CommandReply, CommitError};
@@ -101,7 +101,7 @@ pub fn start(
     let (jobs, inbox) = sync_channel(JOBS_MAX);
     let (sender, reports) = sync_channel(REPORTS_MAX);
     let report_sender = ReportSender { sender, core_waker: core_waker.clone(), is_closed: false };
-    let worker = Worker::new(targets, tenants, reads_configs, report_sender);
+    let worker = DatabaseWorker::new(targets, tenants, reads_configs, report_sender);
     thread::Builder::new().name("database".to_owned()).spawn(move || worker.run(&inbox))?;
     Ok(DatabaseChannels { jobs, reports, core_waker })
 }
@@ -127,7 +127,7 @@ impl ReportSender {
 /// A transaction was rolled back after a lock timeout. It can be retried.
 struct LockError(String);
 
-struct Worker {
+struct DatabaseWorker {
     targets: Vec<DatabaseTarget>,
     tenants: TenantMapping,
     connection: Option<Connection>,
@@ -150,10 +150,10 @@ struct Worker {
     connect_at: Instant,
     poll_at: Instant,
     /// The pending [`StateQuery::SyncConfigs`] by ticket; at most one per core.
-    syncs: Vec<(u64, Verification)>,
+    syncs: Vec<(u64, PendingVerification)>,
 }
 
-impl Worker {
+impl DatabaseWorker {
     fn new(
         targets: Vec<DatabaseTarget>,
         tenants: TenantMapping,
@@ -199,7 +199,7 @@ impl Worker {
             // This loop is bounded, because the core has at most `JOBS_MAX` jobs outstanding.
             inbox.try_iter().for_each(|job| self.queue.push(job, now()));
             if let Some(pending) = self.queue.pop(now()) {
-                self.execute(pending);
+                self.execute_job(pending);
             }
             if self.connection.is_none() && now() >= self.connect_at {
                 self.connect();
@@ -252,8 +252,8 @@ impl Worker {
             Ok(opened) if !opened.is_writable && self.connection.is_some() => {}
             Ok(opened) => {
                 // Rescan everything, because the new server's data may differ.
-                self.watcher.resync();
-                self.warn_about_server(&opened);
+                self.watcher.restart_table_scans();
+                self.warn_about_database_limitations(&opened);
                 self.check_at = now();
                 self.connection = Some(opened);
                 self.poll_at = now();
@@ -266,7 +266,7 @@ impl Worker {
         self.connect_at = now() + pause;
     }
 
-    fn warn_about_server(&mut self, connection: &Connection) {
+    fn warn_about_database_limitations(&mut self, connection: &Connection) {
         if let Some(features) = connection
             .unsupported
             .as_ref()
@@ -358,7 +358,7 @@ impl Worker {
             }
         };
         if self.is_loaded {
-            return self.watcher.poll(session, now(), &mut sink);
+            return self.watcher.poll_changes(session, now(), &mut sink);
         }
         self.watcher.load(session, now(), &mut sink)?;
         self.is_loaded = true;
@@ -411,10 +411,10 @@ impl Worker {
         }
     }
 
-    fn execute(&mut self, pending: QueuedJob) {
+    fn execute_job(&mut self, pending: QueuedJob) {
         let started_at = now();
         if started_at - pending.received > QUEUE_TIMEOUT {
-            return self.reject_timed_out(&pending.job, "timed out in the request queue");
+            return self.reject_timed_out_job(&pending.job, "timed out in the request queue");
         }
         let (ticket, command) = match &pending.job {
             Job::Change { ticket, command } => (*ticket, command),
@@ -433,7 +433,7 @@ impl Worker {
                 // Back off as long as the attempt took, so that retries use at most half the time.
                 let retry_at = now() + started_at.elapsed();
                 for expired in self.queue.defer(pending, retry_at, self.lock_timeout) {
-                    self.reject_timed_out(&expired, &reason);
+                    self.reject_timed_out_job(&expired, &reason);
                 }
                 return;
             }
@@ -443,7 +443,7 @@ impl Worker {
     }
 
     /// Rejects a job that timed out before anything was written to the database.
-    fn reject_timed_out(&mut self, job: &Job, reason: &str) {
+    fn reject_timed_out_job(&mut self, job: &Job, reason: &str) {
         tracing::warn!(
             target: "nacre::external_store::thread",
             config = job.describe_changed_config(),
@@ -491,20 +491,23 @@ impl Worker {
                 return Ok(Err(CommitError::DatabaseReadOnly));
             }
             let session = &mut *connection.session;
-            let failure = match change::run(session, &mut self.scratch, self.tenants, command) {
-                Ok(done) => {
-                    let rows = self.watcher.record_write(done.rows, &done.entries, &done.history);
-                    if !rows.is_empty() {
-                        self.reports.send(Report::Rows(rows));
+            let failure =
+                match change::run_in_transaction(session, &mut self.scratch, self.tenants, command)
+                {
+                    Ok(done) => {
+                        let rows =
+                            self.watcher.record_write(done.rows, &done.entries, &done.history);
+                        if !rows.is_empty() {
+                            self.reports.send(Report::Rows(rows));
+                        }
+                        return Ok(Ok(done.reply));
                     }
-                    return Ok(Ok(done.reply));
-                }
-                Err(WriteError::Unknown(cause)) => {
-                    self.disconnect(SqlError::ConnectionLost(cause));
-                    return Ok(Err(CommitError::Unknown));
-                }
-                Err(WriteError::NotWritten(failure)) => failure,
-            };
+                    Err(WriteError::Unknown(cause)) => {
+                        self.disconnect(SqlError::ConnectionLost(cause));
+                        return Ok(Err(CommitError::Unknown));
+                    }
+                    Err(WriteError::NotWritten(failure)) => failure,
+                };
             // Nothing was written, so retry once in case of a restart or failover.
             let cause = match failure {
                 SqlError::ConnectionLost(_) => CommitError::Database,
@@ -558,13 +561,14 @@ mod tests {
         let (sender, reports) = sync_channel(1);
         let core_waker = Arc::new(CoreWaker::new(nacre_runtime::engine::event_fd().unwrap()));
         let report_sender = ReportSender { sender, core_waker, is_closed: false };
-        let mut worker = Worker::new(Vec::new(), TenantMapping { both: true }, true, report_sender);
+        let mut worker =
+            DatabaseWorker::new(Vec::new(), TenantMapping { both: true }, true, report_sender);
         // A write that has not expired fails with `Database`, because there is no connection.
         for (waited_s, expected) in [(0, CommitError::Database), (16, CommitError::Full)] {
             let job = Job::Change { ticket: 1, command: Command::CheckState.encode() };
             worker.queue.push(job, now().checked_sub(Duration::from_secs(waited_s)).unwrap());
             let pending = worker.queue.pop(now()).unwrap();
-            worker.execute(pending);
+            worker.execute_job(pending);
             let Ok(Report::Changed { outcome, .. }) = reports.try_recv() else { panic!() };
             assert_eq!(outcome, Err(expected));
         }

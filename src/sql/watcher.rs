@@ -9,7 +9,7 @@
 mod verify;
 
 use super::change;
-use super::emptied::{AccountTableUsage, RestoreDetector};
+use super::emptied::{AccountTableState, RestoreDetector};
 use super::entry::{ConfigRows, RowId};
 use super::limits::{
     CONFIGS_PER_BATCH, CONFIGS_PER_PAGE, DELETION_SEARCH_ROWS, FINGERPRINTS_PER_PAGE,
@@ -23,7 +23,7 @@ use nacre_shards::durable::stored::StoredRow;
 use nacre_shards::key::ConfigKey;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Instant;
-pub use verify::Verification;
+pub use verify::PendingVerification;
 
 const AWAITING_RESTORE: &str = "rows have vanished without history, as during a restore; they are \
                                 served for up to 30 s more";
@@ -100,7 +100,7 @@ impl TableWatcher {
         }
         self.load_configs(session, &mut separate, sink)?;
         for key in separate {
-            self.refresh_config(session, &key, sink)?;
+            self.read_single_config(session, &key, sink)?;
         }
         self.compare_small_tables(session, (now, false), sink)
     }
@@ -121,9 +121,9 @@ impl TableWatcher {
             let mut ready = Vec::new();
             let page = [after.into(), CONFIGS_PER_PAGE.into()];
             session.for_each_row(sql::CONFIGS, &page, &mut |row| {
-                let config = rows::parse_config(row, self.tenants);
+                let config = rows::parse_config_row(row, self.tenants);
                 (count, after) = (count + 1, config.mark.id);
-                self.configs.record(&config.mark);
+                self.configs.record_row(&config.mark);
                 let Some(key) = config.mark.key.clone().filter(|key| !separate.contains(key))
                 else {
                     return;
@@ -165,14 +165,14 @@ impl TableWatcher {
         for after in (last.saturating_sub(DELETION_SEARCH_ROWS)..last).step_by(REMOVALS_PER_PAGE) {
             let range = [after.into(), (after + REMOVALS_PER_PAGE as u64).into()];
             for mut row in session.read(sql::DELETIONS, &range)? {
-                deleted.extend(self.tenants.key(&row.next_text(), &row.next_text(), ""));
+                deleted.extend(self.tenants.config_key(&row.next_text(), &row.next_text(), ""));
             }
         }
         Ok(deleted)
     }
 
     /// Restarts both table scans at full speed, after many changes or a failover.
-    pub fn resync(&mut self) {
+    pub fn restart_table_scans(&mut self) {
         self.configs.restart();
         self.grays.restart();
     }
@@ -205,7 +205,7 @@ impl TableWatcher {
     ///
     /// # Errors
     /// A lock timeout is reported only after the unlocked tables were read.
-    pub fn poll(
+    pub fn poll_changes(
         &mut self,
         session: &mut dyn Session,
         now: Instant,
@@ -252,7 +252,7 @@ impl TableWatcher {
             let singles = match batch.len() {
                 0 => self.retries.iter().take(1).cloned().collect(),
                 1 => batch,
-                _ => self.refresh_batch(session, batch, sink)?,
+                _ => self.read_config_batch(session, batch, sink)?,
             };
             if singles.is_empty() && self.changed.is_empty() && self.retries.is_empty() {
                 break;
@@ -260,7 +260,7 @@ impl TableWatcher {
             for key in singles {
                 self.changed.remove(&key);
                 self.retries.remove(&key);
-                if let Err(failure) = self.refresh_config(session, &key, sink) {
+                if let Err(failure) = self.read_single_config(session, &key, sink) {
                     self.retries.insert(key);
                     return Err(failure);
                 }
@@ -273,7 +273,7 @@ impl TableWatcher {
     }
 
     /// Reads several configs into `sink`. Returns the keys that must be read individually.
-    fn refresh_batch(
+    fn read_config_batch(
         &mut self,
         session: &mut dyn Session,
         keys: Vec<ConfigKey>,
@@ -300,7 +300,7 @@ impl TableWatcher {
     }
 
     /// Reads one config into `sink`. If the database rejects the read, records a problem instead.
-    fn refresh_config(
+    fn read_single_config(
         &mut self,
         session: &mut dyn Session,
         key: &ConfigKey,
@@ -326,10 +326,10 @@ impl TableWatcher {
             table.remove_row(slot.id, key);
         }
         for row in &entry.formal_rows {
-            self.changed.extend(self.configs.record(&row.mark));
+            self.changed.extend(self.configs.record_row(&row.mark));
         }
         for mark in entry.grays.iter().map(|row| &row.mark).chain(&entry.invalid_grays) {
-            self.changed.extend(self.grays.record(mark));
+            self.changed.extend(self.grays.record_row(mark));
         }
         let slots = entry.row_ids();
         if !slots.is_empty() {
@@ -351,7 +351,7 @@ impl TableWatcher {
     ) -> Vec<StoredRow> {
         self.tail.seen.extend(history);
         for row in &rows {
-            match small_row_key(row) {
+            match small_table_row_key(row) {
                 Some(key) if *row == row.as_deleted() => _ = self.small_table_rows.remove(&key),
                 Some(key) => _ = self.small_table_rows.insert(key, row.clone()),
                 None => {}
@@ -366,7 +366,7 @@ impl TableWatcher {
         if last < self.tail.last || last - self.tail.last > HISTORY_BACKLOG_MAX {
             // Rescan instead of reading history: it was restored or emptied, or is too far ahead.
             self.tail = HistoryTail { last, seen: BTreeSet::new() };
-            self.resync();
+            self.restart_table_scans();
         }
         let mut after = self.tail.last.saturating_sub(HISTORY_OVERLAP);
         loop {
@@ -376,7 +376,7 @@ impl TableWatcher {
             for mut row in page {
                 after = row.next_number();
                 if self.tail.seen.insert(after) {
-                    self.changed.extend(self.tenants.key(
+                    self.changed.extend(self.tenants.config_key(
                         &row.next_text(),
                         &row.next_text(),
                         &row.next_text(),
@@ -406,12 +406,12 @@ impl TableWatcher {
         rows.extend(accounts.to_rows());
         self.account_problems = accounts.problems;
         let current: SmallTableRows =
-            rows.into_iter().filter_map(|row| Some((small_row_key(&row)?, row))).collect();
+            rows.into_iter().filter_map(|row| Some((small_table_row_key(&row)?, row))).collect();
         let occupancy = (
-            AccountTableUsage::new(self.small_table_rows.values()),
-            AccountTableUsage::new(current.values()),
+            AccountTableState::new(self.small_table_rows.values()),
+            AccountTableState::new(current.values()),
         );
-        if self.restore_detector.keep_old_rows(
+        if self.restore_detector.should_serve_old_rows(
             session,
             occupancy,
             probed,
@@ -436,7 +436,7 @@ fn read_last_history_id(session: &mut dyn Session) -> Result<u64, SqlError> {
     Ok(session.read(sql::LAST_HISTORY, &[])?.first_mut().map_or(0, Row::next_number))
 }
 
-fn small_row_key(row: &StoredRow) -> Option<(u8, Box<str>)> {
+fn small_table_row_key(row: &StoredRow) -> Option<(u8, Box<str>)> {
     Some(match row {
         StoredRow::Config { .. } => return None,
         StoredRow::Namespace { id, .. } => (0, id.clone()),

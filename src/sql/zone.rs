@@ -23,13 +23,13 @@ const SHORT_IDS: [(&str, &str); 11] = [
 
 /// A value of `serverTimezone` or `connectionTimeZone`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Zone {
+pub enum JdbcZone {
     Local,
     Named(Tz),
     Fixed { offset_s: i32 },
 }
 
-impl Zone {
+impl JdbcZone {
     /// Accepts what Java's `ZoneId` does: `Asia/Shanghai`, `GMT+8`, `+08:00`.
     pub fn parse(text: &str) -> Option<Self> {
         match text {
@@ -79,7 +79,7 @@ mod tests {
 
     fn offset_minutes(text: &str, month: u32) -> Option<i32> {
         let time = Utc.with_ymd_and_hms(2025, month, 1, 0, 0, 0).unwrap();
-        Zone::parse(text).map(|zone| zone.offset_s_at(time) / 60)
+        JdbcZone::parse(text).map(|zone| zone.offset_s_at(time) / 60)
     }
 
     #[test]

@@ -16,7 +16,7 @@ pub(super) fn install(settings: &Settings) {
 
 pub(super) fn add_metrics(settings: &Settings, config: MetricsConfig) -> MetricsConfig {
     #[cfg(feature = "ai")]
-    if settings.has_ai() {
+    if settings.is_ai_enabled() {
         return config.with_source(nacre_ai::metrics::metric_source());
     }
     _ = settings;

@@ -39,7 +39,7 @@ pub(super) fn announce_ready(shared: &NodeContext, data: &Path, has_console_port
     ] {
         for (index, line) in lines.iter().enumerate() {
             let label = if index == 0 { label } else { "" };
-            text += &format!("  {label:<17}{}\n", escape::line(line));
+            text += &format!("  {label:<17}{}\n", escape::one_line(line));
         }
     }
     text.push('\n');

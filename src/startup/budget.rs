@@ -5,7 +5,7 @@ use nacre_node::reactor::node::NodeState;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::shared_counter::{GaugeFamily, MetricSource, SharedCounter};
 use nacre_runtime::executor::{now, sleep};
-use nacre_runtime::process::memory_limit::{MemoryLimit, charged_bytes};
+use nacre_runtime::process::memory_limit::{MemoryLimit, bytes_counted_against};
 use nacre_runtime::{heap, panic};
 use nacre_shards::budget::{Budget, BudgetRejection};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub fn create_budget(settings: &Settings) -> Arc<Budget> {
     });
     let limit = limit.map_or(u64::MAX, |limit| limit.bytes);
     let budget = Budget::new(limit, heap::allocated, settings.memory.quotas.clone());
-    heap::set_limit(budget.heap_limit());
+    heap::set_heap_limit(budget.heap_limit());
     Arc::new(budget)
 }
 
@@ -55,9 +55,9 @@ pub async fn monitor_budget(budget: Arc<Budget>, node: Arc<NodeState>, members: 
     loop {
         sleep(UPDATE_INTERVAL).await;
         overheads.rotate_right(1);
-        overheads[0] = charged_bytes(detected).saturating_sub(heap::allocated());
+        overheads[0] = bytes_counted_against(detected).saturating_sub(heap::allocated());
         budget.set_overhead(overheads.into_iter().min().unwrap_or(0), node.connections());
-        heap::set_limit(budget.heap_limit());
+        heap::set_heap_limit(budget.heap_limit());
         let current = budget.rejection_count(BudgetRejection::Memory) + heap::rejection_count();
         let (used, state_limit) = (budget.used(), budget.state_limit());
         if std::mem::replace(&mut rejections, current) != current || used > state_limit {

@@ -6,7 +6,7 @@
 
 use nacre_api::local_admin::restore::CLOCK_FILE as FILE;
 use nacre_runtime::clock::unix_time::{CLOCK_JUMP_MS, ClockStep};
-use nacre_runtime::clock::{ClockSync, EarlierRuns, Epoch};
+use nacre_runtime::clock::{ClockSync, EarlierRunBounds, Epoch};
 use nacre_runtime::file::FILE_MODE;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File, OpenOptions};
@@ -50,20 +50,20 @@ struct ClockRecord {
 }
 
 impl ClockRecord {
-    fn revision(&self) -> u64 {
+    fn last_revision(&self) -> u64 {
         self.revisions_to.saturating_sub(REVISION_MARGIN)
     }
 
     /// The highest time and revision that the last run may have served. If the machine has not
     /// rebooted since, its uptime gives the age of the file.
-    fn bounds_of_earlier_runs(&self, now: &Uptime) -> EarlierRuns {
+    fn bounds_of_earlier_runs(&self, now: &Uptime) -> EarlierRunBounds {
         let is_same_boot = !now.boot_id.is_empty() && now.boot_id == self.machine_start;
         let passed_ms = now.ms.checked_sub(self.uptime_ms).filter(|_| is_same_boot);
         let passed_ms = passed_ms.map(|passed_ms| passed_ms + UPTIME_ERROR_MS);
         let ran_ms =
             passed_ms.or(self.valid_ms).map_or(REVISION_MARGIN, |ms| ms.min(REVISION_MARGIN));
         let unix_ms = self.unix_ms.saturating_add(passed_ms.unwrap_or(0));
-        EarlierRuns { unix_ms, revision: self.revision() + ran_ms }
+        EarlierRunBounds { unix_ms, revision: self.last_revision() + ran_ms }
     }
 }
 
@@ -157,7 +157,7 @@ pub fn start(data: &Path) -> ClockThread {
 
 fn check_clock(clock_sync: &mut ClockSync, file: &mut ClockFile) {
     // If the clock was set forwards, write the new time to the file before clients see it.
-    let step = clock_sync.sync(|unix_ms| file.write_if_due(unix_ms));
+    let step = clock_sync.sync_with_system_clock(|unix_ms| file.write_if_due(unix_ms));
     match step {
         ClockStep::None => {}
         ClockStep::Forwards(ms) if ms > CLOCK_JUMP_MS => tracing::warn!(
@@ -202,7 +202,7 @@ impl ClockFile {
         let has_jumped = |value: u64, written: u64| value > written + age_ms + DRIFT_MS_MAX;
         if age_ms >= WRITE_EVERY_MS
             || has_jumped(unix_ms, self.record.unix_ms)
-            || has_jumped(self.epoch.revision(), self.record.revision())
+            || has_jumped(self.epoch.revision(), self.record.last_revision())
         {
             self.write(unix_ms);
         }
@@ -303,7 +303,7 @@ mod tests {
             let now = Uptime { boot_id: boot.to_owned(), ms };
             assert_eq!(
                 record.bounds_of_earlier_runs(&now),
-                EarlierRuns { unix_ms, revision },
+                EarlierRunBounds { unix_ms, revision },
                 "{record:?} {now:?}"
             );
         }

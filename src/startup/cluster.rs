@@ -189,7 +189,7 @@ impl Node {
         self.assessment.borrow().clone()
     }
 
-    pub fn survey<'a>(
+    pub fn cluster_survey<'a>(
         &'a self,
         status: &'a GroupStatus,
         observations: &'a Observations,

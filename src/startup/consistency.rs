@@ -26,13 +26,13 @@ impl HaltSignal {
         loop {
             sleep(HALT_POLL_INTERVAL).await;
             if let Some(error) = replica.group().and_then(|group| group.unsupported_data_error()) {
-                self.set(error.to_string());
-                return stop.request(StopPhase::Drain);
+                self.raise(error.to_string());
+                return stop.request_phase(StopPhase::Drain);
             }
         }
     }
 
-    pub fn set(&self, reason: String) {
+    pub fn raise(&self, reason: String) {
         self.0.get_or_init(|| reason);
     }
 

@@ -20,7 +20,7 @@ use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::metrics::CoreMetricsHandle as CoreMetrics;
 use nacre_runtime::channels::{ChannelSizes, CoreWaker, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
-use nacre_runtime::engine::{Config, Engine, EngineError};
+use nacre_runtime::engine::{Engine, EngineConfig, EngineError};
 use nacre_runtime::process::stop::Stop;
 use nacre_shards::config;
 use nacre_shards::config::rules::DefaultQuotas;
@@ -59,7 +59,7 @@ pub fn create_channels(cores: usize) -> io::Result<Vec<ChannelPort>> {
     Ok(create_ports(&core_wakers, sizes))
 }
 
-pub struct CoreParts {
+pub struct CoreInputs {
     pub core: usize,
     pub tables: Arc<Tables>,
     pub port: ChannelPort,
@@ -73,8 +73,8 @@ pub struct CoreParts {
 }
 
 /// Creates a core's engine, shard and event loop, without listeners. Call it on that core's thread.
-pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, EngineError> {
-    let CoreParts { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
+pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Reactor, EngineError> {
+    let CoreInputs { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
         parts;
     let core_waker = Arc::clone(port.core_waker());
     let mut engine = Engine::new(&engine_config(settings), &*core_waker)?;
@@ -135,11 +135,11 @@ pub fn create_reactor(parts: CoreParts, settings: &Settings) -> Result<Reactor, 
     })
 }
 
-fn engine_config(settings: &Settings) -> Config {
+fn engine_config(settings: &Settings) -> EngineConfig {
     // The kernel distributes connections unevenly, by a hash. So each core has slots for the node's
     // whole limit plus a margin, and the node's limit is always reached first.
     let connections_max = settings.transport.connections_max.saturating_add(EXTRA_SLOTS);
-    Config { kind: settings.engine.kind, connections_max, ..Config::default() }
+    EngineConfig { kind: settings.engine.kind, connections_max, ..EngineConfig::default() }
 }
 
 fn grpc_limits(settings: &Settings) -> grpc::Limits {
@@ -168,7 +168,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
         push_retry_ms: naming.push_retry_ms,
         has_peers: settings.cluster.is_some(),
         configs_may_lag: settings.cluster.is_some() || settings.database.is_some(),
-        has_ai: settings.has_ai(),
+        has_ai: settings.is_ai_enabled(),
         naming: NamingSettings {
             param_check: naming.param_check,
             metadata_units_max: naming.metadata_chars_max as usize,
@@ -183,7 +183,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
             sudden_loss: naming.sudden_loss_percent as f32 / 100.0,
             redirect_grace_ms: u64::from(naming.redirect_grace_ms),
             index_dns_labels: !settings.dns_addresses().is_empty(),
-            probe_policy: probe_policy(settings),
+            probe_policy: health_probe_policy(settings),
             ..NamingSettings::default()
         },
         config: config_rules(settings),
@@ -192,7 +192,7 @@ fn shard_settings(settings: &Settings) -> nacre_shards::settings::Settings {
 }
 
 /// Lets health checks probe loopback if the server listens there, as clients are then local.
-pub fn probe_policy(settings: &Settings) -> health::Policy {
+pub fn health_probe_policy(settings: &Settings) -> health::Policy {
     let mut listen_addresses = settings.http.iter().chain(&settings.grpc);
     health::Policy {
         loopback: listen_addresses.any(|address| address.ip().is_loopback()),

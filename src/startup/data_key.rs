@@ -91,11 +91,12 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         (Some(envelope), kms) => {
             // Prefer the configured KMS socket to the stored one, which may be out of date.
             let kms = kms.clone().unwrap_or_else(|| Kms::new(envelope.kms.clone()));
-            retry_while_unreachable(signals, || kms.unwrap_key(envelope.clone())).map_err(failed)?
+            retry_while_kms_unreachable(signals, || kms.unwrap_key(envelope.clone()))
+                .map_err(failed)?
         }
         (None, Some(kms)) => {
             let key_store =
-                retry_while_unreachable(signals, || kms.create_key()).map_err(failed)?;
+                retry_while_kms_unreachable(signals, || kms.create_key()).map_err(failed)?;
             enable_encryption(&dir, &key_store).map_err(failed)?;
             key_store
         }
@@ -105,12 +106,12 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
     for name in SECRET_FILES {
         encrypt_file(&settings.data, name, &cipher).map_err(failed)?;
     }
-    saved_instances::encrypt(&settings.data, &cipher).map_err(failed)?;
+    saved_instances::encrypt_plaintext_file(&settings.data, &cipher).map_err(failed)?;
     let (running, checks) = spawn_key_watcher(&key_store, &dir).map_err(failed)?;
     Ok(DataKey(Some((key_store, running, checks))))
 }
 
-fn retry_while_unreachable(
+fn retry_while_kms_unreachable(
     signals: &Signals,
     call: impl Fn() -> io::Result<DataKeyStore>,
 ) -> io::Result<DataKeyStore> {

@@ -133,7 +133,7 @@ pub async fn open_raft_group(
             && join::join_cluster(node, &group, has_restored).await? == SyncStatus::Complete
             && has_restored
         {
-            saved.purge_all().await;
+            saved.purge_all_restored().await;
             has_restored = false;
         }
         Ok::<_, StoreError>(has_restored)
@@ -212,7 +212,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
             continue;
         }
         if durable.database().is_some() && !epoch.has_unconfirmed_jump() {
-            let now_ms = clock.tick().now.unix_ms;
+            let now_ms = clock.start_iteration().now.unix_ms;
             let before_ms = now_ms.saturating_sub(DAY_MS * u64::from(retention_days));
             // Ignore a failure: the history sweep runs again at the next interval.
             let _ = durable.execute(Command::SweepHistory { before_ms }.encode()).await;
@@ -225,7 +225,8 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
         if status.leader != Some(status.node) {
             continue;
         }
-        let before_ms = clock.tick().now.unix_ms.saturating_sub(DAY_MS * u64::from(retention_days));
+        let before_ms =
+            clock.start_iteration().now.unix_ms.saturating_sub(DAY_MS * u64::from(retention_days));
         let is_old = |replica: &mut Replica| {
             replica.state().history().oldest_ms().is_some_and(|oldest_ms| oldest_ms < before_ms)
         };
@@ -270,7 +271,7 @@ pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::C
 }
 
 /// Stops the group. Acknowledged writes are already durable; a last checkpoint speeds up restart.
-pub async fn stop(replica: &ReplicaHandle) {
+pub async fn stop_raft_group(replica: &ReplicaHandle) {
     if let Some(group) = replica.group() {
         group.stop().await;
     }

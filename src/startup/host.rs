@@ -6,7 +6,7 @@ use std::io;
 use std::os::fd::{FromRawFd, OwnedFd};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Host {
+pub struct HostCapabilities {
     pub kernel: String,
     /// The result of creating a ring with the engine's flags; the error is an errno.
     pub ring: Result<(), i32>,
@@ -22,16 +22,16 @@ pub struct Host {
     pub nofile: u64,
 }
 
-impl Host {
+impl HostCapabilities {
     /// Queries the kernel. Also raises the soft limits for open files and locked memory to the hard
     /// ones, which needs no privileges; lower limits would only cause rejected connections.
-    pub fn detect() -> Host {
+    pub fn detect() -> HostCapabilities {
         raise_soft_limit(Resource::Nofile);
         raise_soft_limit(Resource::Memlock);
         let status = fs::read_to_string("/proc/thread-self/status").unwrap_or_default();
-        Host {
+        HostCapabilities {
             kernel: read_trimmed("/proc/sys/kernel/osrelease"),
-            ring: probe_ring(),
+            ring: probe_io_uring(),
             io_uring_disabled: read_trimmed("/proc/sys/kernel/io_uring_disabled").parse().ok(),
             seccomp: status_field(&status, "Seccomp:").is_some_and(|mode| mode != "0"),
             memlock_bytes: get_rlimit(Resource::Memlock).0,
@@ -86,7 +86,7 @@ const _: () = assert!(size_of::<RingParams>() == 120);
 const RING_FLAGS: u32 = 1 << 9 | 1 << 12 | 1 << 13;
 
 /// Tests for io_uring support by creating and closing a minimal ring with the engine's flags.
-fn probe_ring() -> Result<(), i32> {
+fn probe_io_uring() -> Result<(), i32> {
     let mut params = RingParams { flags: RING_FLAGS, ..RingParams::default() };
     // SAFETY: the kernel reads and writes one io_uring_params, whose size is asserted above, and
     // `params` lives through the call.
@@ -123,11 +123,11 @@ mod tests {
     use super::*;
     use crate::settings::EngineSettings;
     use crate::startup::host_check::check;
-    use nacre_runtime::engine::Kind;
+    use nacre_runtime::engine::IoApi;
 
     #[test]
-    fn detects_current_host() {
-        let host = Host::detect();
+    fn detects_capabilities_of_the_current_host() {
+        let host = HostCapabilities::detect();
         assert!(host.kernel.starts_with(|first: char| first.is_ascii_digit()), "{host:?}");
         assert!(host.nofile > 0 && host.memlock_bytes > 0, "{host:?}");
         let (soft, hard) = get_rlimit(Resource::Nofile);
@@ -160,12 +160,12 @@ mod tests {
     fn detects_and_reports_seccomp_profile() {
         let blocked = || {
             forbid_io_uring();
-            Host::detect()
+            HostCapabilities::detect()
         };
         let host = std::thread::scope(|scope| scope.spawn(blocked).join().unwrap());
         assert_eq!((host.ring, host.seccomp), (Err(libc::EPERM), true));
-        let configured = Some(Kind::IoUring);
-        let mut engine = EngineSettings { configured, kind: Kind::IoUring, fallback_reason: None };
+        let configured = Some(IoApi::IoUring);
+        let mut engine = EngineSettings { configured, kind: IoApi::IoUring, fallback_reason: None };
         let report = check(&host, 1, &mut engine);
         assert!(
             report.problems[0].description.contains("seccomp profile"),
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn parses_status_fields() {
+    fn parses_fields_of_proc_status() {
         let status = "Name:\tx\nCapEff:\t0000000000004000\nSeccomp:\t2\n";
         assert_eq!(status_field(status, "Seccomp:"), Some("2"));
         assert_eq!(status_field(status, "CapEff:"), Some("0000000000004000"));

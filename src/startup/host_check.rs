@@ -1,9 +1,9 @@
-//! Checks whether this host can run the server, and suggests fixes if not. It only reads [`Host`]
+//! Checks whether this host can run the server, and suggests fixes if not. It only reads [`HostCapabilities`]
 //! and makes no system calls, so every case is testable.
 
 use crate::settings::EngineSettings;
-use crate::startup::host::Host;
-use nacre_runtime::engine::Kind;
+use crate::startup::host::HostCapabilities;
+use nacre_runtime::engine::IoApi;
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 use std::fmt;
 
@@ -41,13 +41,13 @@ pub struct HostReport {
 }
 
 /// Checks the host for a node with `cores` cores, and selects the socket engine.
-pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostReport {
+pub fn check(host: &HostCapabilities, cores: usize, engine: &mut EngineSettings) -> HostReport {
     let mut report = HostReport::default();
     match engine.configured {
         None => {
             engine.fallback_reason = epoll_fallback_reason(host, cores);
             engine.kind =
-                if engine.fallback_reason.is_some() { Kind::Epoll } else { Kind::IoUring };
+                if engine.fallback_reason.is_some() { IoApi::Epoll } else { IoApi::IoUring };
             report.warnings.extend(engine.fallback_reason.as_ref().map(|reason| {
                 format!(
                     "using epoll, not io_uring: {reason}. All features work, but small requests \
@@ -56,16 +56,16 @@ pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostRepo
                 )
             }));
         }
-        Some(Kind::IoUring) => {
+        Some(IoApi::IoUring) => {
             report.problems.extend(io_uring_problems(host, cores).into_iter().map(|problem| {
                 let remedy = format!("{}; or leave nacre.engine at auto", problem.remedy);
                 HostProblem { remedy, ..problem }
             }));
             report.warnings.extend(socket_leak_warning(host));
         }
-        Some(Kind::Epoll) => {}
+        Some(IoApi::Epoll) => {}
     }
-    report.problems.extend(check_nofile(host));
+    report.problems.extend(check_open_files_limit(host));
     if host.nofile < NOFILE_RECOMMENDED {
         report.warnings.push(format!(
             "a limit of {} open files restricts the connections per core (epoll) or per ring \
@@ -76,16 +76,16 @@ pub fn check(host: &Host, cores: usize, engine: &mut EngineSettings) -> HostRepo
     report
 }
 
-fn io_uring_problems(host: &Host, cores: usize) -> Vec<HostProblem> {
+fn io_uring_problems(host: &HostCapabilities, cores: usize) -> Vec<HostProblem> {
     // An old kernel also makes io_uring setup fail. Report only the kernel, which is the cause.
     check_kernel(host)
-        .or_else(|| check_ring(host))
+        .or_else(|| check_io_uring(host))
         .into_iter()
         .chain(check_memlock(host, cores))
         .collect()
 }
 
-fn epoll_fallback_reason(host: &Host, cores: usize) -> Option<String> {
+fn epoll_fallback_reason(host: &HostCapabilities, cores: usize) -> Option<String> {
     let problems = io_uring_problems(host, cores);
     problems
         .into_iter()
@@ -94,7 +94,7 @@ fn epoll_fallback_reason(host: &Host, cores: usize) -> Option<String> {
         .or_else(|| socket_leak_warning(host))
 }
 
-fn socket_leak_warning(host: &Host) -> Option<String> {
+fn socket_leak_warning(host: &HostCapabilities) -> Option<String> {
     let is_affected = kernel_version(&host.kernel)? < KERNEL_SOCKET_RELEASE_FIX;
     is_affected.then(|| {
         let (kernel, (major, minor)) = (&host.kernel, KERNEL_SOCKET_RELEASE_FIX);
@@ -110,7 +110,7 @@ fn new_problem(description: impl Into<String>, remedy: impl Into<String>) -> Hos
 }
 
 /// Reports a kernel that is too old. If the version cannot be parsed, the io_uring probe decides.
-fn check_kernel(host: &Host) -> Option<HostProblem> {
+fn check_kernel(host: &HostCapabilities) -> Option<HostProblem> {
     let current = kernel_version(&host.kernel)?;
     let (major, minor) = KERNEL_MIN;
     (current < KERNEL_MIN).then(|| {
@@ -132,7 +132,7 @@ fn kernel_version(release: &str) -> Option<(u32, u32)> {
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
 
-fn check_ring(host: &Host) -> Option<HostProblem> {
+fn check_io_uring(host: &HostCapabilities) -> Option<HostProblem> {
     let errno = host.ring.err()?;
     let disabled = host.io_uring_disabled.unwrap_or(0);
     Some(match errno {
@@ -174,7 +174,7 @@ fn check_ring(host: &Host) -> Option<HostProblem> {
     })
 }
 
-fn check_memlock(host: &Host, cores: usize) -> Option<HostProblem> {
+fn check_memlock(host: &HostCapabilities, cores: usize) -> Option<HostProblem> {
     let needed = if host.ipc_lock { 0 } else { MEMLOCK_BYTES_PER_CORE * cores as u64 };
     (host.memlock_bytes < needed).then(|| {
         let kib = needed / 1024;
@@ -192,7 +192,7 @@ fn check_memlock(host: &Host, cores: usize) -> Option<HostProblem> {
     })
 }
 
-fn check_nofile(host: &Host) -> Option<HostProblem> {
+fn check_open_files_limit(host: &HostCapabilities) -> Option<HostProblem> {
     (host.nofile < NOFILE_MIN).then(|| {
         new_problem(
             format!(
@@ -209,8 +209,8 @@ fn check_nofile(host: &Host) -> Option<HostProblem> {
 mod tests {
     use super::*;
 
-    fn supported_host() -> Host {
-        Host {
+    fn supported_host_fixture() -> HostCapabilities {
+        HostCapabilities {
             kernel: "6.14.0-45-generic".to_owned(),
             ring: Ok(()),
             io_uring_disabled: Some(0),
@@ -221,30 +221,30 @@ mod tests {
         }
     }
 
-    fn problems_of_modified_host(change: impl FnOnce(&mut Host)) -> Vec<HostProblem> {
-        let mut host = supported_host();
+    fn problems_of_modified_host(change: impl FnOnce(&mut HostCapabilities)) -> Vec<HostProblem> {
+        let mut host = supported_host_fixture();
         change(&mut host);
-        let mut engine = engine_settings(Some(Kind::IoUring));
+        let mut engine = engine_settings(Some(IoApi::IoUring));
         check(&host, 2, &mut engine).problems
     }
 
-    fn engine_settings(configured: Option<Kind>) -> EngineSettings {
-        EngineSettings { configured, kind: Kind::IoUring, fallback_reason: None }
+    fn engine_settings(configured: Option<IoApi>) -> EngineSettings {
+        EngineSettings { configured, kind: IoApi::IoUring, fallback_reason: None }
     }
 
     #[test]
     fn supported_host_uses_io_uring_without_problems() {
         let mut engine = engine_settings(None);
-        assert_eq!(check(&supported_host(), 2, &mut engine), HostReport::default());
-        assert_eq!((engine.kind, engine.fallback_reason), (Kind::IoUring, None));
+        assert_eq!(check(&supported_host_fixture(), 2, &mut engine), HostReport::default());
+        assert_eq!((engine.kind, engine.fallback_reason), (IoApi::IoUring, None));
     }
 
     /// A change to the host, and a substring of the expected reason for not using io_uring.
-    type TestCase = (fn(&mut Host), &'static str);
+    type FallbackCase = (fn(&mut HostCapabilities), &'static str);
 
     #[test]
-    fn falls_back_to_epoll_with_reason() {
-        let cases: [TestCase; 6] = [
+    fn unsuitable_host_falls_back_to_epoll_and_reports_why() {
+        let cases: [FallbackCase; 6] = [
             (|host| host.kernel = "5.15.0-100-generic".into(), "too old"),
             (|host| host.kernel = "6.1.0-28-amd64".into(), "fixed in 6.13"),
             (|host| host.kernel = "6.12.9".into(), "fixed in 6.13"),
@@ -253,15 +253,15 @@ mod tests {
             (|host| host.memlock_bytes = 64 * 1024, "64 KiB"),
         ];
         for (change, word) in cases {
-            let mut host = supported_host();
+            let mut host = supported_host_fixture();
             change(&mut host);
             let mut engine = engine_settings(None);
             let report = check(&host, 2, &mut engine);
             let reason = engine.fallback_reason.unwrap_or_default();
-            assert!(engine.kind == Kind::Epoll && reason.contains(word), "{word}: {reason}");
+            assert!(engine.kind == IoApi::Epoll && reason.contains(word), "{word}: {reason}");
             assert!(report.problems.is_empty(), "{report:?}");
             assert!(report.warnings[0].contains(&reason), "{report:?}");
-            let mut engine = engine_settings(Some(Kind::Epoll));
+            let mut engine = engine_settings(Some(IoApi::Epoll));
             assert_eq!(check(&host, 2, &mut engine), HostReport::default());
         }
     }
@@ -329,8 +329,9 @@ mod tests {
             (MEMLOCK_BYTES_PER_CORE, 1, false, true),
             (u64::MAX, 128, false, true),
         ] {
-            let host = Host { memlock_bytes: bytes, ipc_lock, ..supported_host() };
-            let problems = check(&host, cores, &mut engine_settings(Some(Kind::IoUring))).problems;
+            let host =
+                HostCapabilities { memlock_bytes: bytes, ipc_lock, ..supported_host_fixture() };
+            let problems = check(&host, cores, &mut engine_settings(Some(IoApi::IoUring))).problems;
             assert_eq!(problems.is_empty(), enough, "{bytes} bytes, {cores} cores, {ipc_lock}");
         }
     }
@@ -340,7 +341,7 @@ mod tests {
         let problems = problems_of_modified_host(|host| host.nofile = NOFILE_MIN - 1);
         assert!(problems[0].description.contains("limit is 255"), "{}", problems[0]);
         assert!(problems_of_modified_host(|host| host.nofile = NOFILE_MIN).is_empty());
-        let mut host = supported_host();
+        let mut host = supported_host_fixture();
         host.nofile = NOFILE_RECOMMENDED - 1;
         assert_eq!(check(&host, 2, &mut engine_settings(None)).warnings.len(), 1);
     }

@@ -144,7 +144,7 @@ pub async fn join_cluster(
     node.distro.set_peers(&others);
     node.is_member.set(true);
     let (status, observations) = (group.status(), node.prober.observations());
-    let cluster = node.survey(&status, &observations);
+    let cluster = node.cluster_survey(&status, &observations);
     let is_non_member = |address: &&String| {
         **address != node.local_node.address
             && !others.contains(address)
@@ -153,7 +153,7 @@ pub async fn join_cluster(
     for address in node.settings.members.iter().filter(is_non_member) {
         tracing::warn!(target: "nacre::boot::keeper", address, "a listed node is not a member; add it with `nacre cluster add`");
     }
-    let instances = await_instances(node).await;
+    let instances = await_peer_instances(node).await;
     let node = node.clone();
     spawn(async move {
         if instances == SyncStatus::Partial {
@@ -166,7 +166,7 @@ pub async fn join_cluster(
 
 /// Transfers leadership as soon as a stop is requested, while clients are still being drained.
 async fn step_down_on_shutdown(node: Rc<Node>, group: Group<Replica>) {
-    if node.shared.stop.wait(usize::from(node.shared.cores) - 1).await.is_ok() {
+    if node.shared.stop.wait_for_request(usize::from(node.shared.cores) - 1).await.is_ok() {
         group.step_down("the node is stopping").await;
     }
 }
@@ -176,7 +176,7 @@ async fn step_down_on_shutdown(node: Rc<Node>, group: Group<Replica>) {
 async fn check_history_conflict(node: &Node, group: &Group<Replica>) -> Result<(), StoreError> {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
-        if let Some(conflict) = node.survey(&status, &observations).history_conflict() {
+        if let Some(conflict) = node.cluster_survey(&status, &observations).history_conflict() {
             return Err(StoreError::Rejected(conflict.to_string()));
         }
         let is_pending = observations.values().any(|seen| match &seen.outcome {
@@ -194,7 +194,7 @@ async fn check_history_conflict(node: &Node, group: &Group<Replica>) -> Result<(
 async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
-        let cluster = node.survey(&status, &observations);
+        let cluster = node.cluster_survey(&status, &observations);
         let others = cluster.same_cluster_nodes().filter_map(|hello| {
             Some((hello.identity?.node, hello.address.clone())).filter(|peer| peer.0 != status.node)
         });
@@ -209,7 +209,7 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
             (Some(JoinError::Removed), _) => {
                 // An operator removed this node, so the exit code is 0.
                 tracing::error!(target: "nacre::boot::keeper", "stopping: {}", JoinError::Removed);
-                return node.shared.stop.request(StopPhase::Drain);
+                return node.shared.stop.request_phase(StopPhase::Drain);
             }
             (Some(error @ JoinError::Duplicate(_)), _) => Some(error.to_string()),
             (_, Some(conflict @ HistoryConflict::Outdated(_))) => Some(conflict.to_string()),
@@ -217,8 +217,8 @@ async fn maintain_membership(node: Rc<Node>, group: Group<Replica>) {
         };
         if let Some(failure) = failure {
             tracing::error!(target: "nacre::boot::keeper", "stopping: {failure}");
-            node.shared.halt.set(failure);
-            return node.shared.stop.request(StopPhase::Drain);
+            node.shared.halt.raise(failure);
+            return node.shared.stop.request_phase(StopPhase::Drain);
         }
         sleep(if node.is_member.get() { JOIN_INTERVALS.1 } else { JOIN_INTERVALS.0 }).await;
     }
@@ -232,7 +232,7 @@ async fn catch_up(node: &Node, group: &Group<Replica>) -> Result<(), StoreError>
     let mut target = None;
     loop {
         let (status, observations) = (group.status(), node.prober.observations());
-        let cluster = node.survey(&status, &observations);
+        let cluster = node.cluster_survey(&status, &observations);
         if let Some(conflict) = cluster.history_conflict() {
             return Err(StoreError::Rejected(conflict.to_string()));
         }
@@ -300,7 +300,7 @@ fn not_ready_reason(
 }
 
 /// Waits for the other members' ephemeral instances, without which clients get incomplete lists.
-async fn await_instances(node: &Node) -> SyncStatus {
+async fn await_peer_instances(node: &Node) -> SyncStatus {
     let (started_at, mut progress) = (now(), StartupProgress::new(node));
     let instances = loop {
         // After all nodes restart, the previous run's instances are not replicated. A node that has

@@ -14,7 +14,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 #[derive(Default)]
-pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::RaftCoreSync>);
+pub struct Kubernetes(#[cfg(feature = "kubernetes")] Option<nacre_kubernetes::RaftCoreSyncServer>);
 
 #[cfg(feature = "kubernetes")]
 impl Kubernetes {

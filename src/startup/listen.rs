@@ -1,10 +1,10 @@
 //! Reserves a node's TCP addresses, and opens its listeners other than those of the socket engine.
 //!
 //! The cores share each port through SO_REUSEPORT, which would also let a second process of the
-//! same user join and receive half of the clients. A [`Reservation`] prevents that. All listeners
+//! same user join and receive half of the clients. A [`PortReservation`] prevents that. All listeners
 //! have SO_REUSEADDR, so that connections in TIME_WAIT do not block a restart.
 
-use nacre_runtime::engine::listen::{bind, create_socket, set_option};
+use nacre_runtime::engine::listen::{bind_socket, create_socket, set_option};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
@@ -25,7 +25,7 @@ pub fn open_listener(address: SocketAddr) -> io::Result<TcpListener> {
 fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
     let shared = create_socket(address)?;
     set_option(&shared, libc::SOL_SOCKET, libc::SO_REUSEPORT, 1)?;
-    bind(&shared, address)?;
+    bind_socket(&shared, address)?;
     Ok(shared)
 }
 
@@ -34,11 +34,11 @@ fn bind_shared(address: SocketAddr) -> io::Result<OwnedFd> {
 /// A reservation is a bound socket with SO_REUSEPORT and without SO_REUSEADDR. It receives no
 /// connections. The node's listeners can share its port, but a socket without SO_REUSEPORT cannot.
 #[derive(Debug)]
-pub struct Reservation {
+pub struct PortReservation {
     _socket: OwnedFd,
 }
 
-impl Reservation {
+impl PortReservation {
     /// Reserves an address. While it is in use, retries for at most `timeout`.
     pub fn acquire(address: SocketAddr, timeout: Duration) -> io::Result<Self> {
         let mut waited = Duration::ZERO;
@@ -67,7 +67,7 @@ impl Reservation {
                 set_option(&exclusive, libc::IPPROTO_IPV6, libc::IPV6_MINHOPCOUNT, 255)
             }
         };
-        bind(&exclusive, address)?;
+        bind_socket(&exclusive, address)?;
         rustix::net::listen(&exclusive, 0)?;
         set_option(&reserved, libc::SOL_SOCKET, libc::SO_REUSEADDR, 0)?;
         Ok(Self { _socket: reserved })
@@ -81,8 +81,8 @@ mod tests {
     use std::net::TcpStream;
     use std::sync::Barrier;
 
-    fn reserve(address: SocketAddr) -> io::Result<Reservation> {
-        Reservation::acquire(address, RETRY_INTERVAL * 5)
+    fn reserve_address(address: SocketAddr) -> io::Result<PortReservation> {
+        PortReservation::acquire(address, RETRY_INTERVAL * 5)
     }
 
     /// A free address, and a socket that keeps the kernel from assigning its port to another test.
@@ -95,14 +95,14 @@ mod tests {
     fn reservation_allows_own_listeners_and_blocks_other_nodes() {
         for ip in ["127.0.0.1", "[::1]"] {
             let (address, _holder) = free_address(ip);
-            let reservation = reserve(address).unwrap();
-            assert_eq!(reserve(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            let reservation = reserve_address(address).unwrap();
+            assert_eq!(reserve_address(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
             assert!(TcpStream::connect(address).is_err());
             let cores = [open_listener(address).unwrap(), open_listener(address).unwrap()];
             drop(reservation);
-            assert_eq!(reserve(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
+            assert_eq!(reserve_address(address).unwrap_err().kind(), io::ErrorKind::AddrInUse);
             drop(cores);
-            reserve(address).unwrap();
+            reserve_address(address).unwrap();
         }
     }
 
@@ -112,7 +112,7 @@ mod tests {
             let ((address, _holder), barrier) = (free_address("127.0.0.1"), Barrier::new(4));
             let compete = || {
                 barrier.wait();
-                reserve(address).ok()
+                reserve_address(address).ok()
             };
             let results = std::thread::scope(|scope| {
                 [(); 4].map(|()| scope.spawn(compete)).map(|thread| thread.join().unwrap())
@@ -124,13 +124,13 @@ mod tests {
     #[test]
     fn connections_in_time_wait_do_not_block_a_restart() {
         let (address, _holder) = free_address("127.0.0.1");
-        let node = (reserve(address).unwrap(), open_listener(address).unwrap());
+        let node = (reserve_address(address).unwrap(), open_listener(address).unwrap());
         let mut peer = TcpStream::connect(address).unwrap();
         node.1.set_nonblocking(false).unwrap();
         // The side that closes first keeps the connection in TIME_WAIT.
         drop(node.1.accept().unwrap());
         assert_eq!(peer.read(&mut [0]).unwrap(), 0);
         drop((node, peer));
-        let _restarted = (reserve(address).unwrap(), open_listener(address).unwrap());
+        let _restarted = (reserve_address(address).unwrap(), open_listener(address).unwrap());
     }
 }

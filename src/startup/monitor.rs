@@ -79,7 +79,7 @@ impl ClusterMonitor {
     fn update(&mut self) {
         let node = self.node.clone();
         let (status, observations) = (self.group.status(), node.prober.observations());
-        let cluster = node.survey(&status, &observations);
+        let cluster = node.cluster_survey(&status, &observations);
         // Probe known members, members that connected from a new address, and reported leaders.
         let members = || status.members.iter().map(|(id, address, _)| (*id, address.as_str()));
         let moved = node
@@ -102,8 +102,8 @@ impl ClusterMonitor {
         let serving = cluster.peers().filter(|hello| hello.is_serving);
         node.shared.tables.modules().set_peer_modes(serving.map(|hello| hello.view.function_mode));
         self.raise_alerts(&cluster, &assessment);
-        self.publish_view(&cluster, &assessment);
-        self.publish_members(&cluster);
+        self.publish_cluster_view(&cluster, &assessment);
+        self.publish_member_statuses(&cluster);
         if let Some(request) = node.shared.transfers.take() {
             let group = self.group.clone();
             spawn(async move {
@@ -129,7 +129,7 @@ impl ClusterMonitor {
         let assessment =
             Rc::new(previous.reassess((now() - self.started_at).as_millis() as u64, &inputs));
         if inputs.is_serving && assessment.visibility != previous.visibility {
-            log_visibility(cluster, &previous, &assessment);
+            log_reachability(cluster, &previous, &assessment);
         }
         node.distro.set_assessment(&assessment);
         node.assessment.replace(assessment.clone());
@@ -258,7 +258,7 @@ impl ClusterMonitor {
         }
     }
 
-    fn publish_view(&self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
+    fn publish_cluster_view(&self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let (node, status) = (&self.node, cluster.status);
         let leader = status.members.iter().find(|(id, ..)| Some(*id) == status.leader);
         node.local_node.view.replace(ClusterView {
@@ -278,7 +278,7 @@ impl ClusterMonitor {
         node.local_node.clients.set(clients.sum());
     }
 
-    fn publish_members(&mut self, cluster: &ClusterSurvey<'_>) {
+    fn publish_member_statuses(&mut self, cluster: &ClusterSurvey<'_>) {
         let (node, status) = (self.node.clone(), cluster.status);
         let differences = node.distro.mismatched_slots();
         let mut members = BTreeMap::<&str, Member>::new();
@@ -357,7 +357,7 @@ fn format_member_addresses(cluster: &ClusterSurvey<'_>, nodes: &[u64]) -> String
     nodes.iter().filter_map(|node| cluster.address(*node)).collect::<Vec<_>>().join(", ")
 }
 
-fn log_visibility(cluster: &ClusterSurvey<'_>, previous: &Assessment, assessment: &Assessment) {
+fn log_reachability(cluster: &ClusterSurvey<'_>, previous: &Assessment, assessment: &Assessment) {
     if assessment.visibility == Reach::Complete {
         tracing::info!(target: "nacre::cluster::distro", "resumed the expiry of retained instances");
     } else if previous.visibility == Reach::Complete {

@@ -20,7 +20,7 @@ use std::time::Duration;
 const READY_POLL: Duration = Duration::from_millis(50);
 
 /// Starts the unpinned auth threads. They exit once all [`JobSender`]s and the policy are dropped.
-pub fn start(
+pub fn start_threads(
     mut files: TokenKeyFiles,
     policy: &Arc<AuthPolicy>,
     tables: &Arc<Tables>,
@@ -38,7 +38,7 @@ pub fn start(
     let directory = policy.directory.clone().map(|ldap| Arc::new(LdapDirectory::new(ldap, epoch)));
     spawn_thread("passwords", move || {
         worker::run_password_worker(inbox, &throttle, directory.as_ref(), CHECK_INTERVAL, || {
-            files.poll()
+            files.sync_if_due()
         });
     })?;
     let (policy, tables) = (Arc::downgrade(policy), tables.clone());

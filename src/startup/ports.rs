@@ -1,7 +1,7 @@
 //! Reserves all ports of a node before anything listens on them.
 
 use crate::settings::Settings;
-use crate::startup::listen::{self, Reservation};
+use crate::startup::listen::{self, PortReservation};
 use nacre_runtime::process::failure::{FatalError, exit};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -68,7 +68,7 @@ impl PortRole {
 
 #[derive(Debug)]
 pub struct ReservedPorts {
-    _reservations: Vec<Reservation>,
+    _reservations: Vec<PortReservation>,
     /// Listeners on the console's separate port, one per host; empty if there is no such port.
     pub console: Vec<TcpListener>,
 }
@@ -79,7 +79,7 @@ impl ReservedPorts {
     pub fn acquire(settings: &Settings, after_kill: bool) -> Result<Self, FatalError> {
         let mut reservations = Vec::new();
         for (address, role) in required_addresses(settings) {
-            let reservation = reserve(address, after_kill);
+            let reservation = reserve_address(address, after_kill);
             reservations.push(reservation.map_err(|error| role.listen_error(address, &error))?);
         }
         let console = match &settings.console {
@@ -98,9 +98,9 @@ impl ReservedPorts {
 }
 
 /// Reserves the console's default port. Warns and returns `None` if an address is unavailable.
-fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<Reservation>> {
+fn reserve_default_console(addresses: &[SocketAddr]) -> Option<Vec<PortReservation>> {
     let reserve = |&address| {
-        let reservation = Reservation::acquire(address, DEFAULT_CONSOLE_TIMEOUT);
+        let reservation = PortReservation::acquire(address, DEFAULT_CONSOLE_TIMEOUT);
         let warn = |error: &io::Error| {
             tracing::warn!(
                 target: "nacre::start",
@@ -142,8 +142,8 @@ fn required_addresses(settings: &Settings) -> Vec<(SocketAddr, PortRole)> {
     all
 }
 
-fn reserve(address: SocketAddr, after_kill: bool) -> io::Result<Reservation> {
-    match Reservation::acquire(address, RELEASE_TIMEOUT) {
+fn reserve_address(address: SocketAddr, after_kill: bool) -> io::Result<PortReservation> {
+    match PortReservation::acquire(address, RELEASE_TIMEOUT) {
         Err(error) if error.kind() == io::ErrorKind::AddrInUse && after_kill => {
             tracing::warn!(
                 target: "nacre::start",
@@ -152,7 +152,7 @@ fn reserve(address: SocketAddr, after_kill: bool) -> io::Result<Reservation> {
                 "address is in use; the previous process was killed, so waiting for the kernel to \
                  close its connections"
             );
-            Reservation::acquire(address, RELEASE_TIMEOUT_AFTER_KILL)
+            PortReservation::acquire(address, RELEASE_TIMEOUT_AFTER_KILL)
         }
         result => result,
     }

@@ -3,7 +3,7 @@
 use crate::settings::Settings;
 use crate::startup::data::DataDirectory;
 use crate::startup::dns::DnsSockets;
-use crate::startup::host::Host;
+use crate::startup::host::HostCapabilities;
 use crate::startup::ports::ReservedPorts;
 use crate::startup::{address_server, host_check};
 use nacre_node::telemetry::{log, process};
@@ -23,7 +23,8 @@ pub struct PreparedNode {
 /// Checks the host, locks the data directory, and sets up logging, ports and signal handling.
 pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
     process::record_start();
-    let report = host_check::check(&Host::detect(), settings.cores.len(), &mut settings.engine);
+    let report =
+        host_check::check(&HostCapabilities::detect(), settings.cores.len(), &mut settings.engine);
     if !report.problems.is_empty() {
         let lines: Vec<_> = report.problems.iter().map(ToString::to_string).collect();
         return Err(FatalError::new(exit::MACHINE, lines.join("\n")));

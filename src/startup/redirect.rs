@@ -21,7 +21,8 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
     loop {
         sleep(Duration::from_secs(ROUND_SECONDS)).await;
         let (status, observations) = (group.status(), node.prober.observations());
-        let (cluster, assessment) = (node.survey(&status, &observations), node.assessment());
+        let (cluster, assessment) =
+            (node.cluster_survey(&status, &observations), node.assessment());
         // Clients are sent only to nodes that serve every module that this node serves.
         let mode = node.shared.tables.modules().local();
         let is_eligible =
@@ -33,13 +34,13 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
         match readiness.state() {
             ReadinessState::Starting | ReadinessState::Stopping => {}
             _ if readiness.has_stale_store() && has_alternative => {
-                redirect(&node, |_| RedirectScope::Any(own as usize), None).await;
+                redirect_clients(&node, |_| RedirectScope::Any(own as usize), None).await;
             }
             ReadinessState::Impaired if replacement.is_some() => {
                 // Always redirect subscribers: only they are affected by incomplete instance lists.
-                redirect(&node, |_| RedirectScope::Subscribers, replacement.clone()).await;
+                redirect_clients(&node, |_| RedirectScope::Subscribers, replacement.clone()).await;
                 if backoff.is_due(own) {
-                    redirect(&node, |_| RedirectScope::Optional, replacement).await;
+                    redirect_clients(&node, |_| RedirectScope::Optional, replacement).await;
                 }
             }
             _ if assessment.is_in_minority => {
@@ -47,7 +48,7 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
                     if readiness.is_isolated() {
                         readiness.redirect_streams();
                     }
-                    redirect(&node, |_| RedirectScope::Optional, None).await;
+                    redirect_clients(&node, |_| RedirectScope::Optional, None).await;
                 }
             }
             state => {
@@ -56,7 +57,7 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
                     && node.settings.rebalances_clients
                     && !node.distro.awaits_clients()
                 {
-                    rebalance(&node, cluster.peers().filter(is_eligible)).await;
+                    rebalance_clients(&node, cluster.peers().filter(is_eligible)).await;
                 }
             }
         }
@@ -64,7 +65,7 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
 }
 
 /// Redirects some clients to the least loaded node if this node has many more than its peers.
-async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
+async fn rebalance_clients(node: &Node, peers: impl Iterator<Item = &Hello>) {
     let targets = peers.filter(|hello| hello.is_balancing_target());
     let others: Vec<_> = targets.map(|hello| (hello.address.clone(), hello.clients)).collect();
     let Some((count, to)) = plan_redirects(node.local_node.clients.get(), &others, ROUND_SECONDS)
@@ -74,11 +75,11 @@ async fn rebalance(node: &Node, peers: impl Iterator<Item = &Hello>) {
     let cores = u64::from(node.shared.cores);
     let share =
         |core: u16| RedirectScope::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
-    redirect(node, share, ServerAddr::from_member(to)).await;
+    redirect_clients(node, share, ServerAddr::from_member(to)).await;
 }
 
 /// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.
-async fn redirect(
+async fn redirect_clients(
     node: &Node,
     scope_for_core: impl Fn(u16) -> RedirectScope,
     to: Option<ServerAddr>,

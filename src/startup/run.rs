@@ -34,7 +34,7 @@ use nacre_runtime::executor;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::memory;
 use nacre_runtime::process::signals::Signals;
-use nacre_runtime::process::stop::{RunningCore, Stop, StopPhase, StopReason};
+use nacre_runtime::process::stop::{RunningCoreGuard, Stop, StopPhase, StopReason};
 use nacre_shards::config::table::Tables;
 use nacre_storage::at_rest::SmallFileCipher;
 use nacre_transport::tls;
@@ -84,7 +84,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         stop: stop.clone(),
         readiness,
         metrics,
-        node: Arc::new(new_node(&settings).with_tls(tls[0].clone()).with_limits(limits)),
+        node: Arc::new(new_node_state(&settings).with_tls(tls[0].clone()).with_limits(limits)),
         http_tls: tls[1].clone(),
         epoch: time.epoch,
         redo,
@@ -120,7 +120,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         banner::announce_ready(&shared, data.path(), has_console);
         memory::release_program_pages();
     } else {
-        stop.request(StopPhase::Now);
+        stop.request_phase(StopPhase::Now);
     }
     let reason =
         stop.supervise(&signals).map_err(|it| startup_error("failed to read signals", &it))?;
@@ -210,7 +210,7 @@ fn open_peer_listeners(settings: &Settings) -> Result<Vec<TcpListener>, FatalErr
     ports::PEER.open_listeners(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
 
-fn new_node(settings: &Settings) -> NodeState {
+fn new_node_state(settings: &Settings) -> NodeState {
     let own_ip = settings.grpc.first().map_or("127.0.0.1".into(), |at| at.ip().to_string());
     let transport = &settings.transport;
     let connections_max = u64::from(transport.connections_max);
@@ -249,7 +249,7 @@ fn start_auth_threads(
     (epoch, cipher): (Epoch, SmallFileCipher),
 ) -> io::Result<worker::JobSender> {
     let files = TokenKeyFiles::new(settings, &policy.keys, tables, epoch, cipher);
-    passwords::start(files, policy, tables, epoch)
+    passwords::start_threads(files, policy, tables, epoch)
 }
 
 /// Waits until all cores have started or one fails; returns how many started, and the error. A
@@ -266,7 +266,7 @@ fn wait_for_cores(
             Ok(Err(error)) => return (up, Some(error)),
             Err(RecvTimeoutError::Disconnected) => return (up, None),
             Err(RecvTimeoutError::Timeout) if signals.take_pending() => {
-                stop.request(StopPhase::Drain)
+                stop.request_phase(StopPhase::Drain)
             }
             Err(RecvTimeoutError::Timeout) => {}
         }
@@ -296,7 +296,7 @@ fn new_node_info(
         discovery: api.discovery,
         consul: api.consul.then(|| consul::ConsulSettings {
             remove_after_ms: api.consul_remove_after_s * 1_000,
-            probes: core::probe_policy(settings),
+            probes: core::health_probe_policy(settings),
         }),
         console_enabled: api.pages,
         hosts: (!is_guarded).then(|| api.hosts.clone()),
@@ -315,7 +315,7 @@ type Thread = executor::Thread<io::Result<()>>;
 fn spawn_core(
     resources: CoreResources,
     shared: &NodeContext,
-    running: RunningCore,
+    running: RunningCoreGuard,
     started: StartupSender,
 ) -> io::Result<Thread> {
     let (placement, shared) = (&shared.settings.cores, shared.clone());

@@ -6,7 +6,7 @@
 
 mod file;
 
-pub use file::encrypt;
+pub use file::encrypt_plaintext_file;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;
 use nacre_node::telemetry::metrics;
@@ -112,8 +112,8 @@ impl SavedInstances {
         true
     }
 
-    pub async fn purge_all(&self) {
-        self.purge(PurgeScope::All).await;
+    pub async fn purge_all_restored(&self) {
+        self.purge_restored(PurgeScope::All).await;
     }
 
     /// Removes the restored instances once their clients have had time to register again.
@@ -128,7 +128,7 @@ impl SavedInstances {
             else {
                 continue;
             };
-            let outstanding = self.purge(part).await;
+            let outstanding = self.purge_restored(part).await;
             if part == PurgeScope::All {
                 return;
             }
@@ -150,7 +150,7 @@ impl SavedInstances {
     }
 
     /// Removes the restored publications in `scope` from all cores. Returns the number that remain.
-    async fn purge(&self, scope: PurgeScope) -> u32 {
+    async fn purge_restored(&self, scope: PurgeScope) -> u32 {
         let mut left = 0;
         for core in (0..self.map.cores).map(Core) {
             let mut page = Some(0);
@@ -178,18 +178,18 @@ impl SavedInstances {
     /// instead if the appended changes outgrow the last snapshot, or if changes were lost.
     async fn run_save_loop(&self, stop: &Stop) {
         let (mut hold, mut is_stopping) = (Some(stop.delay_shutdown()), false);
-        let mut stop_requested = pin!(stop.wait(usize::from(self.map.cores) - 1));
+        let mut stop_requested = pin!(stop.wait_for_request(usize::from(self.map.cores) - 1));
         // The number of bytes that may still be appended before a new snapshot is needed.
         let mut capacity = 0u64;
         let mut snapshot_at = now();
         loop {
             if capacity > 0 {
-                let appended = self.record_error(self.append_changes(capacity).await).flatten();
+                let appended = self.ok_or_log_error(self.append_changes(capacity).await).flatten();
                 capacity = appended.map_or(0, |bytes| capacity.saturating_sub(bytes));
             }
             if capacity == 0 && now() >= snapshot_at {
                 let started_at = now();
-                let written = self.record_error(self.replace_with_snapshot().await);
+                let written = self.ok_or_log_error(self.replace_with_snapshot().await);
                 capacity = written.map_or(0, |bytes| bytes.max(APPENDED_BYTES_MIN));
                 snapshot_at = now() + (now() - started_at) * SNAPSHOT_PAUSE_FACTOR;
             }
@@ -202,7 +202,7 @@ impl SavedInstances {
         }
     }
 
-    fn record_error<T>(&self, result: io::Result<T>) -> Option<T> {
+    fn ok_or_log_error<T>(&self, result: io::Result<T>) -> Option<T> {
         let report = |error: &io::Error| {
             self.metrics.inc(Counter::InstancesFileErrors);
             tracing::debug!(

@@ -125,7 +125,7 @@ pub(super) async fn run_core(
     }
     reactor.await;
     if let Some(replica) = &replica {
-        durable::stop(replica).await;
+        durable::stop_raft_group(replica).await;
     }
     future::or(server.close(), wait_for_forced_stop(&shared.stop)).await;
     Ok(())
@@ -178,7 +178,7 @@ fn spawn_background_tasks(
     let (stop, readiness) = (shared.stop.clone(), shared.readiness.clone());
     let (node, timeout_ms) = (Arc::clone(&shared.node), shared.settings.drain_ms);
     executor::spawn(async move {
-        if stop.wait(core).await.is_ok() {
+        if stop.wait_for_request(core).await.is_ok() {
             readiness.set_state(ReadinessState::Stopping);
             let clients = node.connections();
             core_waker.wake();
@@ -198,7 +198,7 @@ fn spawn_background_tasks(
 }
 
 /// In a cluster, calls `shed` to close this core's streams while instance lists are incomplete.
-fn shed_streams_while_incomplete(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
+fn close_streams_while_incomplete(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
     if shared.settings.cluster.is_some() {
         executor::spawn(shared.readiness.clone().shed_streams(shed)).detach();
     }
@@ -222,7 +222,7 @@ fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
         cores: shared.settings.cores.len() as u16,
     };
     let feeds = typed.feeds.clone();
-    shed_streams_while_incomplete(shared, move |error| feeds.fail_all_streams(&error));
+    close_streams_while_incomplete(shared, move |error| feeds.fail_all_streams(&error));
     reactor.core_state.task_calls.add_handler(typed_api::FIRST_METHOD_ID, Rc::new(typed));
 }
 
@@ -245,12 +245,12 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
         readiness: shared.readiness.clone(),
         epoch: shared.epoch,
     };
-    let xds = nacre_xds::Xds::new(parts);
+    let xds = nacre_xds::XdsServer::new(parts);
     reactor.core_state.task_calls.add_handler(nacre_xds::FIRST_METHOD_ID, xds.clone());
     if shared.settings.cluster.is_some() {
-        executor::spawn(xds.clone().watch_isolation()).detach();
+        executor::spawn(xds.clone().wake_on_isolation_change()).detach();
     }
-    shed_streams_while_incomplete(shared, move |_| xds.wake_streams());
+    close_streams_while_incomplete(shared, move |_| xds.wake_streams());
 }
 
 /// Starts the tasks that run on only one core of the node.
@@ -272,7 +272,7 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
 }
 
 async fn serve_http(server: Server, listener: TcpListener, api: Api, stop: Stop, core: usize) {
-    let stopped = Box::pin(async move { drop(stop.wait(core).await) });
+    let stopped = Box::pin(async move { drop(stop.wait_for_request(core).await) });
     if let Err(error) = api.listen(server, listener, stopped).await {
         tracing::error!(target: "nacre::boot::run", core, %error, "failed to accept HTTP connections");
     }
@@ -314,7 +314,7 @@ fn serve_admin_socket(
     let Ok(handler) = AdminHandler::new(parts) else { return };
     let stop = shared.stop.clone();
     executor::spawn(async move {
-        socket::serve(socket, handler, stop.wait(core)).await;
+        socket::serve(socket, handler, stop.wait_for_request(core)).await;
     })
     .detach();
 }
@@ -354,7 +354,7 @@ async fn open_store(
     let others = (cluster, saved_instances, &shared.stop);
     let (stop, it) = (shared.stop.clone(), replica.clone());
     executor::spawn(async move {
-        if stop.wait(core).await.is_ok()
+        if stop.wait_for_request(core).await.is_ok()
             && let Some(database) = it.database()
         {
             database.stop();
@@ -399,7 +399,7 @@ fn open_core_io(
     port: ChannelPort,
     shared: &NodeContext,
 ) -> Result<(Reactor, Vec<TcpListener>, DnsSockets), String> {
-    let parts = core::CoreParts {
+    let parts = core::CoreInputs {
         core,
         tables: Arc::clone(&shared.tables),
         port,
@@ -453,7 +453,7 @@ async fn offer_bootstrap_token(token: &BootstrapToken, policy: &AuthPolicy, tabl
             executor::sleep(ADMIN_POLL_INTERVAL).await;
         }
     }
-    token.remove();
+    token.remove_file();
 }
 
 async fn wait_for_forced_stop(stop: &Stop) {

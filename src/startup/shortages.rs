@@ -29,7 +29,7 @@ pub async fn monitor_shortages(metrics: CoreMetricsHandle, members: Members) {
         let is_raised = reached_at.is_some_and(|at| now() - at < ALERT_HOLD);
         match (members.set_alert(ALERT, is_raised.then(|| MESSAGE.to_owned())), is_raised) {
             (true, true) => {
-                let limit = open_files::limit();
+                let limit = open_files::soft_limit();
                 let reserved = open_files::reserved_count(limit);
                 tracing::warn!(
                     target: "nacre::boot::budget", alert = ALERT, limit, reserved, "{MESSAGE}"

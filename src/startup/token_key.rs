@@ -28,7 +28,7 @@ pub const FILE: &str = "token.key";
 /// A file's inode, size and modification time, which reveal both replacement and in-place edits.
 type FileStamp = (u64, u64, i64, i64);
 
-fn file_stamp(path: &Path) -> Option<FileStamp> {
+fn read_file_stamp(path: &Path) -> Option<FileStamp> {
     let metadata = fs::metadata(path).ok()?;
     Some((metadata.ino(), metadata.size(), metadata.mtime(), metadata.mtime_nsec()))
 }
@@ -64,7 +64,7 @@ impl TokenKeyFiles {
         let (keys, tables) = (keys.clone(), tables.clone());
         let file = settings.file.clone().filter(|_| settings.auth.key_in_file);
         let properties = file.map(|path| {
-            let stamp = file_stamp(&path);
+            let stamp = read_file_stamp(&path);
             (path, stamp)
         });
         let written = read_saved_key(&settings.data, &cipher).map(|key| SigningKey(key.into()));
@@ -73,8 +73,8 @@ impl TokenKeyFiles {
         Self { keys, tables, properties, copy_path, cipher, written, clock, next_ms: 0 }
     }
 
-    pub fn poll(&mut self) {
-        let now_ms = self.clock.tick().now.tick_ms;
+    pub fn sync_if_due(&mut self) {
+        let now_ms = self.clock.start_iteration().now.tick_ms;
         if now_ms < self.next_ms {
             return;
         }
@@ -85,7 +85,7 @@ impl TokenKeyFiles {
 
     fn reload_configured_key(&mut self) {
         let Some((path, previous)) = &mut self.properties else { return };
-        let current = file_stamp(path);
+        let current = read_file_stamp(path);
         // A missing file may be in the middle of a replacement; the next poll checks again.
         if current.is_none() || current == *previous {
             return;
@@ -94,9 +94,12 @@ impl TokenKeyFiles {
         match settings::read_signing_key(path, source::environment()) {
             Ok(Some(signer)) => {
                 let token = |signer: &nacre_auth::token::TokenSigner| signer.issue(&"".into(), 0);
-                if self.keys.configured().is_none_or(|previous| token(&previous) != token(&signer))
+                if self
+                    .keys
+                    .configured_signer()
+                    .is_none_or(|previous| token(&previous) != token(&signer))
                 {
-                    self.keys.set_configured(signer);
+                    self.keys.set_configured_signer(signer);
                     tracing::info!(target: "nacre::auth", "reloaded the token signing key");
                 }
             }
@@ -112,7 +115,7 @@ impl TokenKeyFiles {
     }
 
     fn report_reload_error(&self, message: &str) {
-        self.keys.count_rejected();
+        self.keys.count_rejected_key();
         tracing::warn!(target: "nacre::auth", "{message}");
     }
 

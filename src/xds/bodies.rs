@@ -40,7 +40,7 @@ impl BodyCache {
         if let Some(body) = latest.as_ref().filter(is_same) {
             return body.bytes.clone();
         }
-        let bytes: Bytes = encode(protocol, &type_url, &resources).into();
+        let bytes: Bytes = encode_resources(protocol, &type_url, &resources).into();
         *latest = Some(CachedBody { protocol, type_url, resources, bytes: bytes.clone() });
         bytes
     }
@@ -50,7 +50,7 @@ impl BodyCache {
     }
 }
 
-fn encode(protocol: Protocol, url: &str, resources: &[Rc<Resource>]) -> Vec<u8> {
+fn encode_resources(protocol: Protocol, url: &str, resources: &[Rc<Resource>]) -> Vec<u8> {
     let any = |item: &Rc<Resource>| Any { type_url: url.to_owned(), value: item.content.clone() };
     match protocol {
         Protocol::Sotw => {
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_resources_are_encoded_once() {
+    fn identical_resource_lists_are_encoded_once() {
         let bodies = BodyCache::default();
         let [a, b] = ["a", "b"].map(|name| Rc::new(Resource::new(name.into(), "x".into())));
         let encode_all = |protocol, all: &[&Rc<Resource>]| {

@@ -16,13 +16,13 @@ pub struct ClusterNames(RefCell<HashMap<ServiceKey, Vec<Rc<str>>, ahash::RandomS
 
 impl ClusterNames {
     /// Records a cluster name that the proxy received on an earlier stream.
-    pub fn record(&self, names: &ResourceNames, name: &str) {
+    pub fn remember(&self, names: &ResourceNames, name: &str) {
         if let Some(key) = names.service_of_cluster(name) {
             self.0.borrow_mut().entry(key).or_default().push(name.into());
         }
     }
 
-    pub fn get(&self, key: &ServiceKey, state: &ServiceState) -> Rc<str> {
+    pub fn name_for_service(&self, key: &ServiceKey, state: &ServiceState) -> Rc<str> {
         let mut adopted = self.0.borrow_mut();
         match adopted.get(key) {
             Some(names) if !names.contains(&state.cluster_name) => {

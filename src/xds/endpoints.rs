@@ -58,11 +58,11 @@ pub fn locality(instance: &Instance) -> Locality {
     Locality { region: value("region"), zone: value("zone"), sub_zone: value("subzone") }
 }
 
-pub fn from_instances(instances: &[Instance]) -> Endpoints {
+pub fn build_endpoints(instances: &[Instance]) -> Endpoints {
     group_by_locality(instances, locality)
 }
 
-/// Like [`from_instances`], for clients that honour only locality weights, such as gRPC libraries:
+/// Like [`build_endpoints`], for clients that honour only locality weights, such as gRPC libraries:
 /// instances of different weights get different localities. `None` if all weights are 1.
 pub fn group_by_weight(instances: &[Instance]) -> Option<Endpoints> {
     let is_plain = |it: &UsableInstance<'_>| it.instance.weight == 1.0;
@@ -125,7 +125,7 @@ mod tests {
         }
     }
 
-    fn weights(instances: &[Instance]) -> Vec<u32> {
+    fn usable_weights(instances: &[Instance]) -> Vec<u32> {
         usable_instances(instances).iter().map(|it| it.weight).collect()
     }
 
@@ -134,12 +134,12 @@ mod tests {
         let with_weights = |weights: &[f64]| -> Vec<_> {
             (1..).zip(weights).map(|(port, weight)| instance("10.0.0.1", port, *weight)).collect()
         };
-        assert_eq!(weights(&with_weights(&[1.0, 3.0])), [1, 3]);
-        assert_eq!(weights(&with_weights(&[1.0, 0.5])), [100, 50]);
-        assert_eq!(weights(&with_weights(&[1.0, 0.001])), [100, 1], "never 0");
-        assert_eq!(weights(&with_weights(&[0.0, 1.0])), [1], "0 is no traffic");
+        assert_eq!(usable_weights(&with_weights(&[1.0, 3.0])), [1, 3]);
+        assert_eq!(usable_weights(&with_weights(&[1.0, 0.5])), [100, 50]);
+        assert_eq!(usable_weights(&with_weights(&[1.0, 0.001])), [100, 1], "never 0");
+        assert_eq!(usable_weights(&with_weights(&[0.0, 1.0])), [1], "0 is no traffic");
         assert!(
-            weights(&with_weights(&[1e12, 1e12]))
+            usable_weights(&with_weights(&[1e12, 1e12]))
                 .iter()
                 .map(|with_weights| u64::from(*with_weights))
                 .sum::<u64>()
@@ -170,7 +170,7 @@ mod tests {
         assert_eq!(usable_instances(&all).len(), 2);
         all[1].enabled = false;
         assert_eq!(usable_instances(&all).len(), 1, "disabled instances are excluded");
-        assert!(from_instances(&[]).is_empty);
+        assert!(build_endpoints(&[]).is_empty);
     }
 
     #[test]
@@ -193,7 +193,7 @@ mod tests {
         for (item, zone) in all.iter_mut().zip(["a", "b", "a"]) {
             item.metadata = Some([("zone".to_owned(), zone.to_owned())].into());
         }
-        let assignment = from_instances(&all).assignment;
+        let assignment = build_endpoints(&all).assignment;
         let seen = assignment.endpoints.iter().map(|item| {
             let zone = item.locality.as_ref().map_or("", |item| &item.zone);
             (zone, item.load_balancing_weight.as_ref().map_or(0, |item| item.value))

@@ -56,7 +56,7 @@ mod tests {
     use nacre_proto::standard::Message;
     use nacre_proto::xds::discovery::DiscoveryRequest;
 
-    fn request(names: &[&str]) -> Vec<u8> {
+    fn encode_request(names: &[&str]) -> Vec<u8> {
         let request = DiscoveryRequest {
             version_info: "1".to_owned(),
             resource_names: names.iter().map(|name| (*name).to_owned()).collect(),
@@ -72,16 +72,16 @@ mod tests {
     #[test]
     fn resource_names_are_split_from_other_fields() {
         let long = "x".repeat(300);
-        let (bytes, mut names) = (request(&["a", "", &long]), Vec::new());
+        let (bytes, mut names) = (encode_request(&["a", "", &long]), Vec::new());
         let others = split_names(&bytes, |name| names.push(name));
         assert_eq!(names, [b"a", &b""[..], long.as_bytes()]);
-        assert_eq!(others, request(&[]));
+        assert_eq!(others, encode_request(&[]));
         assert!(DiscoveryRequest::decode(&others[..]).is_ok());
     }
 
     #[test]
-    fn splitting_keeps_malformed_requests_malformed() {
-        let bytes = request(&["a", "b"]);
+    fn extracting_resource_names_keeps_malformed_requests_malformed() {
+        let bytes = encode_request(&["a", "b"]);
         for end in 0..=bytes.len() {
             let others = split_names(&bytes[..end], |_| {});
             let is_valid = DiscoveryRequest::decode(&bytes[..end]).is_ok();
@@ -90,9 +90,9 @@ mod tests {
     }
 
     #[test]
-    fn digest_ignores_name_order() {
+    fn resource_name_digest_ignores_their_order() {
         let hashes = RandomState::new();
-        let digest = |names: &[&str]| digest_names(&request(names), &hashes).1;
+        let digest = |names: &[&str]| digest_names(&encode_request(names), &hashes).1;
         assert_eq!(digest(&["a", "b"]), digest(&["b", "a"]));
         assert_ne!(digest(&["a", "b"]), digest(&["ab"]));
         assert_ne!(digest(&["a", "b"]), digest(&["a"]));

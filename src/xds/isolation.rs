@@ -3,7 +3,7 @@
 //! Streams are ended with backoff, so that clients try the other nodes. A reconnecting client may
 //! have newer resources than this node, so each is withheld until its service changes here.
 
-use super::Xds;
+use super::XdsServer;
 use super::limits::ISOLATION_CHECK_INTERVAL;
 use super::session::Session;
 use super::watch::{Kind, Watch, WatchEntry};
@@ -13,10 +13,10 @@ use nacre_shards::limits::RECONNECT_GAP_MS;
 use nacre_transport::grpc::Status;
 use std::rc::Rc;
 
-impl Xds {
+impl XdsServer {
     /// Runs forever, waking this core's streams when they must be redirected, and when this node
     /// stops being isolated so that withheld resources can be sent.
-    pub async fn watch_isolation(self: Rc<Self>) {
+    pub async fn wake_on_isolation_change(self: Rc<Self>) {
         let mut seen = self.readiness.stream_redirects();
         loop {
             sleep(ISOLATION_CHECK_INTERVAL).await;

@@ -52,7 +52,7 @@ use rule_cache::RuleCache;
 use service_names::ServiceCatalog;
 use services::ServiceCache;
 use session::Session;
-use signal::Changes;
+use signal::PendingChanges;
 use std::cell::Cell;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -130,7 +130,7 @@ pub struct XdsParams<'a> {
 }
 
 /// The state shared by the xDS streams of one core.
-pub struct Xds {
+pub struct XdsServer {
     services: Rc<ServiceCache>,
     catalog: Rc<ServiceCatalog>,
     rules: Rc<RuleCache>,
@@ -148,7 +148,7 @@ pub struct Xds {
 
 type RpcResult<T> = Result<T, RpcError>;
 
-impl TaskCallHandler for Xds {
+impl TaskCallHandler for XdsServer {
     fn method(&self, path: &[u8]) -> Option<Method> {
         let at = METHODS.iter().position(|(it, ..)| it.as_bytes() == path)?;
         Some(Method { id: FIRST_METHOD_ID + at as u8, kind: CallKind::Bidi })
@@ -159,7 +159,7 @@ impl TaskCallHandler for Xds {
         Box::pin(async move {
             let (_, protocol, fixed_type) = METHODS[usize::from(call.method.id - FIRST_METHOD_ID)];
             let TaskCall { message, mut inbox, metadata, peer, client, .. } = call;
-            let _open = StreamGuard::new(&xds);
+            let _open = StreamCountGuard::new(&xds);
             let result = async {
                 // The metadata holds only credentials, so empty metadata means an anonymous client.
                 let access =
@@ -187,17 +187,17 @@ impl TaskCallHandler for Xds {
     }
 }
 
-struct StreamGuard<'a>(&'a Xds);
+struct StreamCountGuard<'a>(&'a XdsServer);
 
-impl<'a> StreamGuard<'a> {
-    fn new(xds: &'a Xds) -> Self {
+impl<'a> StreamCountGuard<'a> {
+    fn new(xds: &'a XdsServer) -> Self {
         xds.streams.set(xds.streams.get() + 1);
         xds.update_gauges();
         Self(xds)
     }
 }
 
-impl Drop for StreamGuard<'_> {
+impl Drop for StreamCountGuard<'_> {
     fn drop(&mut self) {
         self.0.streams.set(self.0.streams.get() - 1);
         if self.0.streams.get() == 0 {
@@ -207,7 +207,7 @@ impl Drop for StreamGuard<'_> {
     }
 }
 
-impl Xds {
+impl XdsServer {
     pub fn new(params: XdsParams<'_>) -> Rc<Self> {
         let XdsParams { shard_client, authenticator, tables, cores, domain, .. } = params;
         let XdsParams { anonymous, metrics, reregistration, readiness, epoch, .. } = params;
@@ -231,7 +231,7 @@ impl Xds {
 
     /// Wakes the xDS streams, so that they recheck whether this node may still serve instances.
     pub fn wake_streams(&self) {
-        self.services.wake_streams();
+        self.services.wake_all_streams();
     }
 
     fn update_gauges(&self) {
@@ -247,7 +247,7 @@ impl Xds {
 
 enum StreamEvent {
     Request(Option<Vec<u8>>),
-    Changed(Changes),
+    Changed(PendingChanges),
     /// A timer fired or identities changed, so resources or permissions must be checked again.
     Recheck,
 }

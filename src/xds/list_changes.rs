@@ -29,7 +29,7 @@ impl ServiceListWatcher {
         Self { shard_client, cursors: (0..cores).map(|_| Cursor::default()).collect() }
     }
 
-    pub async fn start(&mut self) {
+    pub async fn start_watching(&mut self) {
         for (core, cursor) in self.cursors.iter_mut().enumerate() {
             cursor.latest = poll_change(self.shard_client.clone(), Core(core as u16), None).await;
         }

@@ -45,21 +45,21 @@ impl ResourceNames {
     }
 
     /// Returns the host name of a service: `service.group.namespace.nacos`.
-    pub fn host(&self, key: &ServiceKey) -> String {
+    pub fn host_name(&self, key: &ServiceKey) -> String {
         let group = match key.group() {
             DEFAULT_GROUP => DEFAULT_GROUP_LABEL.to_owned(),
             DEFAULT_GROUP_LABEL => HYPHENATED_GROUP.to_owned(),
-            group => escape(group),
+            group => escape_name_part(group),
         };
-        format!("{}.{group}.{}{}", key.service(), escape(key.namespace()), self.domain)
+        format!("{}.{group}.{}{}", key.service(), escape_name_part(key.namespace()), self.domain)
     }
 
     /// The xDS cluster name under which wildcard subscriptions receive a service.
     pub fn cluster_name(&self, key: &ServiceKey, port: u16) -> String {
-        format!("outbound|{port}||{}", self.host(key))
+        format!("outbound|{port}||{}", self.host_name(key))
     }
 
-    pub fn service(&self, name: &str) -> Option<ServiceKey> {
+    pub fn parse_key(&self, name: &str) -> Option<ServiceKey> {
         let name = match name.strip_prefix("outbound|") {
             Some(rest) => {
                 let (port, host) = rest.split_once("||")?;
@@ -90,7 +90,7 @@ impl ResourceNames {
     pub fn service_of_cluster(&self, name: &str) -> Option<ServiceKey> {
         let (port, _) = name.strip_prefix("outbound|")?.split_once("||")?;
         let port = port.parse().ok().filter(|port| *port > 0)?;
-        self.service(name).filter(|key| self.cluster_name(key, port) == name)
+        self.parse_key(name).filter(|key| self.cluster_name(key, port) == name)
     }
 
     pub fn route_target(&self, routes: &str) -> RouteTarget {
@@ -98,7 +98,7 @@ impl ResourceNames {
     }
 }
 
-fn escape(part: &str) -> String {
+fn escape_name_part(part: &str) -> String {
     let escape = |part: String, (text, escaped): &(&str, &str)| part.replace(text, escaped);
     ESCAPED.iter().fold(part.to_owned(), escape).replace('.', DOT)
 }
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_round_trip() {
+    fn xds_resource_names_parse_back_to_their_service_key() {
         let names = ResourceNames::new("nacos");
         for (namespace, group, service) in [
             (PUBLIC, DEFAULT_GROUP, "orders"),
@@ -133,10 +133,10 @@ mod tests {
             (PUBLIC, "a%2E.%252E%25%", "orders"),
         ] {
             let key = ServiceKey::new(namespace, group, service).unwrap();
-            assert_eq!(names.service(&names.host(&key)), Some(key.clone()));
-            assert_eq!(names.service(&names.cluster_name(&key, 8080)), Some(key.clone()));
-            let short = names.host(&key).replace(".nacos", "");
-            assert_eq!(names.service(&format!("{short}{ROUTES_SUFFIX}")), Some(key));
+            assert_eq!(names.parse_key(&names.host_name(&key)), Some(key.clone()));
+            assert_eq!(names.parse_key(&names.cluster_name(&key, 8080)), Some(key.clone()));
+            let short = names.host_name(&key).replace(".nacos", "");
+            assert_eq!(names.parse_key(&format!("{short}{ROUTES_SUFFIX}")), Some(key));
         }
     }
 
@@ -149,9 +149,9 @@ mod tests {
         let cluster = "outbound|8080||orders.DEFAULT-GROUP.public.nacos";
         assert_eq!(names.cluster_name(&key, 8080), cluster);
         for name in ["orders", "orders:8080", "orders.DEFAULT-GROUP.public.nacos:8080"] {
-            assert_eq!(names.service(name), Some(key.clone()), "{name}");
+            assert_eq!(names.parse_key(name), Some(key.clone()), "{name}");
         }
-        assert_eq!(names.service("providers:Orders:1").unwrap().service(), "providers:Orders:1");
+        assert_eq!(names.parse_key("providers:Orders:1").unwrap().service(), "providers:Orders:1");
     }
 
     #[test]
@@ -159,7 +159,7 @@ mod tests {
         let names = ResourceNames::new("nacos");
         let long = "x".repeat(70_000);
         for name in ["", "..", "a..public", "outbound|x||a", "outbound|80|v1|a", &long] {
-            assert_eq!(names.service(name), None, "{name:.20}");
+            assert_eq!(names.parse_key(name), None, "{name:.20}");
         }
     }
 }

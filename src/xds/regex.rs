@@ -49,13 +49,13 @@ pub fn validate(pattern: &str) -> Result<(), RegexError> {
     if pattern.is_empty() {
         return Err(RegexError::Empty);
     }
-    let parsed = ParserBuilder::new().octal(true).build().parse(&normalize(pattern));
+    let parsed = ParserBuilder::new().octal(true).build().parse(&normalize_re2_syntax(pattern));
     let parsed = parsed.map_err(|error| RegexError::Syntax(error.kind().to_string()))?;
     ast::visit(&parsed, Re2Validator::default())
 }
 
 /// Rewrites RE2's `\Q...\E` quotes and literal `{` characters as ordinary escapes.
-fn normalize(pattern: &str) -> String {
+fn normalize_re2_syntax(pattern: &str) -> String {
     let (mut out, mut rest) = (String::new(), pattern);
     while !rest.is_empty() {
         if let Some(quoted) = rest.strip_prefix(r"\Q") {
@@ -64,7 +64,7 @@ fn normalize(pattern: &str) -> String {
             rest = after;
             continue;
         }
-        if rest.starts_with('{') && !starts_repetition(rest) {
+        if rest.starts_with('{') && !starts_with_repetition(rest) {
             out.push('\\');
         }
         let token = take_token(&mut rest);
@@ -120,7 +120,7 @@ fn take_token<'a>(rest: &mut &'a str) -> &'a str {
 }
 
 /// Whether the text starts with `{n}`, `{n,}` or `{n,m}`.
-fn starts_repetition(text: &str) -> bool {
+fn starts_with_repetition(text: &str) -> bool {
     let is_digit = |character: char| character.is_ascii_digit();
     let after_min = text[1..].trim_start_matches(is_digit);
     let after_max = after_min.strip_prefix(',').unwrap_or(after_min).trim_start_matches(is_digit);
@@ -159,7 +159,7 @@ impl ast::Visitor for Re2Validator {
             Ast::Group(it) if it.flags().is_some_and(has_unsupported_flag) => {
                 "flags other than i, m, s and U"
             }
-            Ast::Group(it) if has_unsupported_name(&it.kind) => "punctuation in group names",
+            Ast::Group(it) if has_unsupported_capture(&it.kind) => "punctuation in group names",
             Ast::Literal(it) => return check_literal(it),
             Ast::ClassUnicode(it) => return check_unicode_class(&it.kind),
             _ => return Ok(()),
@@ -208,7 +208,7 @@ fn check_unicode_class(kind: &ClassUnicodeKind) -> Result<(), RegexError> {
     }
 }
 
-fn has_unsupported_name(kind: &GroupKind) -> bool {
+fn has_unsupported_capture(kind: &GroupKind) -> bool {
     matches!(kind, GroupKind::CaptureName { name, .. } if name.name.contains(['.', '[', ']']))
 }
 
@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn accepts_only_re2_syntax() {
+    fn regex_validation_accepts_only_re2_syntax() {
         for valid in [
             r".*\.js",
             r"^/v[0-9]{1,3}/(?P<id>\d+?)\/$",

@@ -9,15 +9,15 @@ use std::rc::Rc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resource {
     pub name: Rc<str>,
-    pub version: Version,
+    pub version: ResourceVersion,
     pub content: Bytes,
 }
 
 /// A hash of an xDS resource's name and content, stable across restarts, cores and protocols.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Version(pub u64);
+pub struct ResourceVersion(pub u64);
 
-impl Version {
+impl ResourceVersion {
     fn from_content(name: &str, content: &[u8]) -> Self {
         Self(RandomState::with_seeds(1, 2, 3, 4).hash_one((name, content)))
     }
@@ -62,7 +62,7 @@ impl UnnamedResource {
 
 impl Resource {
     pub fn new(name: Rc<str>, content: Bytes) -> Self {
-        let version = Version::from_content(&name, &content);
+        let version = ResourceVersion::from_content(&name, &content);
         Self { name, version, content }
     }
 }
@@ -82,7 +82,7 @@ mod tests {
     use nacre_proto::xds::envoy::{Cluster, DiscoveryType};
 
     #[test]
-    fn name_is_prepended_to_shared_fields() {
+    fn with_name_encodes_the_name_before_the_shared_resource_fields() {
         let cluster = Cluster { discovery_type: DiscoveryType::Eds.into(), ..Cluster::default() };
         let content = UnnamedResource::new(cluster.encode_to_vec());
         for name in ["a", &"b".repeat(300), "a"] {
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_depends_on_name_and_content() {
+    fn resource_version_depends_on_name_and_content() {
         let version = |name: &str, fields: &[u8]| {
             UnnamedResource::new(fields.to_vec()).with_name(&name.into()).version
         };
@@ -101,6 +101,6 @@ mod tests {
         assert_ne!(version("a", &[16, 3]), version("b", &[16, 3]));
         assert_ne!(version("a", &[16, 3]), version("a", &[16, 4]));
         let text = version("a", &[]).to_hex();
-        assert_eq!(Version::parse(&text), Some(version("a", &[])));
+        assert_eq!(ResourceVersion::parse(&text), Some(version("a", &[])));
     }
 }

@@ -11,7 +11,7 @@ use nacre_proto::xds::envoy::{
 use std::rc::Rc;
 
 /// A listener that uses the route configuration of the same name.
-pub fn listener(name: &Rc<str>) -> Rc<Resource> {
+pub fn rds_listener(name: &Rc<str>) -> Rc<Resource> {
     let manager = HttpConnectionManager {
         stat_prefix: "nacre".to_owned(),
         rds: Some(Rds {

@@ -37,11 +37,11 @@ pub struct RuleCache {
 struct RuleIndex {
     /// The config table slots at the last scan. Only replaced slots are read again.
     seen: Vec<Arc<Slot>>,
-    configs: Configs,
+    configs: CachedConfigs,
     by_service: HashMap<ServiceKey, Arc<RouteRules>, ahash::RandomState>,
 }
 
-type Configs = HashMap<ConfigKey, CachedConfig, ahash::RandomState>;
+type CachedConfigs = HashMap<ConfigKey, CachedConfig, ahash::RandomState>;
 
 struct CachedConfig {
     slot: u32,
@@ -66,13 +66,13 @@ impl RuleCache {
         }
     }
 
-    pub fn get(&self, key: &ServiceKey) -> Option<Arc<RouteRules>> {
+    pub fn rules_for_service(&self, key: &ServiceKey) -> Option<Arc<RouteRules>> {
         self.inner.borrow().by_service.get(key).cloned()
     }
 
     /// Resolves a service name used in a rule. A name without dots is looked up in `namespace`.
     pub fn resolve(&self, name: &str, namespace: &str) -> Option<ServiceKey> {
-        let key = self.names.service(name)?;
+        let key = self.names.parse_key(name)?;
         if name.contains('.') {
             return Some(key);
         }
@@ -90,14 +90,14 @@ impl RuleCache {
                 Some(seen) => *seen = Arc::clone(&slot),
                 None => inner.seen.push(Arc::clone(&slot)),
             }
-            has_changed |= read_slot(&mut inner.configs, number, &slot);
+            has_changed |= refresh_from_slot(&mut inner.configs, number, &slot);
         }
         if has_changed {
             inner.by_service.clear();
             let mut all: Vec<_> = inner.configs.iter().collect();
             all.sort_by(|left, right| left.0.name().cmp(&right.0.name()));
             for (key, cached) in all {
-                let namespace = namespace(key);
+                let namespace = namespace_or_public(key);
                 for host in cached.rules.iter().flat_map(|rules| rules.hosts()) {
                     let service = self.resolve(host, namespace);
                     let service = service.filter(|service| service.namespace() == namespace);
@@ -112,7 +112,7 @@ impl RuleCache {
     }
 }
 
-fn namespace(key: &ConfigKey) -> &str {
+fn namespace_or_public(key: &ConfigKey) -> &str {
     match key.name().namespace {
         "" => PUBLIC,
         namespace => namespace,
@@ -120,7 +120,7 @@ fn namespace(key: &ConfigKey) -> &str {
 }
 
 /// Updates the cache from one slot of the config table. Returns whether any route rules changed.
-fn read_slot(configs: &mut Configs, number: u32, slot: &Slot) -> bool {
+fn refresh_from_slot(configs: &mut CachedConfigs, number: u32, slot: &Slot) -> bool {
     let is_tag = |tag: &str| tag.replace('-', "").eq_ignore_ascii_case(TAG);
     let tagged = slot.entries().iter().filter_map(|entry| {
         let variant = entry.formal.as_ref()?;

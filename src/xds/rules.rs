@@ -209,7 +209,8 @@ impl RouteRules {
                 true => &[Condition::default()][..],
                 false => &rule.conditions,
             };
-            let converted = conditions.iter().map(|condition| route(rule, condition, &cluster));
+            let converted =
+                conditions.iter().map(|condition| build_route(rule, condition, &cluster));
             converted.collect::<Vec<_>>()
         });
         let host = VirtualHost {
@@ -221,7 +222,7 @@ impl RouteRules {
     }
 }
 
-fn route(rule: &Rule, condition: &Condition, cluster: &impl Fn(&str) -> String) -> Route {
+fn build_route(rule: &Rule, condition: &Condition, cluster: &impl Fn(&str) -> String) -> Route {
     let matcher = Some(condition.to_route_match());
     if let Some(to) = &rule.redirect {
         let path = Some(to.uri.clone()).filter(|uri| !uri.is_empty());
@@ -250,7 +251,7 @@ impl Condition {
     fn to_route_match(&self) -> RouteMatch {
         let headers = self.headers.iter().map(|(name, text)| HeaderMatcher {
             name: name.to_ascii_lowercase(),
-            string_match: Some(match text.clone_parts() {
+            string_match: Some(match text.to_exact_prefix_regex() {
                 (Some(exact), ..) => StringMatcher { exact: Some(exact), ..Default::default() },
                 (_, Some(prefix), _) => {
                     StringMatcher { prefix: Some(prefix), ..Default::default() }
@@ -263,7 +264,7 @@ impl Condition {
         });
         let headers = headers.collect();
         let all = Some(String::new());
-        match self.uri.as_ref().map(StringMatch::clone_parts) {
+        match self.uri.as_ref().map(StringMatch::to_exact_prefix_regex) {
             None => RouteMatch { prefix: all, headers, ..RouteMatch::default() },
             Some((path, prefix, regex)) => {
                 let safe_regex = regex.map(|regex| RegexMatcher { regex });
@@ -274,7 +275,7 @@ impl Condition {
 }
 
 impl StringMatch {
-    fn clone_parts(&self) -> (Option<String>, Option<String>, Option<String>) {
+    fn to_exact_prefix_regex(&self) -> (Option<String>, Option<String>, Option<String>) {
         match self {
             StringMatch::Exact(text) => (Some(text.clone()), None, None),
             StringMatch::Prefix(text) => (None, Some(text.clone()), None),
@@ -290,7 +291,7 @@ mod tests {
     const HEAD: &str = "apiVersion: networking.istio.io/v1alpha3\nkind: VirtualService\n\
                         metadata: {name: orders}\nspec:\n  hosts: [orders]\n  http:\n";
 
-    fn routes(http: &str) -> Vec<Route> {
+    fn parse_routes(http: &str) -> Vec<Route> {
         let rules = parse(&format!("{HEAD}{http}")).expect("valid rules");
         let config = rules.to_route_config(|host| format!("to-{host}"));
         config.virtual_hosts.into_iter().flat_map(|host| host.routes).collect()
@@ -298,7 +299,7 @@ mod tests {
 
     #[test]
     fn each_condition_becomes_a_route() {
-        let built = routes(
+        let built = parse_routes(
             "  - match:\n    - uri: {prefix: /v2}\n      headers: {Who: {exact: tester}}\n    \
              - uri: {exact: /new}\n    rewrite: {uri: /}\n    route:\n    \
              - destination: {host: next}\n  - route:\n    - destination: {host: orders}\n      \
@@ -322,9 +323,10 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_weight_is_zero() {
-        let built =
-            routes("  - route: [{destination: {host: a}}, {destination: {host: b}, weight: 1}]");
+    fn destination_without_a_weight_gets_no_traffic() {
+        let built = parse_routes(
+            "  - route: [{destination: {host: a}}, {destination: {host: b}, weight: 1}]",
+        );
         assert_eq!(built[0].route.as_ref().and_then(|it| it.cluster.as_deref()), Some("to-b"));
     }
 

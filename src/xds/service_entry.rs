@@ -54,7 +54,7 @@ pub fn displaced_services(
 ) -> BTreeSet<ServiceKey> {
     let (mut holders, mut displaced) = (HashMap::new(), BTreeSet::new());
     for key in services {
-        let name = names.host(key);
+        let name = names.host_name(key);
         let Some(host) = to_dns_host(&name) else { continue };
         let capitals = key.service().bytes().filter(u8::is_ascii_uppercase).count();
         let rank = ((host != name, capitals, key.group() != DEFAULT_GROUP), key);
@@ -83,7 +83,7 @@ pub fn build(key: &ServiceKey, params: &EntryParams, instances: &[Instance]) -> 
         endpoints::usable_instances(instances).into_iter().map(|usable| WorkloadEntry {
             address: usable.ip.to_string(),
             ports: [(port_name.to_owned(), u32::from(usable.port))].into(),
-            labels: labels(usable.instance),
+            labels: instance_labels(usable.instance),
             locality: locality(usable.instance),
             weight: usable.weight,
         });
@@ -124,7 +124,7 @@ fn locality(instance: &Instance) -> String {
 }
 
 /// Returns an instance's cluster and valid metadata entries (keys lowercased) as Kubernetes labels.
-fn labels(instance: &Instance) -> BTreeMap<String, String> {
+fn instance_labels(instance: &Instance) -> BTreeMap<String, String> {
     let pairs = instance.metadata.iter().flatten();
     let pairs = pairs.map(|(key, value)| (key.to_ascii_lowercase(), value.clone()));
     let mut labels: BTreeMap<_, _> =
@@ -174,7 +174,7 @@ mod tests {
         let pairs = pairs.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let metadata = Some(pairs.into_iter().collect());
         let instance = Instance { metadata, ..Instance::default() };
-        let keys: Vec<_> = labels(&instance).into_keys().collect();
+        let keys: Vec<_> = instance_labels(&instance).into_keys().collect();
         assert_eq!(keys, ["cluster", "example.com/x", "version"]);
     }
 }

@@ -59,11 +59,11 @@ impl ServiceList {
     }
 
     /// Whether this service lost its Istio host name to another service in a collision.
-    pub fn is_displaced(&self, names: &ResourceNames, key: &ServiceKey) -> bool {
+    pub fn lost_collision(&self, names: &ResourceNames, key: &ServiceKey) -> bool {
         let find = || {
             let displaced = service_entry::displaced_services(names, &self.names);
             for key in displaced.difference(&self.displaced_before) {
-                let host = service_entry::to_dns_host(&names.host(key)).unwrap_or_default();
+                let host = service_entry::to_dns_host(&names.host_name(key)).unwrap_or_default();
                 let host = service_entry::unique_host(&host, key);
                 tracing::warn!(target: "nacre::xds::service_names", service = key.text(), %host, "ServiceEntry host collision; adding a hash to the host");
             }
@@ -154,7 +154,7 @@ async fn scan_loop(weak: Weak<ServiceCatalog>) {
         Some(catalog) => ServiceListWatcher::new(catalog.shard_client.clone(), catalog.cores),
         None => return,
     };
-    changes.start().await;
+    changes.start_watching().await;
     loop {
         let Some(catalog) = weak.upgrade() else { return };
         let started = now();
@@ -180,7 +180,7 @@ async fn scan_loop(weak: Weak<ServiceCatalog>) {
 mod tests {
     use super::*;
 
-    fn names(numbers: std::ops::Range<usize>) -> BTreeSet<ServiceKey> {
+    fn keys(numbers: std::ops::Range<usize>) -> BTreeSet<ServiceKey> {
         numbers.map(|number| ServiceKey::new("public", "g", &number.to_string()).unwrap()).collect()
     }
 
@@ -189,7 +189,7 @@ mod tests {
         let mut list = ServiceList::default();
         let seen = Some(list.latest_change());
         assert!(!list.is_current(seen));
-        list.update(names(0..2));
+        list.update(keys(0..2));
         assert!(!list.is_current(seen), "a response would remove all clusters");
         assert!(list.is_current(Some(list.latest_change())));
     }
@@ -200,13 +200,13 @@ mod tests {
         assert!(list.update(BTreeSet::new()), "the first scan is a change, even if empty");
         assert!(!list.update(BTreeSet::new()));
         let seen = list.latest_change();
-        assert!(list.update(names(0..2)) && list.update(names(1..2)));
+        assert!(list.update(keys(0..2)) && list.update(keys(1..2)));
         let changes = |seen| {
             list.changes_since(seen).map(|all| all.map(|change| change.1).collect::<Vec<_>>())
         };
         assert_eq!(changes(seen), Some(vec![true, true, false]));
         assert_eq!(changes(list.latest_change()), Some(vec![]));
-        assert!(list.update(names(0..2 * LIST_CHANGES_MAX)));
+        assert!(list.update(keys(0..2 * LIST_CHANGES_MAX)));
         assert!(list.changes_since(seen).is_none(), "the changes are no longer retained");
         assert!(list.changes.len() <= LIST_CHANGES_MAX);
     }

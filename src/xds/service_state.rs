@@ -71,7 +71,7 @@ impl ServiceState {
         names: &ResourceNames,
         previous: Option<&Self>,
     ) -> Self {
-        let instances = instances(&view);
+        let instances = enabled_instances(&view);
         let lowest = instances.iter().filter_map(|it| u16::try_from(it.port).ok());
         let lowest = lowest.filter(|port| *port > 0).min().unwrap_or_default();
         let port = previous.map_or(0, |previous| previous.port);
@@ -82,7 +82,7 @@ impl ServiceState {
             (None, Some(previous)) if instances.is_empty() => previous.protocol,
             (None, _) => AppProtocol::default(),
         };
-        let Endpoints { assignment, is_empty } = endpoints::from_instances(&instances);
+        let Endpoints { assignment, is_empty } = endpoints::build_endpoints(&instances);
         let cluster_name = match previous.filter(|previous| previous.port == port) {
             Some(previous) => Rc::clone(&previous.cluster_name),
             None => names.cluster_name(key, port).into(),
@@ -94,7 +94,7 @@ impl ServiceState {
             is_empty,
             protocol,
             cluster_name,
-            cluster: UnnamedResource::new(cluster(protocol).encode_to_vec()),
+            cluster: UnnamedResource::new(build_xds_cluster(protocol).encode_to_vec()),
             endpoints: UnnamedResource::new(assignment.encode_to_vec()),
             endpoints_by_weight: OnceCell::new(),
             entries: Default::default(),
@@ -116,7 +116,7 @@ impl ServiceState {
     /// The endpoints in localities by weight, for clients that honour only locality weights.
     pub fn endpoints_by_weight(&self, name: &Rc<str>) -> Rc<Resource> {
         let make = || {
-            let endpoints = endpoints::group_by_weight(&instances(&self.view))?;
+            let endpoints = endpoints::group_by_weight(&enabled_instances(&self.view))?;
             Some(UnnamedResource::new(endpoints.assignment.encode_to_vec()))
         };
         let other = self.endpoints_by_weight.get_or_init(make);
@@ -124,19 +124,19 @@ impl ServiceState {
     }
 
     /// The Istio `ServiceEntry`; `None` if the service has no port yet or no valid host name.
-    pub fn service_entry(
+    pub fn istio_service_entry(
         &self,
         names: &ResourceNames,
         first_seen_ms: u64,
         is_displaced: bool,
     ) -> Option<&service_entry::EncodedEntry> {
         let make = || {
-            let host =
-                service_entry::to_dns_host(&names.host(&self.key)).filter(|_| self.port > 0)?;
+            let host = service_entry::to_dns_host(&names.host_name(&self.key))
+                .filter(|_| self.port > 0)?;
             let host =
                 if is_displaced { service_entry::unique_host(&host, &self.key) } else { host };
             let host = service_entry::to_dns_host(&host)?;
-            let instances = instances(&self.view);
+            let instances = enabled_instances(&self.view);
             let params = service_entry::EntryParams {
                 host,
                 port: self.port,
@@ -149,14 +149,14 @@ impl ServiceState {
     }
 }
 
-fn instances(view: &View) -> Vec<Instance> {
+fn enabled_instances(view: &View) -> Vec<Instance> {
     // The server encoded this JSON itself, so it is valid.
     let info: Result<ServiceInfo, _> = serde_json::from_slice(&view.body(&Filter::all()));
     info.map(|info| info.hosts).unwrap_or_default()
 }
 
 /// Builds an xDS cluster with an empty name. Its endpoints are looked up by the cluster's name.
-fn cluster(protocol: AppProtocol) -> Cluster {
+fn build_xds_cluster(protocol: AppProtocol) -> Cluster {
     let http2 = ExplicitHttpConfig { http2_protocol_options: Some(Empty {}) };
     let options = HttpProtocolOptions { explicit_http_config: Some(http2) };
     let options = (PROTOCOL_OPTIONS.to_owned(), Any::pack(PROTOCOL_OPTIONS, &options));

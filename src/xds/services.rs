@@ -63,9 +63,9 @@ impl ServiceCache {
         }
     }
 
-    pub fn wake_streams(&self) {
+    pub fn wake_all_streams(&self) {
         let services: Vec<_> = self.watched.borrow().values().filter_map(Weak::upgrade).collect();
-        services.iter().for_each(|service| service.notify_streams());
+        services.iter().for_each(|service| service.notify_streams_of_change());
     }
 
     pub fn get(&self, key: &ServiceKey) -> Option<Rc<WatchedService>> {
@@ -98,7 +98,7 @@ impl WatchedService {
         self.state.borrow().clone()
     }
 
-    pub fn is_invalid(&self) -> bool {
+    pub fn has_invalid_name(&self) -> bool {
         self.is_invalid.get()
     }
 
@@ -132,7 +132,7 @@ impl WatchedService {
         }
     }
 
-    fn notify_streams(&self) {
+    fn notify_streams_of_change(&self) {
         for signal in self.streams.borrow().iter().filter_map(Weak::upgrade) {
             signal.notify_service_changed(self.id);
         }
@@ -172,11 +172,11 @@ async fn watch_loop(
                     service.first_seen_ms.set(state.revision());
                 }
                 *service.state.borrow_mut() = Some(Rc::new(state));
-                service.notify_streams();
+                service.notify_streams_of_change();
             }
             CallResult::Rejected(rejection) if rejection.reason == ErrorKind::Invalid => {
                 service.is_invalid.set(true);
-                return service.notify_streams();
+                return service.notify_streams_of_change();
             }
             _ => {
                 drop(service);

@@ -1,12 +1,12 @@
 //! The subscriptions of one stream, and how its next response is built.
 
-use super::Xds;
+use super::XdsServer;
 use super::cluster_names::ClusterNames;
 use super::limits::{RECONNECT_GRACE, RESOURCES_PER_STREAM_MAX, RESPONSE_BYTES};
 use super::names::RouteTarget;
 use super::resource::{Resource, UnnamedResource};
 use super::services::WatchedService;
-use super::signal::{ChangeSignal, Changes};
+use super::signal::{ChangeSignal, PendingChanges};
 use super::watch::{Kind, Protocol, Watch, WatchEntry};
 use super::{endpoints, routes};
 use nacre_api::typed_api::{RpcError, StreamAccess};
@@ -24,7 +24,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 pub struct Session {
-    pub xds: Rc<Xds>,
+    pub xds: Rc<XdsServer>,
     pub protocol: Protocol,
     /// The xDS resource type, if the stream's gRPC method serves only one type.
     pub fixed_type: Option<&'static str>,
@@ -62,7 +62,7 @@ struct ServiceUses {
 }
 
 impl ServiceUses {
-    fn add(&mut self, entry: EntryRef) {
+    fn add_entry(&mut self, entry: EntryRef) {
         if self.entries.len() < 2 {
             self.entries.reserve_exact(1);
         }
@@ -71,7 +71,7 @@ impl ServiceUses {
     }
 
     /// Records that an entry was removed. Returns whether any entries are left.
-    fn remove(&mut self, watches: &[Watch]) -> bool {
+    fn on_entry_removed(&mut self, watches: &[Watch]) -> bool {
         self.live -= 1;
         if self.entries.len() > 2 * self.live + 2 {
             self.entries.retain(|(at, key)| watches[*at].entries.contains_key(key));
@@ -91,7 +91,7 @@ type RpcResult<T> = Result<T, RpcError>;
 
 impl Session {
     pub fn new(
-        xds: Rc<Xds>,
+        xds: Rc<XdsServer>,
         (protocol, fixed_type): (Protocol, Option<&'static str>),
         access: StreamAccess,
     ) -> Self {
@@ -130,13 +130,13 @@ impl Session {
             return Err(RpcError::new(Status::ResourceExhausted, text));
         }
         let is_wildcard = service.is_some();
-        let service = service.or_else(|| self.xds.names.service(name));
+        let service = service.or_else(|| self.xds.names.parse_key(name));
         let service = service.map(|key| self.watch_service(&key)).transpose()?;
         let shared = service.as_ref().map(|service| service.intern_name(name));
         let key = shared.unwrap_or_else(|| name.into());
         if let Some(service) = &service {
             self.subscribe_on_first_use(service);
-            self.uses.entry(service.id).or_default().add((watch_index, Rc::clone(&key)));
+            self.uses.entry(service.id).or_default().add_entry((watch_index, Rc::clone(&key)));
         }
         self.watches[watch_index].dirty.insert(Rc::clone(&key));
         self.watches[watch_index]
@@ -159,8 +159,8 @@ impl Session {
     /// Watches the services that an entry routes to, because routes contain their cluster names.
     fn watch_destinations(&mut self, at: usize, key: &Rc<str>) -> RpcResult<()> {
         let xds = Rc::clone(&self.xds);
-        let Some(service) = xds.names.service(key) else { return Ok(()) };
-        let Some(rules) = xds.rules.get(&service) else { return Ok(()) };
+        let Some(service) = xds.names.parse_key(key) else { return Ok(()) };
+        let Some(rules) = xds.rules.rules_for_service(&service) else { return Ok(()) };
         for host in rules.destinations() {
             let Some(destination) = xds.rules.resolve(host, service.namespace()) else { continue };
             let destination = self.watch_service(&destination)?;
@@ -196,7 +196,7 @@ impl Session {
         let Some(entry) = self.watches[at].remove(key) else { return };
         if let Some(service) = entry.service {
             let uses = self.uses.get_mut(&service.id);
-            if uses.is_some_and(|uses| !uses.remove(&self.watches)) {
+            if uses.is_some_and(|uses| !uses.on_entry_removed(&self.watches)) {
                 self.uses.remove(&service.id);
             }
             self.unsubscribe_if_unused(&service);
@@ -220,7 +220,7 @@ impl Session {
         }
     }
 
-    pub fn add_wildcard(&mut self, at: usize) -> RpcResult<()> {
+    pub fn subscribe_wildcard(&mut self, at: usize) -> RpcResult<()> {
         self.watches[at].is_wildcard = true;
         if self.last_list_change.is_none() {
             self.last_list_change = Some(self.xds.catalog.list().latest_change());
@@ -235,7 +235,7 @@ impl Session {
         Ok(())
     }
 
-    pub fn remove_wildcard(&mut self, at: usize) {
+    pub fn unsubscribe_wildcard(&mut self, at: usize) {
         self.watches[at].is_wildcard = false;
         let entries = self.watches[at].entries.iter().filter(|(_, entry)| entry.is_wildcard);
         for key in entries.map(|(key, _)| Rc::clone(key)).collect::<Vec<_>>() {
@@ -249,7 +249,7 @@ impl Session {
         self.xds.reregistration.remaining().max(grace.unwrap_or_default())
     }
 
-    pub fn on_changes(&mut self, changes: &Changes) -> RpcResult<()> {
+    pub fn on_changes(&mut self, changes: &PendingChanges) -> RpcResult<()> {
         for id in &changes.services {
             let routes = self.route_uses.get(id).into_iter().flatten();
             let direct = self.uses.get(id).into_iter().flat_map(|uses| &uses.entries);
@@ -266,10 +266,10 @@ impl Session {
                 }
             }
         }
-        if changes.names { self.sync_wildcards() } else { Ok(()) }
+        if changes.names { self.update_wildcard_watches() } else { Ok(()) }
     }
 
-    fn sync_wildcards(&mut self) -> RpcResult<()> {
+    fn update_wildcard_watches(&mut self) -> RpcResult<()> {
         let Some(seen) = self.last_list_change else { return Ok(()) };
         let xds = Rc::clone(&self.xds);
         let list = xds.catalog.list();
@@ -313,7 +313,7 @@ impl Session {
 
     fn resolve_entry(&self, watch: &Watch, key: &Rc<str>, entry: &WatchEntry) -> ResolvedResource {
         let Some(service) = &entry.service else { return ResolvedResource::Absent };
-        if service.is_invalid() {
+        if service.has_invalid_name() {
             return ResolvedResource::Absent;
         }
         if !self.access.may_read(&for_service(&service.key)) {
@@ -323,13 +323,13 @@ impl Session {
             }
             // Send an empty endpoint list; if it were omitted, the client would keep the old one.
             if watch.kind == Kind::Endpoints && may_be_private(&service.key) {
-                let empty = endpoints::from_instances(&[]).assignment.encode_to_vec();
+                let empty = endpoints::build_endpoints(&[]).assignment.encode_to_vec();
                 return ResolvedResource::Present(UnnamedResource::new(empty).with_name(key));
             }
             return ResolvedResource::Absent;
         }
         if watch.kind == Kind::Listener {
-            return ResolvedResource::Present(routes::listener(key));
+            return ResolvedResource::Present(routes::rds_listener(key));
         }
         let Some(state) = service.state() else { return ResolvedResource::Unknown };
         // The service's providers may not have re-registered yet.
@@ -344,7 +344,7 @@ impl Session {
         let resource = match watch.kind {
             Kind::Cluster if entry.is_wildcard && state.port == 0 => None,
             Kind::Cluster if entry.is_wildcard => {
-                Some(state.cluster(&self.cluster_names.get(&service.key, &state)))
+                Some(state.cluster(&self.cluster_names.name_for_service(&service.key, &state)))
             }
             Kind::Cluster => Some(state.cluster(key)),
             Kind::Endpoints if self.is_grpc_library => Some(state.endpoints_by_weight(key)),
@@ -352,9 +352,12 @@ impl Session {
             Kind::Routes => return self.resolve_routes(key, &service.key),
             Kind::ServiceEntry => {
                 let is_displaced =
-                    self.xds.catalog.list().is_displaced(&self.xds.names, &service.key);
-                let entry =
-                    state.service_entry(&self.xds.names, service.first_seen_ms(), is_displaced);
+                    self.xds.catalog.list().lost_collision(&self.xds.names, &service.key);
+                let entry = state.istio_service_entry(
+                    &self.xds.names,
+                    service.first_seen_ms(),
+                    is_displaced,
+                );
                 entry.map(|entry| match self.protocol {
                     Protocol::Delta => Rc::clone(&entry.bare),
                     _ => Rc::clone(&entry.wrapped),
@@ -370,7 +373,7 @@ impl Session {
         let is_pending = Cell::new(false);
         let cluster = |destination: &ServiceKey| {
             if self.xds.names.route_target(name) == RouteTarget::Plain {
-                return self.xds.names.host(destination);
+                return self.xds.names.host_name(destination);
             }
             if !self.access.may_read(&for_service(destination)) {
                 return self.hidden_cluster_name(destination);
@@ -378,10 +381,10 @@ impl Session {
             let state = self.xds.services.get(destination).and_then(|service| service.state());
             is_pending.set(is_pending.get() || state.is_none());
             state
-                .map(|state| (*self.cluster_names.get(destination, &state)).to_owned())
+                .map(|state| (*self.cluster_names.name_for_service(destination, &state)).to_owned())
                 .unwrap_or_default()
         };
-        let routes = match self.xds.rules.get(service) {
+        let routes = match self.xds.rules.rules_for_service(service) {
             Some(rules) => rules.to_route_config(|host| {
                 let destination = self.xds.rules.resolve(host, service.namespace());
                 destination.map_or_else(|| host.to_owned(), |destination| cluster(&destination))
@@ -422,7 +425,7 @@ impl Session {
                 let is_full = kind.needs_full_state() && self.protocol != Protocol::Delta;
                 let response = match is_full {
                     true => self.full_response(&mut watch),
-                    false => self.partial_response(&mut watch),
+                    false => self.changed_resources_response(&mut watch),
                 };
                 self.watches[at] = watch;
                 if response.is_some() {
@@ -435,7 +438,7 @@ impl Session {
 
     /// Builds a response with all resources of a type, if any of them has changed.
     fn full_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
-        if watch.must_respond && !self.is_resolved(watch) {
+        if watch.must_respond && !self.is_watch_resolved(watch) {
             // Wait until all services are known; a partial response would delete resources.
             return None;
         }
@@ -479,9 +482,9 @@ impl Session {
         Some(self.encode_response(watch, resources, Vec::new()))
     }
 
-    fn partial_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
+    fn changed_resources_response(&mut self, watch: &mut Watch) -> Option<EncodedMessage> {
         let must_settle = watch.must_respond || !watch.initial_versions.is_empty();
-        let is_settled = !must_settle || self.is_resolved(watch);
+        let is_settled = !must_settle || self.is_watch_resolved(watch);
         if watch.must_respond && !is_settled {
             // Wait for a complete first response, because a proxy starts serving with it.
             return None;
@@ -520,7 +523,7 @@ impl Session {
             }
         }
         if is_settled && watch.dirty.is_empty() {
-            self.remove_stale(watch, &mut removed);
+            self.remove_stale_resources(watch, &mut removed);
         }
         let is_delta = self.protocol == Protocol::Delta;
         let is_required = std::mem::take(&mut watch.must_respond);
@@ -532,11 +535,11 @@ impl Session {
 
     /// Whether the client has received all requested resources that exist.
     pub fn is_up_to_date(&self) -> bool {
-        self.watches.iter().all(|watch| !watch.must_respond && self.is_resolved(watch))
+        self.watches.iter().all(|watch| !watch.must_respond && self.is_watch_resolved(watch))
     }
 
     /// Whether the content (or absence) of every resource that has not been sent yet is known.
-    fn is_resolved(&self, watch: &Watch) -> bool {
+    fn is_watch_resolved(&self, watch: &Watch) -> bool {
         let is_pending = |(key, entry): (&Rc<str>, &WatchEntry)| {
             entry.sent.is_none()
                 && matches!(self.resolve_entry(watch, key, entry), ResolvedResource::Unknown)
@@ -546,7 +549,7 @@ impl Session {
 
     /// Removes resources that the client has from an earlier stream and that no longer exist,
     /// unless their providers may still be re-registering, or may be on unreachable nodes.
-    fn remove_stale(&self, watch: &mut Watch, removed: &mut Vec<Rc<str>>) {
+    fn remove_stale_resources(&self, watch: &mut Watch, removed: &mut Vec<Rc<str>>) {
         if !watch.initial_versions.is_empty() && self.xds.is_warming_up() {
             self.is_withholding.set(true);
         } else if !self.xds.is_isolated() {

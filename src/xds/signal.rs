@@ -14,7 +14,7 @@ pub struct ChangeSignal {
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-pub struct Changes {
+pub struct PendingChanges {
     pub services: BTreeSet<u64>,
     /// True if the list of services has changed.
     pub names: bool,
@@ -44,12 +44,12 @@ impl ChangeSignal {
         }
     }
 
-    pub fn poll(&self, cx: &mut Context<'_>) -> Poll<Changes> {
+    pub fn poll(&self, cx: &mut Context<'_>) -> Poll<PendingChanges> {
         if self.services.borrow().is_empty() && !self.names.get() && !self.rules.get() {
             *self.waker.borrow_mut() = Some(cx.waker().clone());
             return Poll::Pending;
         }
         let (names, rules) = (self.names.take(), self.rules.take());
-        Poll::Ready(Changes { services: self.services.take(), names, rules })
+        Poll::Ready(PendingChanges { services: self.services.take(), names, rules })
     }
 }

@@ -1,6 +1,6 @@
 //! A client's subscription to one resource type, and the resources that it has received.
 
-use super::resource::{Resource, Version};
+use super::resource::{Resource, ResourceVersion};
 use super::services::WatchedService;
 use nacre_proto::xds::istio::{RESOURCE, SERVICE_ENTRY};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -113,13 +113,13 @@ pub struct Watch {
     /// Names of resources that the client still has, although they are no longer watched.
     pub removed: Vec<Rc<str>>,
     /// The resource versions that the client received on an earlier stream, by resource name.
-    pub initial_versions: HashMap<Rc<str>, Version, ahash::RandomState>,
+    pub initial_versions: HashMap<Rc<str>, ResourceVersion, ahash::RandomState>,
     /// The sum of the resource versions that the client received on an earlier stream.
-    pub initial_version_sum: Option<Version>,
+    pub initial_version_sum: Option<ResourceVersion>,
     /// The nonce of the latest response.
     pub nonce: String,
     /// The sum of the versions of all resources that the client has.
-    pub version_sum: Version,
+    pub version_sum: ResourceVersion,
 }
 
 impl Watch {
@@ -145,7 +145,7 @@ impl Watch {
         let version = |it: &Option<Rc<Resource>>| it.as_ref().map_or(0, |it| it.version.0);
         let sum =
             self.version_sum.0.wrapping_sub(version(&entry.sent)).wrapping_add(version(&sent));
-        self.version_sum = Version(sum);
+        self.version_sum = ResourceVersion(sum);
         entry.must_send = false;
         std::mem::replace(&mut entry.sent, sent)
     }
@@ -191,6 +191,6 @@ mod tests {
         watch.set_sent("a", Some(resource("1")));
         assert_eq!(watch.version_sum, first);
         watch.remove("a");
-        assert_eq!((watch.version_sum, watch.removed.len()), (Version(0), 1));
+        assert_eq!((watch.version_sum, watch.removed.len()), (ResourceVersion(0), 1));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::fields::{digest_names, is_from_grpc_library, split_names};
 use super::limits::TYPES_PER_STREAM_MAX;
-use super::resource::Version;
+use super::resource::ResourceVersion;
 use super::session::Session;
 use super::watch::{Kind, Protocol, Watch};
 use bytes::Bytes;
@@ -99,7 +99,7 @@ impl Session {
             watch.must_respond = watch.kind.needs_full_state();
             let version = Some(request.version_info).filter(|version| !version.is_empty());
             watch.initial_version_sum =
-                version.map(|text| Version::parse(&text).unwrap_or_default());
+                version.map(|text| ResourceVersion::parse(&text).unwrap_or_default());
         } else if !request.response_nonce.is_empty() && request.response_nonce != watch.nonce {
             // Stale nonce: the request predates the latest response, so the client will resend it.
             return Ok(());
@@ -116,11 +116,11 @@ impl Session {
         let is_wildcard = names.contains(WILDCARD) || !watch.has_named;
         let is_first_for_endpoints = is_new && watch.kind == Kind::Endpoints;
         match (is_wildcard, watch.is_wildcard) {
-            (true, false) if watch.kind.supports_wildcard() => self.add_wildcard(at)?,
+            (true, false) if watch.kind.supports_wildcard() => self.subscribe_wildcard(at)?,
             (false, true) => {
                 // The wildcard is dropped. Delay the response until the named resources are loaded.
                 watch.must_respond = true;
-                self.remove_wildcard(at);
+                self.unsubscribe_wildcard(at);
             }
             _ => {}
         }
@@ -150,7 +150,7 @@ impl Session {
         let is_resumed =
             |watch: &Watch| watch.kind == Kind::Cluster && watch.is_wildcard && watch.is_resumed();
         if self.watches.iter().any(is_resumed) {
-            names.iter().for_each(|name| self.cluster_names.record(&self.xds.names, name));
+            names.iter().for_each(|name| self.cluster_names.remember(&self.xds.names, name));
             self.watches.iter_mut().for_each(Watch::mark_all_dirty);
         }
     }
@@ -161,8 +161,9 @@ impl Session {
         let mut subscribe = request.resource_names_subscribe;
         if is_new {
             let versions = request.initial_resource_versions.into_iter();
-            let versions = versions
-                .map(|(name, text)| (name.into(), Version::parse(&text).unwrap_or_default()));
+            let versions = versions.map(|(name, text)| {
+                (name.into(), ResourceVersion::parse(&text).unwrap_or_default())
+            });
             self.watches[at].initial_versions = versions.collect();
             if subscribe.is_empty() {
                 subscribe.push(WILDCARD.to_owned());
@@ -171,7 +172,7 @@ impl Session {
                 let named: HashSet<&str> = subscribe.iter().map(String::as_str).collect();
                 let initial = self.watches[at].initial_versions.keys();
                 let unnamed = initial.filter(|name| !named.contains(&***name));
-                unnamed.for_each(|name| self.cluster_names.record(&self.xds.names, name));
+                unnamed.for_each(|name| self.cluster_names.remember(&self.xds.names, name));
             }
         }
         for name in request.resource_names_unsubscribe {
@@ -179,7 +180,7 @@ impl Session {
                 self.remove_entry(at, &name);
                 continue;
             }
-            self.remove_wildcard(at);
+            self.unsubscribe_wildcard(at);
             self.watches[at].removed.clear();
         }
         for name in subscribe {
@@ -187,7 +188,7 @@ impl Session {
             if name == WILDCARD {
                 if watch.kind.supports_wildcard() && !watch.is_wildcard {
                     watch.must_respond = true;
-                    self.add_wildcard(at)?;
+                    self.subscribe_wildcard(at)?;
                 }
             } else if let Some(entry) = watch.entries.get_mut(&*name) {
                 // The client subscribed again, so resend the resource.

@@ -78,7 +78,7 @@ fn render_row(key: &Key) -> String {
     format!(
         "| `{}` | {default} | {description} | {} |\n",
         key.name,
-        escape_markdown(&key.value_type.allowed())
+        escape_markdown(&key.value_type.describe())
     )
 }
 

@@ -12,7 +12,7 @@ use nacre_node::reactor::parker::Parker;
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::{Clock, Epoch};
 use nacre_runtime::engine::{
-    CloseCause, Config, Engine, Handler, SendQueues, Socket, check_address_unused, event_fd,
+    CloseCause, Engine, EngineConfig, Handler, SendQueues, Socket, check_address_unused, event_fd,
 };
 use nacre_runtime::process::cores::spawn_core;
 use std::net::SocketAddr;
@@ -44,7 +44,7 @@ impl Handler for EchoHandler {
         self.partial[slot] = 0;
     }
 
-    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
+    fn on_data(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         let partial = &mut self.partial[socket.slot as usize];
         *partial += bytes.len();
         // With a request size of 0 each chunk is one request, whatever its size.
@@ -100,13 +100,13 @@ async fn serve(
     responses: Arc<AtomicU64>,
 ) {
     let mut engine =
-        Engine::new(&Config::default(), &*core_waker).expect("the host offers io_uring");
+        Engine::new(&EngineConfig::default(), &*core_waker).expect("the host offers io_uring");
     engine.listen(&[config.address]).expect("checked to be free");
     let parker = Parker::new(core_waker, epoch, &mut engine).expect("a descriptor to wait on");
     let mut clock = Clock::new(epoch);
     let mut echo = EchoHandler { config, partial: Vec::new(), responses: 0 };
     while !stop.load(Ordering::Acquire) {
-        let now_ms = clock.tick().now.tick_ms;
+        let now_ms = clock.start_iteration().now.tick_ms;
         let turn = engine.run_turn(now_ms, &mut echo);
         responses.fetch_add(std::mem::take(&mut echo.responses), Ordering::Relaxed);
         let is_running = || !stop.load(Ordering::Acquire);

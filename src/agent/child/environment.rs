@@ -34,13 +34,13 @@ pub enum EnvironmentError {
 }
 
 /// Converts a config to variables. `prefix` stops config authors from setting, say, `LD_PRELOAD`.
-pub fn variables(
+pub fn config_to_variables(
     data_id: &str,
     config: &Config,
     prefix: &str,
 ) -> Result<Environment, EnvironmentError> {
     let text = config.content.trim_start_matches('\u{feff}');
-    let mut builder = Builder { prefix, variables: Environment::new(), bytes: 0 };
+    let mut builder = EnvironmentBuilder { prefix, variables: Environment::new(), bytes: 0 };
     let format = detect_format(data_id, &config.r#type);
     match &*format {
         "properties" if is_json_or_nested_yaml(text) => {
@@ -89,13 +89,13 @@ fn is_json_or_nested_yaml(text: &str) -> bool {
         || has_blocks && text.len() <= ENVIRONMENT_DOCUMENT_BYTES_MAX && has_nested_node()
 }
 
-struct Builder<'a> {
+struct EnvironmentBuilder<'a> {
     prefix: &'a str,
     variables: Environment,
     bytes: usize,
 }
 
-impl Builder<'_> {
+impl EnvironmentBuilder<'_> {
     fn add_variable(&mut self, key: &str, value: &str) -> Result<(), EnvironmentError> {
         let upper =
             |it: char| if it.is_ascii_alphanumeric() { it.to_ascii_uppercase() } else { '_' };

@@ -2,7 +2,7 @@
 
 use crate::USER_AGENT_NAME;
 use crate::limits::MESSAGE_BYTES_MAX;
-use crate::settings::connection::Server;
+use crate::settings::connection::ServerEndpoint;
 use nacre_proto::standard::Message;
 use nacre_transport::outbound::grpc::{self, Client, ClientOptions, Driver};
 use nacre_transport::outbound::{authority, connect_tokio};
@@ -62,7 +62,7 @@ impl CallError {
 }
 
 /// Opens a connection. Returns the client, the future that drives it, and the local address.
-pub async fn connect(server: &Server) -> Result<(Client, Driver, IpAddr), grpc::CallError> {
+pub async fn connect(server: &ServerEndpoint) -> Result<(Client, Driver, IpAddr), grpc::CallError> {
     let host = &*server.endpoint.host;
     let stream = connect_tokio(host, server.grpc_port).await?;
     stream.set_nodelay(true)?;
@@ -90,7 +90,7 @@ impl Responses {
         M::decode(message).or(Err(CallError::Malformed))
     }
 
-    pub async fn single<M: Message + Default>(self) -> Result<M, CallError> {
+    pub async fn unary<M: Message + Default>(self) -> Result<M, CallError> {
         M::decode(self.0.into_single_message().await?).or(Err(CallError::Malformed))
     }
 }

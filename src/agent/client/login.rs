@@ -2,7 +2,7 @@
 
 use crate::http_client;
 use crate::report::Report;
-use crate::settings::connection::{ConnectionSettings, Login, Server};
+use crate::settings::connection::{ConnectionSettings, Login, ServerEndpoint};
 use http::{HeaderValue, StatusCode};
 use nacre_transport::outbound::http::RequestError;
 use serde_json::Value;
@@ -26,7 +26,7 @@ pub enum LoginError {
 /// Returns the `authorization` header value, by logging in or by reading the configured token.
 pub async fn authorization_header(
     settings: &ConnectionSettings,
-    server: &Server,
+    server: &ServerEndpoint,
     report: &Report,
 ) -> Result<HeaderValue, LoginError> {
     let token = match &settings.login {

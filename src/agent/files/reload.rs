@@ -6,7 +6,7 @@
 
 use crate::atomic;
 use crate::backoff::Backoff;
-use crate::context::{Context, until};
+use crate::context::{Context, wait_for};
 use crate::report::{Component, Event};
 use crate::settings::value::CommandLine;
 use std::collections::BTreeSet;
@@ -24,11 +24,11 @@ pub struct Reloader {
     pub command: CommandLine,
     /// The name used in reports: the first file's path, because the command may contain a secret.
     subject: String,
-    state: watch::Sender<State>,
+    state: watch::Sender<ReloadState>,
 }
 
 #[derive(Default)]
-struct State {
+struct ReloadState {
     /// The files that were replaced since the last successful reload began.
     due: BTreeSet<PathBuf>,
     active_updates: usize,
@@ -70,29 +70,30 @@ impl Reloader {
     }
 
     pub async fn wait_until_idle(&self) {
-        until(&self.state, |state| state.due.is_empty() && !state.is_running).await;
+        wait_for(&self.state, |state| state.due.is_empty() && !state.is_running).await;
     }
 
     pub async fn run_reloads(self: Rc<Self>, context: Rc<Context>) {
         let (report, mut backoff) = (&context.report, Backoff::long());
         loop {
-            until(&self.state, |state| !state.due.is_empty()).await;
-            let _ = timeout(GATHER_TIMEOUT, until(&self.state, |state| state.active_updates == 0))
-                .await;
+            wait_for(&self.state, |state| !state.due.is_empty()).await;
+            let _ =
+                timeout(GATHER_TIMEOUT, wait_for(&self.state, |state| state.active_updates == 0))
+                    .await;
             let mut due = BTreeSet::new();
             self.state.send_modify(|state| {
                 (due, state.is_running) = (std::mem::take(&mut state.due), true);
             });
             let limit = context.settings.command_timeout;
             while let Err(error) =
-                context.processes.run(&mut self.command.command(), limit, report).await
+                context.processes.run(&mut self.command.to_command(), limit, report).await
             {
-                report.fail(Component::Reload, &self.subject, error);
-                let replaced = until(&self.state, |state| !state.due.is_empty());
+                report.failure(Component::Reload, &self.subject, error);
+                let replaced = wait_for(&self.state, |state| !state.due.is_empty());
                 let _ = timeout(backoff.next_delay(), replaced).await;
                 self.state.send_modify(|state| due.append(&mut state.due));
             }
-            report.clear(Component::Reload, &self.subject);
+            report.mark_recovered(Component::Reload, &self.subject);
             report.record_event(Event::Reloaded, &self.subject);
             backoff = Backoff::long();
             self.state.send_modify(|state| {

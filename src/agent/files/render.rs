@@ -1,12 +1,12 @@
 //! Renders the content of an output file from the agent's cached configs and services.
 
-use super::template::{Inputs, TemplateError, Upstream};
+use super::template::{TemplateError, TemplateInputs, TemplateInstance};
 use crate::atomic;
 use crate::context::Context;
 use crate::process::CommandError;
 use crate::report::Limit;
-use crate::settings::file::File;
-use crate::store::{self, Instance, Key, Source, Values};
+use crate::settings::file::OutputFile;
+use crate::store::{self, Instance, Key, Origin, WatchedValues};
 use std::io;
 
 #[derive(Debug, thiserror::Error)]
@@ -27,22 +27,26 @@ pub enum FileError {
     Io(#[from] io::Error),
 }
 
-pub fn inputs(context: &Context, file: &File) -> Values {
-    context.store.values(file.configs.iter().map(|it| &it.1), file.services.iter().map(|it| &it.1))
+pub fn template_inputs(context: &Context, file: &OutputFile) -> WatchedValues {
+    context
+        .store
+        .snapshot(file.configs.iter().map(|it| &it.1), file.services.iter().map(|it| &it.1))
 }
 
-pub fn least_reliable_source(context: &Context, file: &File) -> Source {
-    let configs = file.configs.iter().map(|(_, key)| store::source(&context.store.configs[key]));
-    let services = file.services.iter().map(|(_, key)| store::source(&context.store.services[key]));
-    configs.chain(services).flatten().min().unwrap_or(Source::Confirmed)
+pub fn least_reliable_source(context: &Context, file: &OutputFile) -> Origin {
+    let configs =
+        file.configs.iter().map(|(_, key)| store::value_source(&context.store.configs[key]));
+    let services =
+        file.services.iter().map(|(_, key)| store::value_source(&context.store.services[key]));
+    configs.chain(services).flatten().min().unwrap_or(Origin::Confirmed)
 }
 
 pub async fn render_content(
     context: &Context,
-    file: &File,
-    values: &Values,
+    file: &OutputFile,
+    values: &WatchedValues,
 ) -> Result<Vec<u8>, FileError> {
-    let mut inputs = Inputs::default();
+    let mut inputs = TemplateInputs::default();
     for (name, key) in &file.configs {
         let config = values.configs.get(key).ok_or_else(|| FileError::NotReceived(key.clone()))?;
         let config = config.as_ref().as_ref().ok_or_else(|| FileError::Deleted(key.clone()))?;
@@ -59,8 +63,9 @@ pub async fn render_content(
                 file.min_instances,
             ));
         }
-        let upstreams = |list: &[&Instance]| list.iter().copied().map(Upstream::from).collect();
-        if key.is_group() {
+        let upstreams =
+            |list: &[&Instance]| list.iter().copied().map(TemplateInstance::from).collect();
+        if key.is_group_wildcard() {
             for list in routable.chunk_by(|a, b| a.service == b.service) {
                 let name = name.strip_suffix(&key.name).unwrap_or_default().to_owned();
                 inputs.services.insert(name + &list[0].service, upstreams(list));

@@ -57,7 +57,7 @@ impl Drop for StagingDir {
 }
 
 pub fn remove_stale_directories(target: &Path) {
-    let Ok(prefix) = atomic::resolve(target).map(|target| directory_prefix(&target)) else {
+    let Ok(prefix) = atomic::realpath(target).map(|target| directory_prefix(&target)) else {
         return;
     };
     let user = rustix::process::geteuid().as_raw();

@@ -28,7 +28,7 @@ pub fn install_strict_output(environment: &mut Environment<'static>) {
             let builtins = builtins.clone();
             environment.add_filter(name, move |state: &mut State, values: Rest<ValueOrKwargs>| {
                 let mut values = values.into_values();
-                check_attribute(state, name, &values)?;
+                check_filter_attribute(state, name, &values)?;
                 for (index, value) in values.iter_mut().enumerate() {
                     // Keep nulls for `urlencode`, which omits null fields.
                     let converted = to_printable(state, value, name != "urlencode", 0)?;
@@ -45,7 +45,7 @@ pub fn install_strict_output(environment: &mut Environment<'static>) {
 }
 
 /// Fails if an item lacks the attribute that `filter` selects. The `sort` filter is exempt.
-fn check_attribute(state: &mut State, filter: &str, values: &[Value]) -> Result<(), Error> {
+fn check_filter_attribute(state: &mut State, filter: &str, values: &[Value]) -> Result<(), Error> {
     let [items, .., options] = values else { return Ok(()) };
     let attribute = options.get_attr("attribute").unwrap_or_default();
     if filter != "sort" && options.is_kwargs() && !attribute.is_undefined() {

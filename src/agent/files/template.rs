@@ -42,20 +42,20 @@ impl From<InputError> for Error {
 }
 
 #[derive(Default, Serialize)]
-pub struct Inputs {
+pub struct TemplateInputs {
     pub configs: BTreeMap<String, String>,
-    pub services: BTreeMap<String, Vec<Upstream>>,
+    pub services: BTreeMap<String, Vec<TemplateInstance>>,
 }
 
 #[derive(Serialize)]
-pub struct Upstream {
+pub struct TemplateInstance {
     /// `ip:port`, with an IPv6 address in brackets.
     address: String,
     #[serde(flatten)]
     instance: Instance,
 }
 
-impl From<&Instance> for Upstream {
+impl From<&Instance> for TemplateInstance {
     fn from(instance: &Instance) -> Self {
         let address = authority(&instance.ip, Some(instance.port));
         Self { address, instance: Instance { service: String::new(), ..instance.clone() } }
@@ -68,9 +68,9 @@ impl Template {
         environment.set_auto_escape_callback(|_| AutoEscape::None);
         environment.set_undefined_behavior(UndefinedBehavior::SemiStrict);
         environment.set_fuel(Some(TEMPLATE_FUEL));
-        environment.add_filter("from_properties", from_properties);
-        environment.add_filter("from_json", from_json);
-        environment.add_filter("from_yaml", from_yaml);
+        environment.add_filter("from_properties", parse_properties);
+        environment.add_filter("from_json", parse_json);
+        environment.add_filter("from_yaml", parse_yaml);
         // Debug mode lets an error name the undefined expression.
         environment.set_debug(true);
         strict::install_strict_output(&mut environment);
@@ -87,7 +87,7 @@ impl Template {
         }
     }
 
-    pub fn render(&self, inputs: &Inputs) -> Result<Vec<u8>, TemplateError> {
+    pub fn render(&self, inputs: &TemplateInputs) -> Result<Vec<u8>, TemplateError> {
         let mut output = BoundedOutput(Vec::new());
         let template = self.environment.get_template(&self.name);
         template
@@ -97,20 +97,20 @@ impl Template {
     }
 }
 
-fn from_json(text: Cow<'_, str>) -> Result<Value, Error> {
+fn parse_json(text: Cow<'_, str>) -> Result<Value, Error> {
     serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
         InputError(format!("from_json: invalid syntax at line {}", error.line())).into()
     })
 }
 
-fn from_properties(text: Cow<'_, str>) -> Result<Value, Error> {
+fn parse_properties(text: Cow<'_, str>) -> Result<Value, Error> {
     let entries = properties::parse_map(&text);
     entries
         .map(Value::from_pairs)
         .map_err(|error| InputError(format!("from_properties: {error}")).into())
 }
 
-fn from_yaml(text: Cow<'_, str>) -> Result<Value, Error> {
+fn parse_yaml(text: Cow<'_, str>) -> Result<Value, Error> {
     yaml::parse(&text).map_err(|error| InputError(format!("from_yaml: {error}")).into())
 }
 

@@ -7,9 +7,9 @@ use crate::atomic::{self, FileReplacement};
 use crate::context::{Context, FileState};
 use crate::process;
 use crate::report::Event;
-use crate::settings::file::File;
+use crate::settings::file::OutputFile;
 use crate::settings::value::CommandLine;
-use crate::store::{Source, Values};
+use crate::store::{Origin, WatchedValues};
 use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;
@@ -20,44 +20,44 @@ const CANDIDATE_VARIABLE: &str = "NACRE_FILE";
 
 pub struct FileUpdater<'a> {
     context: &'a Context,
-    file: &'a File,
+    file: &'a OutputFile,
     reloader: Option<&'a Reloader>,
     /// The inputs from which the file's current content was rendered, as far as known.
-    written_inputs: Values,
+    written_inputs: WatchedValues,
 }
 
 impl<'a> FileUpdater<'a> {
-    pub fn new(context: &'a Context, file: &'a File, reloader: Option<&'a Reloader>) -> Self {
-        Self { context, file, reloader, written_inputs: Values::default() }
+    pub fn new(context: &'a Context, file: &'a OutputFile, reloader: Option<&'a Reloader>) -> Self {
+        Self { context, file, reloader, written_inputs: WatchedValues::default() }
     }
 
-    pub async fn update(&mut self) -> Result<FileState, FileError> {
+    pub async fn update_file(&mut self) -> Result<FileState, FileError> {
         let (context, file) = (self.context, self.file);
         let (inputs, source) =
-            (render::inputs(context, file), render::least_reliable_source(context, file));
+            (render::template_inputs(context, file), render::least_reliable_source(context, file));
         let may_fall_back = *context.may_fall_back.borrow();
         // Do not overwrite the file with possibly older data from the cache or a quorum-less node.
         if file.path.exists() && !context.store.supersedes(&inputs, &self.written_inputs) {
-            let is_equal = self.matches_file(&inputs).await;
+            let is_equal = self.file_matches_inputs(&inputs).await;
             if is_equal {
                 self.written_inputs = inputs;
             }
-            let is_settled = may_fall_back || is_equal && source != Source::Cache;
+            let is_settled = may_fall_back || is_equal && source != Origin::Cache;
             return Ok(if is_settled { FileState::Cached } else { FileState::Pending });
         }
-        if source == Source::Cache && !may_fall_back {
+        if source == Origin::Cache && !may_fall_back {
             return Ok(FileState::Pending);
         }
         self.replace_file(render::render_content(context, file, &inputs).await?).await?;
-        if source != Source::Cache {
-            context.store.accept(inputs.clone());
+        if source != Origin::Cache {
+            context.store.accept_values(inputs.clone());
         }
         self.written_inputs = inputs;
-        Ok(if source == Source::Confirmed { FileState::Current } else { FileState::Cached })
+        Ok(if source == Origin::Confirmed { FileState::Current } else { FileState::Cached })
     }
 
     /// Creates a missing file from the last accepted inputs. Fails if there are none.
-    pub async fn fall_back(&mut self) -> Result<(), FileError> {
+    pub async fn restore_from_accepted_inputs(&mut self) -> Result<(), FileError> {
         let inputs = self.context.store.accepted.borrow().clone();
         let content = render::render_content(self.context, self.file, &inputs).await?;
         if !self.file.path.exists() {
@@ -67,7 +67,7 @@ impl<'a> FileUpdater<'a> {
         Ok(())
     }
 
-    async fn matches_file(&self, inputs: &Values) -> bool {
+    async fn file_matches_inputs(&self, inputs: &WatchedValues) -> bool {
         let Ok(content) = render::render_content(self.context, self.file, inputs).await else {
             return false;
         };
@@ -108,7 +108,7 @@ impl<'a> FileUpdater<'a> {
             Some(CANDIDATE_VARIABLE) => candidate.as_os_str(),
             _ => OsStr::new(argument),
         });
-        let mut command = process::command(&arguments.collect::<Vec<_>>());
+        let mut command = process::build_command(&arguments.collect::<Vec<_>>());
         command.env(CANDIDATE_VARIABLE, candidate);
         let Context { settings, processes, report, .. } = self.context;
         Ok(processes.run(&mut command, settings.command_timeout, report).await?)

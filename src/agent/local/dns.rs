@@ -108,7 +108,7 @@ fn add_records<'a>(
         return Ok(());
     }
     let key = find_service(context, labels)?;
-    let instances = store::get(&context.store.services[key]).ok_or(RCODE::ServerFailure)?;
+    let instances = store::slot_value(&context.store.services[key]).ok_or(RCODE::ServerFailure)?;
     let instances = weighted_shuffle(store::routable_instances(&instances));
     if instances.is_empty() {
         return Err(RCODE::NameError);

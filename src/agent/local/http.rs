@@ -80,11 +80,11 @@ async fn route(
     let path = request.uri().path();
     match path {
         "/status" => return Ok(ok(JSON, status::status_json(context).to_string())),
-        "/metrics" => return Ok(ok(OPEN_METRICS, status::metrics(context))),
+        "/metrics" => return Ok(ok(OPEN_METRICS, status::render_metrics(context))),
         "/ready" if status::is_ready(context) => return Ok(ok(TEXT, "ready".to_owned())),
         "/ready" => return Err((StatusCode::SERVICE_UNAVAILABLE, "not ready; see /status")),
         _ if !serves_data => return Err(NO_PATH),
-        _ if !has_local_host(request) => {
+        _ if !host_is_localhost_or_ip(request) => {
             return Err((StatusCode::FORBIDDEN, "the host must be localhost or an IP address"));
         }
         _ => {}
@@ -110,7 +110,7 @@ async fn route(
 }
 
 /// Prevents DNS rebinding: a web page could otherwise read this port under its own host name.
-fn has_local_host(request: &Request<Incoming>) -> bool {
+fn host_is_localhost_or_ip(request: &Request<Incoming>) -> bool {
     request.headers().get(HOST).is_none_or(|host| {
         Authority::try_from(host.as_bytes()).is_ok_and(|it| {
             it.host() == "localhost" || it.host().trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
@@ -125,7 +125,7 @@ impl Query<'_> {
         names.iter().filter_map(|name| self.0.get(*name)).map(|it| &**it).find(|it| !it.is_empty())
     }
 
-    fn key(&self, parameter: &str) -> Result<Key, Rejection> {
+    fn parse_resource_key(&self, parameter: &str) -> Result<Key, Rejection> {
         let name = self.first_non_empty(&[parameter]);
         let name = name.ok_or((StatusCode::BAD_REQUEST, "dataId or serviceName is missing"))?;
         let group = self.first_non_empty(&["groupName", "group"]).unwrap_or("DEFAULT_GROUP");
@@ -139,7 +139,7 @@ async fn serve_config(
     query: &Query<'_>,
     version: Version,
 ) -> Result<Response, Rejection> {
-    let key = query.key("dataId")?;
+    let key = query.parse_resource_key("dataId")?;
     let key = context.settings.local.configs.get(&key).ok_or(NOT_LISTED)?;
     let config = wait_for_value(context, &context.store.configs[key]).await.ok_or(NO_DATA)?;
     let config =
@@ -163,7 +163,7 @@ async fn serve_instances(
     query: &Query<'_>,
     version: Version,
 ) -> Result<Response, Rejection> {
-    let key = query.key("serviceName")?;
+    let key = query.parse_resource_key("serviceName")?;
     let key = context.settings.local.services.get(&key).ok_or(NOT_LISTED)?;
     let instances = wait_for_value(context, &context.store.services[key]).await.ok_or(NO_DATA)?;
     let clusters = query.first_non_empty(&["clusters", "clusterName"]);

@@ -26,11 +26,11 @@ const SEPARATOR: &str = "||";
 const TRUNCATED: &str = "the config contains ||, at which Dapr would truncate it";
 
 /// The content MD5 of each config key; an empty string for a config that does not exist.
-type Versions = BTreeMap<Key, String>;
+type KeyVersions = BTreeMap<Key, String>;
 
-fn current_versions(context: &Context) -> Versions {
+fn current_versions(context: &Context) -> KeyVersions {
     let version = |key: &Key| {
-        let config = store::get(&context.store.configs[key])?;
+        let config = store::slot_value(&context.store.configs[key])?;
         Some((key.clone(), config.as_ref().as_ref().map(|it| it.md5.clone()).unwrap_or_default()))
     };
     context.settings.local.configs.iter().filter_map(version).collect()
@@ -39,15 +39,15 @@ fn current_versions(context: &Context) -> Versions {
 /// The version of each key that a client last read. Dapr does not re-read after a reconnect, so a
 /// new subscription is notified of keys that changed since their last read, or were never read.
 #[derive(Default)]
-pub struct LastReadVersions(RefCell<Versions>);
+pub struct LastReadVersions(RefCell<KeyVersions>);
 
-struct Session<'a> {
+struct RedisSession<'a> {
     context: &'a Context,
     last_read: &'a LastReadVersions,
     /// The subscribed Redis channels, as pairs of an is-pattern flag and a name.
     subscriptions: BTreeSet<(bool, String)>,
     /// The config versions that this connection's subscriber was last notified of.
-    notified: Versions,
+    notified: KeyVersions,
 }
 
 pub async fn serve(
@@ -56,7 +56,8 @@ pub async fn serve(
     mut stream: TcpStream,
 ) -> io::Result<()> {
     let (subscriptions, notified) = (BTreeSet::new(), current_versions(&context));
-    let mut session = Session { context: &context, last_read: &last_read, subscriptions, notified };
+    let mut session =
+        RedisSession { context: &context, last_read: &last_read, subscriptions, notified };
     let mut changes = context.store.changes.subscribe();
     let (mut buffer, mut length) = ([0; REDIS_COMMAND_BYTES_MAX], 0);
     loop {
@@ -125,23 +126,23 @@ fn error(text: &str) -> Frame {
 }
 
 /// Patterns may end with `*`; all other characters are literal.
-fn matches(pattern: &str, text: &str) -> bool {
+fn glob_match(pattern: &str, text: &str) -> bool {
     pattern.strip_suffix('*').map_or(pattern == text, |prefix| text.starts_with(prefix))
 }
 
 /// Returns the Redis keyspace notification for `key`, if the subscription covers that key.
-fn notification((is_pattern, name): &(bool, String), key: &Key, version: &str) -> Option<Frame> {
+fn keyspace_event((is_pattern, name): &(bool, String), key: &Key, version: &str) -> Option<Frame> {
     let channel = format!("{CHANNEL_PREFIX}{}", key.name);
     let event = if version.is_empty() { "del" } else { "set" };
     let words = match is_pattern {
-        true if matches(name, &channel) => vec!["pmessage", name, &channel, event],
+        true if glob_match(name, &channel) => vec!["pmessage", name, &channel, event],
         false if *name == channel => vec!["message", &channel, event],
         _ => return None,
     };
     Some(Frame::Array(words.into_iter().map(bulk_string).collect()))
 }
 
-impl Session<'_> {
+impl RedisSession<'_> {
     async fn execute(&mut self, command: &str, arguments: &[String]) -> Vec<Frame> {
         let is = |word: &String, expected: &str| word.eq_ignore_ascii_case(expected);
         let frame = match (command, arguments) {
@@ -184,10 +185,10 @@ impl Session<'_> {
         // Report the error here, because Dapr's subscriber does not log it.
         let (report, subject) = (&self.context.report, format!("Redis key {name}"));
         if config.as_ref().as_ref().is_some_and(|it| it.content.contains(SEPARATOR)) {
-            report.fail(Component::Config, &subject, TRUNCATED);
+            report.failure(Component::Config, &subject, TRUNCATED);
             return error(&format!("ERR {TRUNCATED}"));
         }
-        report.clear(Component::Config, &subject);
+        report.mark_recovered(Component::Config, &subject);
         match &*config {
             None => Frame::Null,
             // Omit the version: a trailing `|` would merge with Dapr's `||` separator.
@@ -199,7 +200,7 @@ impl Session<'_> {
     async fn keys(&self, pattern: &str) -> Frame {
         let mut names = Vec::new();
         for key in
-            self.context.settings.local.configs.iter().filter(|it| matches(pattern, &it.name))
+            self.context.settings.local.configs.iter().filter(|it| glob_match(pattern, &it.name))
         {
             match wait_for_value(self.context, &self.context.store.configs[key]).await.as_deref() {
                 Some(Some(_)) => names.push(bulk_string(&key.name)),
@@ -231,8 +232,9 @@ impl Session<'_> {
             let subscription = (command.starts_with('P'), name.clone());
             self.subscriptions.insert(subscription.clone());
             frames.push(self.subscription_reply(command, Some(name)));
-            frames
-                .extend(missed.iter().filter_map(|(key, it)| notification(&subscription, key, it)));
+            frames.extend(
+                missed.iter().filter_map(|(key, it)| keyspace_event(&subscription, key, it)),
+            );
         }
         frames
     }
@@ -257,8 +259,9 @@ impl Session<'_> {
         let before = std::mem::replace(&mut self.notified, current_versions(self.context));
         let mut frames = Vec::new();
         for (key, version) in self.notified.iter().filter(|(key, it)| before.get(key) != Some(it)) {
-            frames
-                .extend(self.subscriptions.iter().filter_map(|it| notification(it, key, version)));
+            frames.extend(
+                self.subscriptions.iter().filter_map(|it| keyspace_event(it, key, version)),
+            );
         }
         frames
     }

@@ -38,8 +38,8 @@ pub fn status_json(context: &Context) -> Value {
     });
     json!({
         "ready": is_ready(context),
-        "server": context.client.server(),
-        "live": context.store.is_live(),
+        "server": context.client.address(),
+        "live": context.store.are_all_watches_live(),
         "age_seconds": context.store.age_seconds(),
         "services": Value::from_iter(services),
         "files": Value::from_iter(files),
@@ -47,12 +47,12 @@ pub fn status_json(context: &Context) -> Value {
     })
 }
 
-pub fn metrics(context: &Context) -> String {
+pub fn render_metrics(context: &Context) -> String {
     let registered = (0..context.registrations.len()).filter(|at| is_registered(context, *at));
     let age = context.store.age_seconds().map_or(-1, |seconds| seconds as i64);
     context.report.render_metrics(&[
         ("ready", "Whether the agent is ready", is_ready(context).into()),
-        ("connected", "Whether a server is connected", context.client.server().is_some().into()),
+        ("connected", "Whether a server is connected", context.client.address().is_some().into()),
         ("registered_instances", "Registered instances", registered.count() as i64),
         ("data_age_seconds", "Time since all watches were live; -1 if they never were", age),
     ])

@@ -18,13 +18,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 const CONTROL_BYTES: usize = rustix::cmsg_space!(ScmRights(1));
 
-pub enum Message {
+pub enum WatchdogMessage {
     /// The time by which the command must be killed.
     Deadline(Duration),
     Signal(Signal),
 }
 
-impl Message {
+impl WatchdogMessage {
     fn encode(self) -> [u8; 8] {
         i64::to_be_bytes(match self {
             Self::Deadline(deadline) => deadline.as_millis() as i64,
@@ -42,23 +42,23 @@ impl Message {
     }
 }
 
-pub struct Sender(UnixStream);
+pub struct WatchdogSender(UnixStream);
 
-impl Sender {
+impl WatchdogSender {
     /// Creates the socket pair and sends the first deadline. Also returns the watchdog's end.
     pub fn new(deadline: Duration) -> io::Result<(Self, OwnedFd)> {
         let ((local, peer), stdin) = (UnixStream::pair()?, io::stdin());
         let (files, mut space) = ([stdin.as_fd()], [MaybeUninit::uninit(); CONTROL_BYTES]);
         let mut control = SendAncillaryBuffer::new(&mut space);
         control.push(SendAncillaryMessage::ScmRights(&files));
-        let message = Message::Deadline(deadline).encode();
+        let message = WatchdogMessage::Deadline(deadline).encode();
         sendmsg(&local, &[IoSlice::new(&message)], &mut control, SendFlags::empty())?;
         local.set_nonblocking(true)?;
         Ok((Self(local), peer.into()))
     }
 
     /// Sends a message to the watchdog. If it is not reading, it keeps its previous deadline.
-    pub fn send(&self, message: Message) {
+    pub fn send(&self, message: WatchdogMessage) {
         let _ = (&self.0).write_all(&message.encode());
     }
 
@@ -68,9 +68,9 @@ impl Sender {
     }
 }
 
-pub struct Receiver(tokio::net::UnixStream);
+pub struct WatchdogReceiver(tokio::net::UnixStream);
 
-impl Receiver {
+impl WatchdogReceiver {
     /// Opens the socket on standard input. Also returns the first deadline and the command's stdin.
     pub fn from_stdin() -> io::Result<(Self, Duration, OwnedFd)> {
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -82,8 +82,8 @@ impl Receiver {
             RecvAncillaryMessage::ScmRights(mut files) => files.next(),
             _ => None,
         });
-        let (Some(Message::Deadline(deadline)), Some(stdin)) =
-            (Message::decode(i64::from_be_bytes(message)), stdin)
+        let (Some(WatchdogMessage::Deadline(deadline)), Some(stdin)) =
+            (WatchdogMessage::decode(i64::from_be_bytes(message)), stdin)
         else {
             return Err(io::Error::other("the watchdog was not started by nacre lock"));
         };
@@ -92,8 +92,8 @@ impl Receiver {
     }
 
     /// Receives the next message; returns `None` when `nacre lock` has exited.
-    pub async fn next(&mut self) -> Option<Message> {
-        Message::decode(self.0.read_i64().await.ok()?)
+    pub async fn next(&mut self) -> Option<WatchdogMessage> {
+        WatchdogMessage::decode(self.0.read_i64().await.ok()?)
     }
 
     pub async fn report_expiry(&mut self) {

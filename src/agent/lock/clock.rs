@@ -17,14 +17,14 @@ pub fn now() -> Duration {
     read_uptime().unwrap_or_default()
 }
 
-pub fn until(deadline: Duration) -> Duration {
+pub fn time_until(deadline: Duration) -> Duration {
     read_uptime().map_or(Duration::ZERO, |now| deadline.saturating_sub(now))
 }
 
 /// Sleeps until `deadline`, which is re-read periodically because a renewal may extend it.
 pub async fn sleep_until(deadline: impl Fn() -> Duration) {
     loop {
-        match until(deadline()) {
+        match time_until(deadline()) {
             Duration::ZERO => return,
             left => sleep(left.min(POLL_INTERVAL)).await,
         }

@@ -30,7 +30,7 @@ impl Descendants {
 
     /// Lists the descendants. May miss a process that is being forked, but is empty only if there
     /// are none: each descends from a child of this process, and children stay listed until reaped.
-    fn list(&self) -> io::Result<Vec<Pid>> {
+    fn list_pids(&self) -> io::Result<Vec<Pid>> {
         let mut children = children_by_parent()?;
         let mut pids = children.remove(&process::getpid()).unwrap_or_default();
         pids.retain(|pid| !self.inherited.contains(pid));
@@ -47,11 +47,11 @@ impl Descendants {
         // A stopped process handles SIGTERM only after SIGCONT.
         let mut signals = &[Signal::TERM, Signal::CONT][..];
         loop {
-            if let Ok(pids) = self.list() {
+            if let Ok(pids) = self.list_pids() {
                 if pids.is_empty() {
                     return;
                 }
-                if clock::until(deadline).is_zero() {
+                if clock::time_until(deadline).is_zero() {
                     signals = &[Signal::KILL];
                 }
                 for &signal in std::mem::take(&mut signals) {

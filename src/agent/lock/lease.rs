@@ -82,7 +82,7 @@ impl Lock {
         tokio::select! {
             biased;
             result = self.client.unary(connection, path, request, wait) => result,
-            () = self.client.wait_replaced(connection) => Err(CallError::Closed),
+            () = self.client.wait_until_replaced(connection) => Err(CallError::Closed),
         }
     }
 
@@ -112,7 +112,7 @@ impl Lock {
             let was_in_doubt = self.is_in_doubt.replace(true);
             match self.call(&connection, ACQUIRE, &request, wait).await {
                 Ok(AcquireLockResponse { acquired: true, fencing_token: token, lease_ms }) => {
-                    if !clock::until(sent_at + self.lease / RENEWALS_PER_LEASE).is_zero() {
+                    if !clock::time_until(sent_at + self.lease / RENEWALS_PER_LEASE).is_zero() {
                         tracing::info!(target: LOG, name = self.name, token, "lock acquired");
                         let deadline = Cell::new(kill_deadline(sent_at, lease_ms));
                         return Ok(Grant { token, deadline, sent_at });
@@ -156,7 +156,7 @@ impl Lock {
     }
 
     fn report_error(&self, error: impl std::fmt::Display) {
-        self.report.fail(Component::Server, &self.name, error);
+        self.report.failure(Component::Server, &self.name, error);
     }
 
     fn describe_problems(&self) -> Option<String> {
@@ -179,7 +179,7 @@ impl Lock {
                 Ok(RenewLockResponse { lease_ms, .. }) => {
                     grant.deadline.set(kill_deadline(sent_at, lease_ms));
                     on_renewal(grant.deadline.get());
-                    self.report.clear(Component::Server, &self.name);
+                    self.report.mark_recovered(Component::Server, &self.name);
                     tracing::debug!(target: LOG, name = self.name, "lease renewed");
                     (due, backoff) = (sent_at + interval, Backoff::short());
                 }

@@ -10,9 +10,9 @@ use tokio::signal::unix::{self, SignalKind};
 const FORWARDED: [Signal; 6] =
     [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM, Signal::USR1, Signal::USR2];
 
-pub struct Signals(Vec<(Signal, unix::Signal)>);
+pub struct ForwardedSignals(Vec<(Signal, unix::Signal)>);
 
-impl Signals {
+impl ForwardedSignals {
     /// Installs handlers, except for ignored signals (`nohup`), so the command ignores them too.
     pub fn install() -> io::Result<Self> {
         let status = fs::read("/proc/self/status")?;
@@ -24,7 +24,7 @@ impl Signals {
         handled.map(install).collect::<io::Result<_>>().map(Self)
     }
 
-    pub async fn next(&mut self) -> Signal {
+    pub async fn next_signal(&mut self) -> Signal {
         poll_fn(|context| {
             let ready = |(signal, stream): &mut (Signal, unix::Signal)| {
                 stream.poll_recv(context).is_ready().then_some(*signal)

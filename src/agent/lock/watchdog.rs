@@ -1,11 +1,11 @@
 //! The watchdog, the locked command's parent. It does no network or log I/O, so nothing delays it.
 
-use super::channel::{Message, Receiver};
+use super::channel::{WatchdogMessage, WatchdogReceiver};
 use super::clock;
 use super::descendants::Descendants;
-use super::signals::Signals;
+use super::signals::ForwardedSignals;
 use crate::error::Error;
-use crate::process::Processes;
+use crate::process::ProcessTable;
 use std::cell::Cell;
 use std::ffi::OsString;
 use std::os::unix::process::ExitStatusExt;
@@ -18,17 +18,17 @@ use tokio::task::spawn_local;
 /// command's exit code when all its descendants have exited too.
 pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, Error> {
     // Catch signals, since a service manager signals a whole unit and we must outlive the command.
-    let _signals = Signals::install()?;
+    let _signals = ForwardedSignals::install()?;
     let (descendants, sigchld) = (Descendants::become_subreaper()?, signal(SignalKind::child())?);
-    let (mut receiver, deadline, stdin) = Receiver::from_stdin()?;
+    let (mut receiver, deadline, stdin) = WatchdogReceiver::from_stdin()?;
     let deadline = Cell::new(deadline);
     let stop_at = || deadline.get().saturating_sub(stop_timeout);
-    if clock::until(stop_at()).is_zero() {
+    if clock::time_until(stop_at()).is_zero() {
         receiver.report_expiry().await;
         return Ok(1);
     }
     // The command stays in the process group of `nacre lock`, so it can read from the terminal.
-    let (processes, program) = (Processes::default(), &arguments[0]);
+    let (processes, program) = (ProcessTable::default(), &arguments[0]);
     let child = processes
         .spawn_in_current_group(Command::new(program).args(&arguments[1..]).stdin(stdin))
         .map_err(|error| Error::Spawn(program.display().to_string(), error))?;
@@ -40,8 +40,8 @@ pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, E
     let receive = async {
         while let Some(message) = receiver.next().await {
             match message {
-                Message::Deadline(later) => deadline.set(later),
-                Message::Signal(signal) => child.signal(signal),
+                WatchdogMessage::Deadline(later) => deadline.set(later),
+                WatchdogMessage::Signal(signal) => child.signal(signal),
             }
         }
     };
@@ -50,7 +50,7 @@ pub async fn run(arguments: &[OsString], stop_timeout: Duration) -> Result<u8, E
         () = receive => false,
         () = clock::sleep_until(stop_at) => true,
         // After a system suspend the command may exit before the timer fires, so check the clock.
-        _ = child.wait() => clock::until(deadline.get()).is_zero(),
+        _ = child.wait() => clock::time_until(deadline.get()).is_zero(),
     };
     if is_expired {
         receiver.report_expiry().await;

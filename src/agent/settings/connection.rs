@@ -17,13 +17,13 @@ const DEFAULT_TIMEOUT: Duration = Duration::from_secs(3);
 pub const SECRET_VARIABLES: [&str; 2] = ["NACRE_PASSWORD", "NACRE_TOKEN"];
 
 pub struct ConnectionSettings {
-    pub servers: Vec<Server>,
+    pub servers: Vec<ServerEndpoint>,
     pub login: Login,
     pub timeout: Duration,
     pub namespace: String,
 }
 
-pub struct Server {
+pub struct ServerEndpoint {
     /// The HTTP endpoint. Its request path is the context path, without a trailing slash.
     pub endpoint: Endpoint,
     pub grpc_port: u16,
@@ -88,7 +88,7 @@ impl ConnectionSettings {
     }
 }
 
-fn parse_server(address: &str, options: &ConnectionOptions) -> Result<Server, String> {
+fn parse_server(address: &str, options: &ConnectionOptions) -> Result<ServerEndpoint, String> {
     let ca_file = options.ca_file.as_deref();
     let scheme = if ca_file.is_some() { "https" } else { "http" };
     let is_url = address.contains("://");
@@ -113,7 +113,11 @@ fn parse_server(address: &str, options: &ConnectionOptions) -> Result<Server, St
     });
     let grpc_port = port.checked_add(GRPC_PORT_OFFSET);
     let grpc_port = grpc_port.ok_or(format!("{name}: expected the HTTP port, at most 64535"))?;
-    Ok(Server { endpoint, grpc_port, trust: is_tls.then(|| load_trust(ca_file)).transpose()? })
+    Ok(ServerEndpoint {
+        endpoint,
+        grpc_port,
+        trust: is_tls.then(|| load_trust(ca_file)).transpose()?,
+    })
 }
 
 fn load_trust(ca_file: Option<&Path>) -> Result<TrustRoots, String> {

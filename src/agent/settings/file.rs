@@ -9,7 +9,7 @@ use crate::store::Key;
 use std::path::{self, PathBuf};
 use std::sync::Arc;
 
-pub struct File {
+pub struct OutputFile {
     pub path: PathBuf,
     /// If `None`, the file is a copy of its single config.
     pub template: Option<Arc<Template>>,
@@ -24,7 +24,7 @@ pub struct File {
     pub reload: Option<CommandLine>,
 }
 
-impl File {
+impl OutputFile {
     pub fn new(options: FileOptions, group: &str) -> Result<Self, String> {
         let raw = options.path.ok_or("expected the `path` of a file")?;
         if raw.starts_with("~") {
@@ -49,7 +49,7 @@ impl File {
             _ => return Err("set either `config`, or `template` with its inputs".into()),
         };
         let keys =
-            |names: &[Name]| names.iter().map(|it| (it.to_string(), it.key(group))).collect();
+            |names: &[Name]| names.iter().map(|it| (it.to_string(), it.to_key(group))).collect();
         Ok(Self {
             path,
             template,

@@ -1,9 +1,9 @@
 //! The command-line flags. The settings file uses the same names as keys.
 
 use super::value::{
-    Address, BoolValue, CommandLine, Delay, FileMode, FileOwner, Lease, LoopbackAddress, Name,
-    NonNegative, OnChange, Period, Port, Probe, SignalName, Threshold, Weight, parse_key_value,
-    parse_mapping,
+    Address, BoolValue, CommandLine, Delay, FileMode, FileOwner, LeaseDuration, LoopbackAddress,
+    Name, NonNegative, NonZeroDuration, OnChangeAction, Port, Probe, SignalName, Threshold, Weight,
+    parse_key_value, parse_source_and_path,
 };
 use crate::yaml::Node;
 use clap::Args;
@@ -24,7 +24,7 @@ pub struct Options {
     /// Write the files and exit; exit code 1 if they are not complete within the timeout
     #[arg(long, value_name = "TIMEOUT", num_args = 0..=1, default_missing_value = "30s")]
     #[serde(skip)]
-    pub(super) once: Option<Period>,
+    pub(super) once: Option<NonZeroDuration>,
     /// Print the files instead of writing them, and exit
     #[arg(long)]
     #[serde(skip)]
@@ -41,7 +41,7 @@ pub struct Options {
     pub(super) connection: ConnectionOptions,
     // Settings file keys for `connection`, repeated because serde's `flatten` allows unknown keys.
     #[arg(skip)]
-    #[serde(deserialize_with = "deserialize_servers")]
+    #[serde(deserialize_with = "deserialize_server_list")]
     server: Option<String>,
     #[arg(skip)]
     context_path: Option<String>,
@@ -54,7 +54,7 @@ pub struct Options {
     #[arg(skip)]
     token_file: Option<PathBuf>,
     #[arg(skip)]
-    timeout: Option<Period>,
+    timeout: Option<NonZeroDuration>,
     /// Namespace ID (NACRE_NAMESPACE; default public)
     #[arg(long, short, value_name = "ID", help_heading = "Connection")]
     pub(super) namespace: Option<String>,
@@ -66,8 +66,8 @@ pub struct Options {
     #[serde(skip)]
     pub(super) service: ServiceOptions,
     #[arg(skip)]
-    #[serde(deserialize_with = "or_empty")]
-    pub(super) services: Vec<WithLine<ServiceOptions>>,
+    #[serde(deserialize_with = "null_as_empty")]
+    pub(super) services: Vec<WithLineNumber<ServiceOptions>>,
     /// Time between the deregistration and the stop of the child or the agent (default 5s)
     #[arg(long, value_name = "DURATION", help_heading = "Registration")]
     pub(super) drain: Option<Delay>,
@@ -77,12 +77,12 @@ pub struct Options {
     pub(super) keep_registered: bool,
 
     /// Keep a config in a file; may be repeated
-    #[arg(long, value_name = "DATA_ID=PATH", value_parser = parse_mapping::<Name>)]
+    #[arg(long, value_name = "DATA_ID=PATH", value_parser = parse_source_and_path::<Name>)]
     #[arg(help_heading = "Files")]
     #[serde(skip)]
     pub(super) file: Vec<(Name, PathBuf)>,
     /// Render a template over all of --config and --watch into a file; may be repeated
-    #[arg(long, value_name = "TEMPLATE=PATH", value_parser = parse_mapping::<PathBuf>)]
+    #[arg(long, value_name = "TEMPLATE=PATH", value_parser = parse_source_and_path::<PathBuf>)]
     #[arg(help_heading = "Files")]
     #[serde(skip)]
     pub(super) template: Vec<(PathBuf, PathBuf)>,
@@ -90,8 +90,8 @@ pub struct Options {
     #[serde(skip)]
     pub(super) file_options: FileOptions,
     #[arg(skip)]
-    #[serde(deserialize_with = "or_empty")]
-    pub(super) files: Vec<WithLine<FileOptions>>,
+    #[serde(deserialize_with = "null_as_empty")]
+    pub(super) files: Vec<WithLineNumber<FileOptions>>,
     /// Quiet period before a change is written; 0 disables debouncing (default 200ms)
     #[arg(long, value_name = "DURATION", help_heading = "Files")]
     pub(super) debounce: Option<Delay>,
@@ -100,16 +100,16 @@ pub struct Options {
     pub(super) debounce_max: Option<Delay>,
     /// Timeout of validation and reload commands (default 30s)
     #[arg(long, value_name = "DURATION", help_heading = "Files")]
-    pub(super) command_timeout: Option<Period>,
+    pub(super) command_timeout: Option<NonZeroDuration>,
 
     /// Serve this config on the local ports; may be repeated
     #[arg(long, value_name = "DATA_ID", help_heading = "Local ports")]
-    #[serde(deserialize_with = "or_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     pub(super) config: Vec<Name>,
     /// Serve the instances of this service on the local ports; may be repeated. For --template,
     /// `*` is every service of the group
     #[arg(long, value_name = "SERVICE", help_heading = "Local ports")]
-    #[serde(deserialize_with = "or_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     pub(super) watch: Vec<Name>,
     /// Loopback address for Nacos' read-only HTTP paths and the paths of --status
     #[arg(long, value_name = "IP:PORT", help_heading = "Local ports")]
@@ -136,7 +136,7 @@ pub struct Options {
     /// When a file or the environment changes: none, restart, or a signal such as SIGHUP (default
     /// none)
     #[arg(long, value_name = "ACTION", help_heading = "Child process")]
-    pub(super) on_change: Option<OnChange>,
+    pub(super) on_change: Option<OnChangeAction>,
     /// Longest random delay before a restart (default 30s)
     #[arg(long, value_name = "DURATION", help_heading = "Child process")]
     pub(super) restart_jitter: Option<Delay>,
@@ -148,7 +148,7 @@ pub struct Options {
     pub(super) stop_timeout: Option<Delay>,
     /// The application to run, once all files exist
     #[arg(last = true, value_name = "COMMAND", help_heading = "Child process")]
-    #[serde(deserialize_with = "or_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     pub(super) command: Vec<String>,
 }
 
@@ -178,7 +178,7 @@ pub struct ConnectionOptions {
     pub token_file: Option<PathBuf>,
     /// Timeout of each request to a server (default 3s)
     #[arg(long, value_name = "DURATION")]
-    pub timeout: Option<Period>,
+    pub timeout: Option<NonZeroDuration>,
 }
 
 /// One instance to register.
@@ -207,7 +207,7 @@ pub struct ServiceOptions {
     pub metadata: Vec<(String, String)>,
     /// Time that the instance outlives the agent; it is unhealthy after half of it (default 30s)
     #[arg(long, value_name = "DURATION")]
-    pub lease: Option<Lease>,
+    pub lease: Option<LeaseDuration>,
     /// Health check: a URL with the scheme http, tcp or grpc, or none (default: TCP to the port)
     #[arg(long, value_name = "URL")]
     pub check: Option<Probe>,
@@ -216,10 +216,10 @@ pub struct ServiceOptions {
     pub check_command: Option<CommandLine>,
     /// Time between checks (default 2s)
     #[arg(long, value_name = "DURATION")]
-    pub check_interval: Option<Period>,
+    pub check_interval: Option<NonZeroDuration>,
     /// Timeout of a check (default 2s)
     #[arg(long, value_name = "DURATION")]
-    pub check_timeout: Option<Period>,
+    pub check_timeout: Option<NonZeroDuration>,
     /// Consecutive failures that deregister the instance (default 3)
     #[arg(long, value_name = "COUNT")]
     pub check_failures: Option<Threshold>,
@@ -243,10 +243,10 @@ pub struct FileOptions {
     #[arg(skip)]
     pub template: Option<PathBuf>,
     #[arg(skip)]
-    #[serde(deserialize_with = "or_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     pub configs: Vec<Name>,
     #[arg(skip)]
-    #[serde(deserialize_with = "or_empty")]
+    #[serde(deserialize_with = "null_as_empty")]
     pub services: Vec<Name>,
     /// Keep the file while a service of its template has fewer instances (default 1)
     #[arg(long, value_name = "COUNT")]
@@ -270,12 +270,12 @@ pub struct FileOptions {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WithLine<T> {
+pub struct WithLineNumber<T> {
     pub line: u64,
     pub value: T,
 }
 
-impl<'de, T: Deserialize<'de>> Deserialize<'de> for WithLine<T> {
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for WithLineNumber<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let spanned = Spanned::<T>::deserialize(deserializer)?;
         Ok(Self { line: spanned.referenced.line(), value: spanned.value })
@@ -285,10 +285,10 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for WithLine<T> {
 fn deserialize_pairs<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<(String, String)>, D::Error> {
-    Ok(or_empty::<_, BTreeMap<_, _>>(deserializer)?.into_iter().collect())
+    Ok(null_as_empty::<_, BTreeMap<_, _>>(deserializer)?.into_iter().collect())
 }
 
-fn or_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
+fn null_as_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
@@ -298,7 +298,7 @@ fn deserialize_switch<'de, D: Deserializer<'de>>(deserializer: D) -> Result<bool
     Ok(Option::<BoolValue>::deserialize(deserializer)?.is_some_and(|it| it.0))
 }
 
-fn deserialize_servers<'de, D: Deserializer<'de>>(
+fn deserialize_server_list<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<String>, D::Error> {
     let address = |node| match node {

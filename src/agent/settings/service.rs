@@ -8,12 +8,12 @@ use nacre_transport::outbound::{Endpoint, authority};
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub struct Service {
+pub struct RegistrationSettings {
     pub key: Key,
     /// The instance to register. An empty `ip` means the local address of the server connection.
     pub instance: Instance,
     pub lease: Duration,
-    pub check: Check,
+    pub check: HealthCheckMethod,
     pub interval: Duration,
     pub timeout: Duration,
     pub failure_threshold: u32,
@@ -21,23 +21,25 @@ pub struct Service {
     pub maintenance_file: Option<PathBuf>,
 }
 
-pub enum Check {
+pub enum HealthCheckMethod {
     Probe(Probe),
     Command(CommandLine),
 }
 
-impl Service {
+impl RegistrationSettings {
     pub fn new(options: ServiceOptions, group: &str) -> Result<Self, String> {
         let name = options.name.ok_or("the service has no name; add `name` or --service")?;
         let port = options.port.ok_or(format!("{name} has no port; add `port` or --port"))?.0;
         let check = match (options.check, options.check_command) {
             (Some(_), Some(_)) => return Err("set either `check` or `check-command`".into()),
-            (Some(probe), None) => Check::Probe(probe),
-            (None, Some(command)) => Check::Command(command),
+            (Some(probe), None) => HealthCheckMethod::Probe(probe),
+            (None, Some(command)) => HealthCheckMethod::Command(command),
             (None, None) => {
                 let address = authority(options.ip.as_deref().unwrap_or("127.0.0.1"), Some(port));
                 let endpoint = Endpoint::parse(&format!("tcp://{address}"));
-                Check::Probe(Probe::Tcp(endpoint.or(Err("`ip` is not an address or host name"))?))
+                HealthCheckMethod::Probe(Probe::Tcp(
+                    endpoint.or(Err("`ip` is not an address or host name"))?,
+                ))
             }
         };
         let instance = Instance {
@@ -49,7 +51,7 @@ impl Service {
             ..Instance::default()
         };
         Ok(Self {
-            key: name.key(group),
+            key: name.to_key(group),
             instance,
             lease: options.lease.map_or(Duration::from_secs(30), |it| it.0),
             check,

@@ -26,16 +26,16 @@ macro_rules! parsed {
 
         impl<'de> Deserialize<'de> for $type {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_string(Parser(std::marker::PhantomData))
+                deserializer.deserialize_string(FromStrVisitor(std::marker::PhantomData))
             }
         }
     };
 }
 
 /// Parses inside the visitor, so that the deserializer attaches the value's line to the error.
-struct Parser<T>(std::marker::PhantomData<T>);
+struct FromStrVisitor<T>(std::marker::PhantomData<T>);
 
-impl<T: FromStr<Err = &'static str>> Visitor<'_> for Parser<T> {
+impl<T: FromStr<Err = &'static str>> Visitor<'_> for FromStrVisitor<T> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -66,16 +66,16 @@ parsed!(Delay, "a duration up to 24h, such as 0, 500ms, 10s or 2m", |text| {
 
 /// A positive duration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Period(pub Duration);
+pub struct NonZeroDuration(pub Duration);
 
-parsed!(Period, "a duration from 1ms to 24h, such as 500ms, 10s or 2m", |text| {
+parsed!(NonZeroDuration, "a duration from 1ms to 24h, such as 500ms, 10s or 2m", |text| {
     text.parse::<Delay>().ok().filter(|delay| !delay.0.is_zero()).map(|delay| Self(delay.0))
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Lease(pub Duration);
+pub struct LeaseDuration(pub Duration);
 
-parsed!(Lease, "a duration from 1s to 1h", |text| {
+parsed!(LeaseDuration, "a duration from 1s to 1h", |text| {
     let Delay(duration) = text.parse().ok()?;
     (1_000..=3_600_000).contains(&duration.as_millis()).then_some(Self(duration))
 });
@@ -138,7 +138,7 @@ parsed!(Name, "NAME or GROUP@@NAME, without spaces", |text| {
 });
 
 impl Name {
-    pub fn key(&self, default_group: &str) -> Key {
+    pub fn to_key(&self, default_group: &str) -> Key {
         let group = self.group.as_deref().unwrap_or(default_group);
         Key { group: group.to_owned(), name: self.name.clone() }
     }
@@ -219,13 +219,13 @@ parsed!(SignalName, "SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2 or SIGWI
 });
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OnChange {
+pub enum OnChangeAction {
     None,
     Restart,
     Signal(Signal),
 }
 
-parsed!(OnChange, "none, restart or a signal, such as SIGHUP", |text| match text {
+parsed!(OnChangeAction, "none, restart or a signal, such as SIGHUP", |text| match text {
     "none" => Some(Self::None),
     "restart" => Some(Self::Restart),
     _ => text.parse().ok().map(|SignalName(signal)| Self::Signal(signal)),
@@ -282,7 +282,7 @@ pub fn parse_key_value(text: &str) -> Result<(String, String), &'static str> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
-pub fn parse_mapping<T: FromStr>(text: &str) -> Result<(T, PathBuf), &'static str> {
+pub fn parse_source_and_path<T: FromStr>(text: &str) -> Result<(T, PathBuf), &'static str> {
     let (source, path) = text.split_once('=').unwrap_or_default();
     let source = source.parse().ok().filter(|_| !source.is_empty() && !path.is_empty());
     Ok((source.ok_or("expected SOURCE=PATH, such as app.yaml=./app.yaml")?, path.into()))

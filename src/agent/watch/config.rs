@@ -4,10 +4,10 @@
 //! is up to date. The agent always sends one, because a file may be newer than the agent's state.
 //! If the server rejects the watch, a query provides unconfirmed content instead.
 
-use super::Watch;
+use super::WatchState;
 use crate::client::Connection;
 use crate::client::grpc::{CallError, NOT_FOUND, Responses, UNAVAILABLE};
-use crate::store::{self, Config, Source};
+use crate::store::{self, Config, Origin};
 use nacre_proto::typed::config::{
     GetConfigRequest, GetConfigResponse, Key, WatchConfigRequest, WatchConfigResponse,
 };
@@ -20,22 +20,22 @@ const GET_CONFIG: &str = "/nacre.config.v1.ConfigService/GetConfig";
 /// A placeholder that matches the MD5 of no content.
 const UNKNOWN_MD5: &str = "00000000000000000000000000000000";
 
-pub(super) async fn watch_config(watch: Watch) {
+pub(super) async fn watch_config(watch: WatchState) {
     let context = &watch.context;
     let slot = &context.store.configs[&watch.key];
-    let Service { namespace, group, name } = super::to_service(context, &watch.key);
+    let Service { namespace, group, name } = super::qualified_service(context, &watch.key);
     let key = Some(Key { namespace, group, data_id: name });
-    let md5 = || store::get(slot).and_then(|it| Some(Option::as_ref(&it)?.md5.clone()));
+    let md5 = || store::slot_value(slot).and_then(|it| Some(Option::as_ref(&it)?.md5.clone()));
     let read = async |mut responses: Responses| -> Result<(), CallError> {
         loop {
             let WatchConfigResponse { absent, content, r#type, md5 } = responses.next().await?;
             watch.mark_live();
             let config = (!absent).then_some(Config { content, r#type, md5 });
-            context.store.update(slot, config, Source::Confirmed);
+            context.store.update(slot, config, Origin::Confirmed);
         }
     };
     let attempt = async |connection: &Connection| {
-        let is_confirmed = store::source(slot) == Some(Source::Confirmed);
+        let is_confirmed = store::value_source(slot) == Some(Origin::Confirmed);
         let cached_md5 = md5().filter(|_| is_confirmed).unwrap_or_else(|| UNKNOWN_MD5.to_owned());
         // Without `after_md5`, the first response is immediate and shows that the watch is live.
         let request = WatchConfigRequest { key: key.clone(), after_md5: String::new(), cached_md5 };
@@ -43,7 +43,7 @@ pub(super) async fn watch_config(watch: Watch) {
         let is_rejected = matches!(result, Err(CallError::Status(UNAVAILABLE, _)));
         // Query only if the agent knows nothing about the config. If it is known to be absent, even
         // from the cache, this server could return stale content.
-        let is_known = store::source(slot).is_some_and(|it| it != Source::Unconfirmed);
+        let is_known = store::value_source(slot).is_some_and(|it| it != Origin::Unconfirmed);
         if is_rejected && !is_known && md5().is_none() {
             let request = GetConfigRequest { key: key.clone() };
             let query = context.client.unary(connection, GET_CONFIG, &request, Duration::ZERO);
@@ -54,7 +54,7 @@ pub(super) async fn watch_config(watch: Watch) {
                 Err(CallError::Status(NOT_FOUND, _)) => None,
                 Err(error) => return Err(error),
             };
-            context.store.update(slot, config, Source::Unconfirmed);
+            context.store.update(slot, config, Origin::Unconfirmed);
         }
         result
     };

@@ -89,10 +89,10 @@ pub struct CardContent {
 impl CardContent {
     pub async fn from_request(cx: &Context, registration: RegistrationType) -> Result<Self> {
         let card =
-            CARD.parse_param(cx, "agentCard").await?.ok_or_else(|| Error::missing("agentCard"))?;
-        let name = text(&card["name"]).ok_or_else(|| Error::missing("agentCard.name"))?;
-        let version = text(&card["version"]).ok_or_else(|| Error::missing("agentCard.version"))?;
-        check_name(name)?;
+            CARD.parse_param(cx, "agentCard").await?.ok_or_else(|| Error::required("agentCard"))?;
+        let name = text(&card["name"]).ok_or_else(|| Error::required("agentCard.name"))?;
+        let version = text(&card["version"]).ok_or_else(|| Error::required("agentCard.version"))?;
+        check_agent_name(name)?;
         document::check_version(version)?;
         if cx.param("agentName").is_some_and(|param| param != name) {
             return Err(Error::invalid("`agentName` differs from `agentCard.name`"));
@@ -128,7 +128,7 @@ impl CardContent {
             set_if_empty(skill, "description", json!(""));
             set_if_empty(skill, "tags", json!([]));
         }
-        security::fill_in_security(&mut card);
+        security::add_security_fields_of_both_versions(&mut card);
         let old = card["supportsAuthenticatedExtendedCard"].clone();
         set_if_empty(&mut card["capabilities"], "extendedAgentCard", old);
         let new = card["capabilities"]["extendedAgentCard"].clone();
@@ -150,7 +150,7 @@ impl CardContent {
     }
 }
 
-pub fn check_name(name: &str) -> Result<()> {
+pub fn check_agent_name(name: &str) -> Result<()> {
     let is_printable = name.bytes().all(|byte| (b' '..=b'~').contains(&byte));
     match is_printable && name.len() <= 64 {
         true => Ok(()),

@@ -31,7 +31,7 @@ fn metadata_key(member: &str) -> String {
     format!("__nacos.agent.endpoint.{member}__")
 }
 
-fn version_service(cx: &Context, name: &str, version: &str) -> Service {
+fn service_for_version(cx: &Context, name: &str, version: &str) -> Service {
     let name = format!("{}::{version}", layout::encode_name(name));
     Service::new(cx.namespace(), "agent-endpoints", name)
 }
@@ -39,10 +39,10 @@ fn version_service(cx: &Context, name: &str, version: &str) -> Service {
 /// Returns the service for registering an agent endpoint. As in Nacos, no agent card is required.
 fn endpoint_service(cx: &Context, endpoint: &Value) -> Result<Service> {
     let name = cx.required("agentName")?;
-    let version = text(&endpoint["version"]).ok_or_else(|| Error::missing("endpoint.version"))?;
-    card::check_name(name)?;
+    let version = text(&endpoint["version"]).ok_or_else(|| Error::required("endpoint.version"))?;
+    card::check_agent_name(name)?;
     document::check_version(version)?;
-    Ok(version_service(cx, name, version))
+    Ok(service_for_version(cx, name, version))
 }
 
 fn parse_instance(endpoint: &Value) -> Result<Instance> {
@@ -61,7 +61,7 @@ fn parse_instance(endpoint: &Value) -> Result<Instance> {
 /// Replaces or removes the endpoints that this connection has for one version of an agent.
 pub async fn handle_endpoint_request(cx: &Context) -> Result<Value> {
     let endpoint =
-        ENDPOINT.parse_param(cx, "endpoint").await?.ok_or_else(|| Error::missing("endpoint"))?;
+        ENDPOINT.parse_param(cx, "endpoint").await?.ok_or_else(|| Error::required("endpoint"))?;
     let (service, kind) = (endpoint_service(cx, &endpoint)?, cx.required("type")?);
     match kind {
         "registerEndpoint" => {
@@ -78,10 +78,10 @@ pub async fn handle_endpoint_request(cx: &Context) -> Result<Value> {
 }
 
 /// Replaces the endpoints that this connection has registered for one version of an agent.
-pub async fn handle_batch(cx: &Context) -> Result<Value> {
+pub async fn register_batch(cx: &Context) -> Result<Value> {
     let endpoints = List(&ENDPOINT).parse_param(cx, "endpoints").await?.unwrap_or_default();
     let endpoints = items(&endpoints);
-    let first = endpoints.first().ok_or_else(|| Error::missing("endpoints"))?;
+    let first = endpoints.first().ok_or_else(|| Error::required("endpoints"))?;
     if endpoints.len() > BATCH_MAX {
         crate::metrics::count_limit_reached("agent_endpoints");
         return Err(Error::invalid(format!("a batch can have {BATCH_MAX} endpoints")));
@@ -94,7 +94,7 @@ pub async fn handle_batch(cx: &Context) -> Result<Value> {
     Ok(json!({"type": "batchRegisterEndpoint"}))
 }
 
-fn to_interface(instance: &Instance, card: &Value) -> Value {
+fn to_agent_interface(instance: &Instance, card: &Value) -> Value {
     let member = |name| {
         instance.metadata.get(&metadata_key(name)).map(String::as_str).filter(|it| !it.is_empty())
     };
@@ -120,16 +120,17 @@ fn to_interface(instance: &Instance, card: &Value) -> Value {
 }
 
 /// Replaces the addresses in an agent card with the agent's live endpoints, if it has any.
-pub async fn inject_endpoints(
+pub async fn use_live_endpoints(
     cx: &Context,
     name: &str,
     version: &str,
     card: &mut Value,
 ) -> Result<()> {
-    let instances = cx.store().instances(&version_service(cx, name, version)).await?;
+    let instances = cx.store().instances(&service_for_version(cx, name, version)).await?;
     let healthy = instances.iter().filter(|instance| instance.healthy);
     let _reservation = work::reserve(instances.len() * INSTANCE_BYTES)?;
-    let mut interfaces: Vec<_> = healthy.map(|instance| to_interface(instance, card)).collect();
+    let mut interfaces: Vec<_> =
+        healthy.map(|instance| to_agent_interface(instance, card)).collect();
     if interfaces.is_empty() {
         return Ok(());
     }
@@ -152,6 +153,6 @@ pub async fn inject_endpoints(
         "supportedInterfaces": interfaces,
         "additionalInterfaces": interfaces,
     });
-    document::merge(card, members);
+    document::merge_non_null(card, members);
     Ok(())
 }

@@ -76,7 +76,7 @@ pub fn version_details(record: &Record) -> Value {
 
 /// Checks that a version's configs would not overwrite unrelated configs. Applications may use the
 /// same groups, and data IDs can collide: version `c` of `a-b` and version `b-c` of `a`.
-pub fn check_keys(store: &Store, namespace: &str, name: &str, version: &str) -> Result<()> {
+pub fn check_unique(store: &Store, namespace: &str, name: &str, version: &str) -> Result<()> {
     let keys = [(index_key(name), "versionDetails"), (card_key(name, version), "version")];
     for (key, member) in keys {
         let (data_id, group) = (&key.data_id, &key.group);
@@ -121,7 +121,7 @@ pub fn read_record(store: &Store, namespace: &str, name: &str) -> Result<Option<
     Ok((!record.versions.is_empty()).then_some(record))
 }
 
-pub fn read_content(store: &Store, record: &Record, version: &Version) -> Result<CardContent> {
+pub fn read_card_content(store: &Store, record: &Record, version: &Version) -> Result<CardContent> {
     let key = card_key(&record.name, &version.version);
     let card = store.get_json(&record.namespace, &key)?.unwrap_or_default();
     let registration =

@@ -19,11 +19,11 @@ const SCHEMES: [(&str, &str); 5] = [
 const FLOWS: [&str; 5] =
     ["authorizationCode", "clientCredentials", "deviceCode", "implicit", "password"];
 
-pub fn fill_in_security(card: &mut Value) {
+pub fn add_security_fields_of_both_versions(card: &mut Value) {
     let schemes = card.get_mut("securitySchemes").and_then(Value::as_object_mut);
-    schemes.into_iter().flat_map(Map::values_mut).for_each(fill_in_scheme);
-    fill_in_requirements(card);
-    items_mut(card, "skills").iter_mut().for_each(fill_in_requirements);
+    schemes.into_iter().flat_map(Map::values_mut).for_each(add_scheme_fields_of_both_versions);
+    add_requirements_of_both_versions(card);
+    items_mut(card, "skills").iter_mut().for_each(add_requirements_of_both_versions);
 }
 
 fn rename_member(object: &mut Value, from: &str, to: &str) {
@@ -31,7 +31,7 @@ fn rename_member(object: &mut Value, from: &str, to: &str) {
     set_if_empty(object, to, value);
 }
 
-fn fill_in_scheme(scheme: &mut Value) {
+fn add_scheme_fields_of_both_versions(scheme: &mut Value) {
     if let Some((kind, member)) = SCHEMES.into_iter().find(|(_, it)| scheme[it].is_object()) {
         let mut old = scheme[member].clone();
         rename_member(&mut old, "location", "in");
@@ -62,7 +62,7 @@ fn required_scopes(requirement: &Value) -> impl Iterator<Item = (&String, &[Valu
     schemes.into_iter().flatten().map(|(name, it)| (name, items(it.get("list").unwrap_or(it))))
 }
 
-fn fill_in_requirements(owner: &mut Value) {
+fn add_requirements_of_both_versions(owner: &mut Value) {
     let to_old = |requirement: &Value| -> Value { required_scopes(requirement).collect() };
     let to_new = |requirement: &Value| {
         let schemes =

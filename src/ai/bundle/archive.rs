@@ -125,7 +125,7 @@ fn is_system_file(path: &str) -> bool {
 }
 
 /// Opens an archive, if the sizes that it declares are within the limits.
-fn open(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
+fn open_zip(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
     // Count signatures first: `zip` loads the whole central directory again for each end record.
     let count = |signature: &[u8]| memchr::memmem::find_iter(bytes, signature).count();
     if count(b"PK\x01\x02") > 4 * ENTRIES_MAX {
@@ -166,7 +166,7 @@ fn open(bytes: &[u8]) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
 
 /// Reads all files of an archive. CPU-heavy: call it through `work::run_job`.
 pub fn unpack(bytes: &[u8]) -> Result<Files, ArchiveError> {
-    let mut archive = open(bytes)?;
+    let mut archive = open_zip(bytes)?;
     let mut files = Files::new();
     for index in 0..archive.len() {
         let header = archive.by_index_data(index)?;

@@ -169,7 +169,7 @@ impl VersionSummary {
 
 /// The archive that the registry API serves. It is not compressed, so that its digest does not
 /// depend on the version of the compressor.
-pub fn registry_archive(files: &Files) -> Result<Vec<u8>> {
+pub fn pack_registry_archive(files: &Files) -> Result<Vec<u8>> {
     pack("", files, CompressionMethod::Stored)
 }
 
@@ -179,14 +179,14 @@ pub fn pack(prefix: &str, files: &Files, method: CompressionMethod) -> Result<Ve
 }
 
 #[derive(Debug)]
-pub struct Package {
+pub struct PreparedBundle {
     pub bundle: Bundle,
     pub summary: VersionSummary,
     pub versions: Vec<String>,
     pub tags: Vec<String>,
 }
 
-impl Package {
+impl PreparedBundle {
     /// Checks the limits and encodes the files. CPU-heavy: call it through `work::run_job`.
     pub fn new<T: BundleType>(
         manifest: Manifest,
@@ -210,7 +210,7 @@ impl Package {
         let summary = VersionSummary {
             description: description.clone(),
             files: files.keys().cloned().collect(),
-            digest: sha256_hex(&registry_archive(&files)?),
+            digest: sha256_hex(&pack_registry_archive(&files)?),
             main_digest: sha256_hex(files.get(T::MAIN_FILE).map_or(&[], |file| &file.bytes)),
         };
         let files = files.into_iter().map(|(path, file)| (path, EncodedFile::new(file))).collect();

@@ -1,9 +1,9 @@
 //! Creates and updates drafts, from a JSON card or as a copy of another version.
 
 use super::archive::{self, File, Files};
-use super::content::{self, EncodedFile, Package, VersionSummary};
+use super::content::{self, EncodedFile, PreparedBundle, VersionSummary};
 use super::{BundleType, read};
-use crate::lifecycle::{Resources, parse_tags};
+use crate::lifecycle::{Repository, parse_tags};
 use crate::record::Record;
 use crate::{Context, Error, Response, Result, work};
 use nacre_shards::auth::Action;
@@ -14,26 +14,26 @@ use std::collections::BTreeMap;
 /// The JSON form of a bundle. Java clients send absent members as `null`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-struct Card {
+struct BundleCard {
     name: Option<String>,
     description: Option<String>,
     biz_tags: Option<String>,
     /// The main file of an agent spec.
     content: Option<String>,
     skill_md: Option<String>,
-    resource: Option<BTreeMap<String, Resource>>,
+    resource: Option<BTreeMap<String, CardResource>>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Resource {
+struct CardResource {
     name: Option<String>,
     r#type: Option<String>,
     content: Option<String>,
     metadata: Value,
 }
 
-impl Resource {
+impl CardResource {
     fn into_file(self) -> Result<(String, File)> {
         let (name, directory) = (self.name.unwrap_or_default(), self.r#type.unwrap_or_default());
         if name.trim().is_empty() {
@@ -54,8 +54,12 @@ impl Resource {
 }
 
 /// Parses and validates a card, a bundle's JSON form. `name` is the request's name parameter.
-fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> Result<Package> {
-    let card: Card = work::parse(json.as_bytes())?
+fn parse_card<T: BundleType>(
+    json: &str,
+    name: Option<String>,
+    limit: usize,
+) -> Result<PreparedBundle> {
+    let card: BundleCard = work::parse_json(json.as_bytes())?
         .map_err(|error| Error::invalid(format!("{} is invalid: {error}", T::CARD_FIELD)))?;
     let present = |text: Option<String>| text.filter(|text| !text.trim().is_empty());
     let (card_name, description) = (present(card.name), present(card.description));
@@ -73,7 +77,7 @@ fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> 
     archive::insert_file(&mut files, T::MAIN_FILE.to_owned(), main)?;
     let mut manifest = content::read_manifest::<T>(&files)?;
     let mut names = [name, card_name, manifest.name.take()].into_iter().flatten();
-    let name = names.next().ok_or_else(|| Error::missing(T::NAME_FIELD))?;
+    let name = names.next().ok_or_else(|| Error::required(T::NAME_FIELD))?;
     if let Some(other) = names.find(|other| *other != name) {
         let (field, main) = (T::CARD_FIELD, T::MAIN_FILE);
         let message = format!("{field} or its {main} has the name {other:?}; expected {name:?}");
@@ -86,10 +90,10 @@ fn parse_card<T: BundleType>(json: &str, name: Option<String>, limit: usize) -> 
     if let Some(tags) = present(card.biz_tags) {
         manifest.tags = parse_tags(&tags)?;
     }
-    Package::new::<T>(manifest, files, limit)
+    PreparedBundle::new::<T>(manifest, files, limit)
 }
 
-async fn bundle_from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Package> {
+async fn bundle_from_card<T: BundleType>(cx: &Context, json: &str) -> Result<PreparedBundle> {
     match cx.param(T::NAME_FIELD) {
         Some(name) => cx.authorize(Action::Write, name).await?,
         None => cx.authorize_any_write()?,
@@ -100,8 +104,8 @@ async fn bundle_from_card<T: BundleType>(cx: &Context, json: &str) -> Result<Pac
 }
 
 /// Copies `basedOnVersion` or the latest version. A new resource starts with an empty card.
-async fn bundle_from_base_version<T: BundleType>(cx: &Context) -> Result<Package> {
-    let (resources, name) = (Resources::<T>::new(cx), cx.required(T::NAME_FIELD)?);
+async fn bundle_from_base_version<T: BundleType>(cx: &Context) -> Result<PreparedBundle> {
+    let (resources, name) = (Repository::<T>::new(cx), cx.required(T::NAME_FIELD)?);
     let base = cx.param("basedOnVersion");
     let record = match resources.find(name).await? {
         Some(record) => record,
@@ -111,13 +115,13 @@ async fn bundle_from_base_version<T: BundleType>(cx: &Context) -> Result<Package
     let version = read::select_version(&record, base)?;
     let (bundle, summary) =
         (resources.read_content(&record, version).await?, VersionSummary::from_version(version)?);
-    Ok(Package { bundle, summary, versions: Vec::new(), tags: Vec::new() })
+    Ok(PreparedBundle { bundle, summary, versions: Vec::new(), tags: Vec::new() })
 }
 
 /// Saves a bundle as the draft that `choose` adds or selects, and returns its version.
-pub async fn save<T: BundleType>(
+pub async fn save_draft<T: BundleType>(
     cx: &Context,
-    Package { bundle, summary, tags, .. }: Package,
+    PreparedBundle { bundle, summary, tags, .. }: PreparedBundle,
     choose: impl Fn(&mut Record) -> Result<String>,
 ) -> Result<String> {
     let name = bundle.name.clone();
@@ -137,10 +141,10 @@ pub async fn save<T: BundleType>(
         }
         Ok(target)
     };
-    Ok(Resources::<T>::new(cx).save(&name, bundle, change).await?.1)
+    Ok(Repository::<T>::new(cx).save(&name, bundle, change).await?.1)
 }
 
-pub async fn create<T: BundleType>(cx: &Context) -> Result<Response> {
+pub async fn create_draft<T: BundleType>(cx: &Context) -> Result<Response> {
     let package = match (cx.param(T::CARD_FIELD), cx.param("basedOnVersion")) {
         (Some(_), Some(_)) => {
             let message = format!("expected either {} or basedOnVersion", T::CARD_FIELD);
@@ -150,21 +154,21 @@ pub async fn create<T: BundleType>(cx: &Context) -> Result<Response> {
         (None, _) => bundle_from_base_version::<T>(cx).await?,
     };
     let choose = |record: &mut Record| {
-        let target = cx.param("targetVersion").map_or_else(|| record.next_version(), str::to_owned);
+        let target = cx.param("targetVersion").map_or_else(|| record.next_patch(), str::to_owned);
         record.add_draft(&target)?;
         Ok(target)
     };
-    Ok(Response::data(save::<T>(cx, package, choose).await?))
+    Ok(Response::data(save_draft::<T>(cx, package, choose).await?))
 }
 
-pub async fn update<T: BundleType>(cx: &Context) -> Result<Response> {
+pub async fn update_draft<T: BundleType>(cx: &Context) -> Result<Response> {
     let package = bundle_from_card::<T>(cx, cx.required(T::CARD_FIELD)?).await?;
     let choose = |record: &mut Record| {
-        if record.is_absent() {
+        if record.is_empty() {
             return Err(T::not_found(&record.name));
         }
-        record.require_draft(cx.param("version"))
+        record.require_draft_version(cx.param("version"))
     };
-    save::<T>(cx, package, choose).await?;
+    save_draft::<T>(cx, package, choose).await?;
     Ok(Response::ok())
 }

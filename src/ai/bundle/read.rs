@@ -3,7 +3,7 @@
 use super::content::{self, VersionSummary};
 use super::{Bundle, BundleType};
 use crate::cache::Entry;
-use crate::lifecycle::{self, Resources};
+use crate::lifecycle::{self, Repository};
 use crate::naming::md5_hex;
 use crate::record::{Record, Version};
 use crate::response::ENVELOPE;
@@ -72,7 +72,7 @@ pub async fn respond_if_changed(
 }
 
 /// Serves a version as a zip archive with one directory, named after the resource.
-pub async fn zip<T: BundleType>(
+pub async fn as_zip<T: BundleType>(
     cx: &Context,
     record: &Record,
     version: &Version,
@@ -82,7 +82,7 @@ pub async fn zip<T: BundleType>(
         content::pack(&prefix, &bundle.decode()?, CompressionMethod::Deflated)
             .map(Entry::from_bytes)
     };
-    let archive = Resources::<T>::new(cx).derive_cached((record, version), "zip", pack).await?;
+    let archive = Repository::<T>::new(cx).derive_cached((record, version), "zip", pack).await?;
     let response = Response::bytes("application/zip", archive.encoded.clone());
     Ok(response.header("content-disposition", &attachment_header(&format!("{}.zip", record.name))))
 }
@@ -98,26 +98,26 @@ pub async fn card_response<T: BundleType>(
     let encode = move |mut bundle: Bundle| {
         let resources = bundle.files.iter_mut().filter(|(path, _)| *path != T::MAIN_FILE);
         resources.filter(|_| !has_contents).for_each(|(_, file)| file.content.clear());
-        work::encode(ENVELOPE, &bundle.to_card::<T>(&namespace, &tags)?, b"}")
+        work::encode_json_between(ENVELOPE, &bundle.to_card::<T>(&namespace, &tags)?, b"}")
             .map(Entry::from_bytes)
     };
-    let entry = Resources::<T>::new(cx).derive_cached((record, version), &purpose, encode).await?;
+    let entry = Repository::<T>::new(cx).derive_cached((record, version), &purpose, encode).await?;
     Ok(Response::bytes("application/json", entry.encoded.clone()))
 }
 
 pub async fn get_version<T: BundleType>(cx: &Context) -> Result<Response> {
-    let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
+    let record = Repository::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
     card_response::<T>(cx, &record, select_version(&record, cx.param("version"))?, true).await
 }
 
 pub async fn download<T: BundleType>(cx: &Context) -> Result<Response> {
-    let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
-    zip::<T>(cx, &record, select_version(&record, cx.param("version"))?).await
+    let record = Repository::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
+    as_zip::<T>(cx, &record, select_version(&record, cx.param("version"))?).await
 }
 
 /// Returns the metadata of a resource and its versions, newest first.
 pub async fn describe_resource<T: BundleType>(cx: &Context) -> Result<Response> {
-    let record = Resources::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
+    let record = Repository::<T>::new(cx).get(cx.required(T::NAME_FIELD)?).await?;
     let describe = |version: &Version| -> Result<Value> {
         Ok(json!({
             "version": version.version,

@@ -6,7 +6,7 @@ use crate::{Error, Result};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
-pub struct SplitArchive {
+pub struct ArchiveBundles {
     /// The files of each bundle, keyed by its directory. A key is empty or ends with `/`.
     pub bundles: BTreeMap<String, Files>,
     pub other_paths: Vec<String>,
@@ -17,7 +17,7 @@ fn ancestors(path: &str) -> impl Iterator<Item = &str> {
     std::iter::once("").chain(path.match_indices('/').map(|(end, _)| &path[..=end]))
 }
 
-impl SplitArchive {
+impl ArchiveBundles {
     /// Splits files into bundles, one per `main_file`. A nested `main_file` is an ordinary file.
     pub fn new(files: Files, main_file: &str) -> Self {
         let roots: BTreeSet<String> = files

@@ -1,10 +1,10 @@
 //! Uploads of zip archives: one bundle, a batch, and the precheck of a batch.
 
-use super::content::{self, Package};
+use super::content::{self, PreparedBundle};
 use super::draft;
-use super::split::SplitArchive;
+use super::split::ArchiveBundles;
 use super::{BundleType, archive};
-use crate::lifecycle::Resources;
+use crate::lifecycle::Repository;
 use crate::metrics::count_limit_reached;
 use crate::record::Record;
 use crate::{Context, Error, Response, Result, version, work};
@@ -19,7 +19,7 @@ const BATCH_MAX: usize = 100;
 const NO_PERMISSION: &str = "NO_PERMISSION";
 
 fn archive_bytes<T: BundleType>(cx: &Context) -> Result<Bytes> {
-    let bytes = cx.uploaded_file("file").ok_or_else(|| Error::missing("file"))?.content.clone();
+    let bytes = cx.uploaded_file("file").ok_or_else(|| Error::required("file"))?.content.clone();
     let limit = T::upload_bytes_max();
     if bytes.len() > limit {
         count_limit_reached("upload_bytes");
@@ -54,10 +54,10 @@ fn target_version(record: &Record, requested: &[String]) -> String {
     let is_available = |candidate: &String| {
         Some(candidate) == draft
             || (record.version(candidate).is_none()
-                && draft.is_none_or(|draft| version::compare(candidate, draft).is_gt()))
+                && draft.is_none_or(|draft| version::compare_versions(candidate, draft).is_gt()))
     };
     let available = requested.iter().filter_map(|text| normalize_version(text)).find(is_available);
-    available.or_else(|| draft.cloned()).unwrap_or_else(|| record.next_version())
+    available.or_else(|| draft.cloned()).unwrap_or_else(|| record.next_patch())
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,7 +83,7 @@ impl Overwrite {
 
 async fn save_upload<T: BundleType>(
     cx: &Context,
-    package: Package,
+    package: PreparedBundle,
     overwrite: Overwrite,
 ) -> Result<()> {
     let requested = package.versions.clone();
@@ -101,7 +101,7 @@ async fn save_upload<T: BundleType>(
         record.add_draft(&target)?;
         Ok(target)
     };
-    draft::save::<T>(cx, package, choose).await.map(drop)
+    draft::save_draft::<T>(cx, package, choose).await.map(drop)
 }
 
 pub async fn upload_one<T: BundleType>(cx: &Context) -> Result<Response> {
@@ -113,10 +113,10 @@ pub async fn upload_one<T: BundleType>(cx: &Context) -> Result<Response> {
         return Err(Error::invalid(message));
     }
     let config_bytes_max = cx.store().content_bytes_max(cx.namespace());
-    let unpack = move || -> Result<Package> {
-        let files =
-            SplitArchive::new(archive::unpack(&bytes)?, T::MAIN_FILE).into_single(T::MAIN_FILE)?;
-        Package::new::<T>(content::read_manifest::<T>(&files)?, files, config_bytes_max)
+    let unpack = move || -> Result<PreparedBundle> {
+        let files = ArchiveBundles::new(archive::unpack(&bytes)?, T::MAIN_FILE)
+            .into_single(T::MAIN_FILE)?;
+        PreparedBundle::new::<T>(content::read_manifest::<T>(&files)?, files, config_bytes_max)
     };
     let mut package = work::run_job(unpack).await??;
     package.versions.extend(target.map(str::to_owned));
@@ -139,13 +139,13 @@ impl From<Error> for EntryError {
     }
 }
 
-type BatchEntries = Vec<(String, std::result::Result<Package, EntryError>)>;
+type BatchEntries = Vec<(String, std::result::Result<PreparedBundle, EntryError>)>;
 
 async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<BatchEntries> {
     let (bytes, config_bytes_max) =
         (archive_bytes::<T>(cx)?, cx.store().content_bytes_max(cx.namespace()));
     let unpack = move || -> Result<BatchEntries> {
-        let split = SplitArchive::new(archive::unpack(&bytes)?, T::MAIN_FILE);
+        let split = ArchiveBundles::new(archive::unpack(&bytes)?, T::MAIN_FILE);
         split.require_main_file(T::MAIN_FILE)?;
         let count = split.bundles.len();
         if count > BATCH_MAX {
@@ -165,7 +165,7 @@ async fn unpack_batch<T: BundleType>(cx: &Context) -> Result<BatchEntries> {
                 {
                     return Err(Error::invalid(format!("the archive has {name:?} more than once")));
                 }
-                Package::new::<T>(manifest, files, config_bytes_max)
+                PreparedBundle::new::<T>(manifest, files, config_bytes_max)
             });
             let invalid =
                 |error: Error| EntryError { code: "INVALID_SKILL", message: error.message };
@@ -208,7 +208,7 @@ pub async fn upload_batch<T: BundleType>(cx: &Context) -> Result<Response> {
 }
 
 /// Reports what a batch upload would do, and stores nothing.
-pub async fn precheck<T: BundleType>(cx: &Context) -> Result<Response> {
+pub async fn precheck_batch<T: BundleType>(cx: &Context) -> Result<Response> {
     let mut results = Vec::new();
     for (directory, package) in unpack_batch::<T>(cx).await? {
         let mut result = match package {
@@ -222,9 +222,9 @@ pub async fn precheck<T: BundleType>(cx: &Context) -> Result<Response> {
     Ok(Response::data(results))
 }
 
-async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Result<Value> {
+async fn precheck_package<T: BundleType>(cx: &Context, package: &PreparedBundle) -> Result<Value> {
     let (name, parsed) = (&package.bundle.name, package.versions.first());
-    let record = match Resources::<T>::new(cx).find_for_write(name).await {
+    let record = match Repository::<T>::new(cx).find_for_write(name).await {
         Err(error) if error.reason == ErrorKind::Forbidden => {
             let reason = error.message;
             return Ok(json!({"skillName": name, "precheckCode": NO_PERMISSION, "reason": reason}));
@@ -234,7 +234,7 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
     let exists = record.is_some();
     let record = record.unwrap_or_else(|| Record::new(name));
     let target = target_version(&record, &package.versions);
-    let code = match (record.reviewing_version(), record.draft(), parsed) {
+    let code = match (record.version_under_review(), record.draft(), parsed) {
         (Some(_), _, _) => "REVIEWING_EXISTS",
         (_, Some(_), _) => "DRAFT_EXISTS",
         (_, _, Some(parsed)) if *parsed != target => "VERSION_ADJUSTED",
@@ -249,8 +249,8 @@ async fn precheck_package<T: BundleType>(cx: &Context, package: &Package) -> Res
         "parsedVersion": parsed,
         "targetVersion": target,
         "maxPublishedVersion":
-            published.map(|each| &each.version).max_by(|a, b| version::compare(a, b)),
+            published.map(|each| &each.version).max_by(|a, b| version::compare_versions(a, b)),
         "editingVersion": record.draft().map(|each| &each.version),
-        "reviewingVersion": record.reviewing_version().map(|each| &each.version),
+        "reviewingVersion": record.version_under_review().map(|each| &each.version),
     }))
 }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 /// Whether a connection to `ip` is allowed: it is public, or in one of the operator's `private`
 /// ranges. Link-local, multicast and cloud metadata addresses are rejected even if they are listed.
-pub fn is_allowed(ip: IpAddr, private: &[Network]) -> bool {
+pub fn is_address_allowed(ip: IpAddr, private: &[Network]) -> bool {
     let is_possible = Policy { loopback: true, targets: Box::default() }.allows(ip);
     let ip = ip.to_canonical();
     is_possible && (is_public(ip) || private.iter().any(|range| range.contains(ip)))
@@ -46,7 +46,7 @@ mod tests {
     fn assert_allowed(addresses: &str, private: &[&str], expected: bool) {
         let private: Vec<_> = private.iter().map(|range| Network::parse(range).unwrap()).collect();
         for ip in addresses.split_whitespace() {
-            assert_eq!(is_allowed(ip.parse().unwrap(), &private), expected, "{ip}");
+            assert_eq!(is_address_allowed(ip.parse().unwrap(), &private), expected, "{ip}");
         }
     }
 

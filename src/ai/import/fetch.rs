@@ -60,7 +60,7 @@ pub enum FetchError {
 }
 
 impl FetchError {
-    pub fn limit_label(&self) -> Option<&'static str> {
+    pub fn exceeded_limit_label(&self) -> Option<&'static str> {
         match self {
             Self::Busy => Some("imports"),
             Self::PrivateAddress => Some("import_address"),
@@ -96,12 +96,12 @@ impl From<io::Error> for FetchError {
 /// Runs `import` against one server on a dedicated thread. If `private` is set, only public
 /// addresses and the private ranges in it are reachable. With `None`, used for servers that the
 /// operator has configured, all addresses are.
-pub async fn run<T: Send + 'static>(
+pub async fn run_import<T: Send + 'static>(
     server: Endpoint,
     private: Option<Arc<[Network]>>,
     import: impl FnOnce(&Client) -> Result<T, FetchError> + Send + 'static,
 ) -> Result<T, FetchError> {
-    let permit = Permit::acquire()?;
+    let permit = ImportPermit::acquire()?;
     let work = async move {
         let _permit = permit;
         isolate("ai-import", || import(&Client::new(server, private)?))?
@@ -112,9 +112,9 @@ pub async fn run<T: Send + 'static>(
     result.await
 }
 
-struct Permit;
+struct ImportPermit;
 
-impl Permit {
+impl ImportPermit {
     fn acquire() -> Result<Self, FetchError> {
         let add = |count| (count < IMPORTS_MAX).then_some(count + 1);
         ACTIVE_IMPORTS
@@ -124,7 +124,7 @@ impl Permit {
     }
 }
 
-impl Drop for Permit {
+impl Drop for ImportPermit {
     fn drop(&mut self) {
         ACTIVE_IMPORTS.fetch_sub(1, Relaxed);
     }
@@ -153,17 +153,18 @@ impl Client {
     }
 
     /// Creates the HTTP agent for the next request; its timeout is the import's remaining time.
-    pub fn agent(&self) -> Result<Agent, FetchError> {
+    pub fn new_http_agent(&self) -> Result<Agent, FetchError> {
         let left = self.deadline.saturating_duration_since(now());
         if left.is_zero() {
             return Err(FetchError::Timeout);
         }
         let private = self.private.clone();
-        let is_allowed = move |ip| private.as_ref().is_none_or(|it| address::is_allowed(ip, it));
+        let is_allowed =
+            move |ip| private.as_ref().is_none_or(|it| address::is_address_allowed(ip, it));
         Ok(http::restricted_single_use_agent(self.trust.as_ref(), IO_TIMEOUT, left, is_allowed))
     }
 
-    pub fn body(&self, response: Response<Body>) -> Result<impl Read + use<>, FetchError> {
+    pub fn reader(&self, response: Response<Body>) -> Result<impl Read + use<>, FetchError> {
         match response.status().as_u16() {
             200..300 => {
                 let body = response.into_body().into_reader();
@@ -176,14 +177,14 @@ impl Client {
 
     pub fn read_json(&self, response: Response<Body>) -> Result<Value, FetchError> {
         let mut bytes = Vec::new();
-        self.body(response)?.read_to_end(&mut bytes)?;
+        self.reader(response)?.read_to_end(&mut bytes)?;
         parse_json(&bytes, "the body")
     }
 }
 
 /// Parses the JSON of a response. Fails if the memory budget has no room for the parsed tree.
 pub fn parse_json(json: &[u8], what: &str) -> Result<Value, FetchError> {
-    let parsed = work::parse(json).map_err(|_| FetchError::Memory)?;
+    let parsed = work::parse_json(json).map_err(|_| FetchError::Memory)?;
     parsed.map_err(|_| FetchError::Protocol(format!("{what} is not JSON")))
 }
 

@@ -2,9 +2,9 @@
 
 use super::source::{self, ImportSource, SOURCES};
 use crate::document::{self, items, text, without_nulls};
-use crate::lifecycle::Resources;
+use crate::lifecycle::Repository;
 use crate::mcp::Mcp;
-use crate::mcp::spec::Specification;
+use crate::mcp::spec::ServerSpec;
 use crate::mcp::write::{self, Mode};
 use crate::registry::server_json::{self, DELETED};
 use crate::{Context, Error, Response, Result, work};
@@ -30,7 +30,7 @@ pub async fn list_sources(cx: &Context) -> Result<Response> {
     Ok(Response::data(enabled.map(describe).collect::<Vec<_>>()))
 }
 
-pub async fn search(cx: &Context) -> Result<Response> {
+pub async fn search_registry(cx: &Context) -> Result<Response> {
     let source = ImportSource::from_request(cx)?;
     let limit = cx.int_param("limit")?.unwrap_or(30).clamp(1, 100);
     let mut query = vec![("limit", limit.to_string()), ("version", "latest".to_owned())];
@@ -55,8 +55,8 @@ pub async fn search(cx: &Context) -> Result<Response> {
 }
 
 enum ImportAction {
-    Add(Specification),
-    Replace(Specification),
+    Add(ServerSpec),
+    Replace(ServerSpec),
     Conflict,
     Invalid(Error),
 }
@@ -76,7 +76,7 @@ async fn selected_servers(cx: &Context) -> Result<Vec<(String, String)>> {
     }
     let address = |item: &Value| {
         let name = text(&item["externalId"]).or(text(&item["name"]));
-        let name = name.ok_or_else(|| Error::missing("selectedItems[].externalId"))?;
+        let name = name.ok_or_else(|| Error::required("selectedItems[].externalId"))?;
         let version = text(&item["version"]).unwrap_or("latest");
         // The name and version become path segments, so reject path traversal.
         if [name, version].iter().any(|segment| segment.split('/').any(|it| it == "..")) {
@@ -91,7 +91,7 @@ async fn plan_import(cx: &Context) -> Result<ImportPlan> {
     let (source, requested) = (ImportSource::from_request(cx)?, selected_servers(cx).await?);
     let overwrite = cx.bool_param("overwriteExisting")?.unwrap_or(false);
     let servers = source.fetch_servers(requested.clone()).await?;
-    let token = crate::naming::sha256_hex(&work::encode(b"", &servers, b"")?);
+    let token = crate::naming::sha256_hex(&work::encode_json_between(b"", &servers, b"")?);
     let mut items = Vec::new();
     for ((name, version), server) in requested.into_iter().zip(servers) {
         let mut item = json!({"externalId": name, "name": name, "version": version});
@@ -101,7 +101,7 @@ async fn plan_import(cx: &Context) -> Result<ImportPlan> {
             Err(error) => ImportAction::Invalid(error),
             Ok(spec) => {
                 item["version"] = spec.version.as_str().into();
-                let record = Resources::<Mcp>::new(cx).find(&spec.name).await?;
+                let record = Repository::<Mcp>::new(cx).find(&spec.name).await?;
                 match record.is_some_and(|record| record.version(&spec.version).is_some()) {
                     false if spec.content.server["status"] == DELETED => {
                         ImportAction::Invalid(Error::invalid("the source has deleted this version"))
@@ -119,7 +119,7 @@ async fn plan_import(cx: &Context) -> Result<ImportPlan> {
 
 const VERSION_EXISTS: &str = "this version exists";
 
-pub async fn validate(cx: &Context) -> Result<Response> {
+pub async fn validate_import(cx: &Context) -> Result<Response> {
     let ImportPlan { items, token } = plan_import(cx).await?;
     let describe = |(mut item, action): (Value, ImportAction)| {
         let members = match action {
@@ -128,14 +128,14 @@ pub async fn validate(cx: &Context) -> Result<Response> {
             ImportAction::Conflict => json!({"status": "CONFLICT", "errors": [VERSION_EXISTS]}),
             ImportAction::Invalid(error) => json!({"status": "INVALID", "errors": [error.message]}),
         };
-        document::merge(&mut item, members);
+        document::merge_non_null(&mut item, members);
         item
     };
     let items: Vec<_> = items.into_iter().map(describe).collect();
     Ok(Response::data(json!({"validationToken": token, "items": items})))
 }
 
-pub async fn execute(cx: &Context) -> Result<Response> {
+pub async fn execute_import(cx: &Context) -> Result<Response> {
     let skip_invalid = cx.bool_param("skipInvalid")?.unwrap_or(false);
     let ImportPlan { items, token } = plan_import(cx).await?;
     if cx.param("validationToken").is_some_and(|param| param != token) {
@@ -155,7 +155,7 @@ pub async fn execute(cx: &Context) -> Result<Response> {
             ImportAction::Conflict => ("SKIPPED", Some(VERSION_EXISTS.to_owned())),
             ImportAction::Invalid(error) => ("SKIPPED", Some(error.message)),
         };
-        document::merge(&mut item, json!({"status": status, "errorMessage": reason}));
+        document::merge_non_null(&mut item, json!({"status": status, "errorMessage": reason}));
         results.push(item);
     }
     let count = |status: &str| results.iter().filter(|item| item["status"] == status).count();
@@ -169,7 +169,7 @@ pub async fn execute(cx: &Context) -> Result<Response> {
     })))
 }
 
-async fn save(cx: &Context, spec: Specification, mode: Mode) -> (&'static str, Option<String>) {
+async fn save(cx: &Context, spec: ServerSpec, mode: Mode) -> (&'static str, Option<String>) {
     match write::save(cx, spec, mode).await {
         Ok(_) => ("SUCCESS", None),
         Err(error) => ("FAILED", Some(error.message)),

@@ -35,7 +35,7 @@ impl ImportSource {
 
     /// Fetches one page of servers, each in its latest version.
     pub async fn search(self, query: Vec<(&'static str, String)>) -> Result<Value> {
-        let page = fetch::run(self.0, None, move |client| get(client, &[], &query)).await?;
+        let page = fetch::run_import(self.0, None, move |client| get(client, &[], &query)).await?;
         match page["servers"].is_array() {
             true => Ok(page),
             false => Err(FetchError::Protocol("the list has no servers".to_owned()).into()),
@@ -53,13 +53,13 @@ impl ImportSource {
                 &[name, "versions", version],
                 &[],
             ) {
-                Ok(entry) => Ok(Some(into_server(entry))),
+                Ok(entry) => Ok(Some(into_server_json(entry))),
                 Err(FetchError::Status(404)) => Ok(None),
                 Err(error) => Err(error),
             };
             requested.iter().map(read).collect()
         };
-        Ok(fetch::run(self.0, None, read_all).await?)
+        Ok(fetch::run_import(self.0, None, read_all).await?)
     }
 }
 
@@ -73,10 +73,10 @@ pub fn entry_status(entry: &Value) -> &Value {
     entry["_meta"][OFFICIAL_META_KEY].get("status").unwrap_or(&entry_server_json(entry)["status"])
 }
 
-fn into_server(mut entry: Value) -> Value {
+fn into_server_json(mut entry: Value) -> Value {
     let status = entry_status(&entry).clone();
     let mut server = entry.get_mut("server").map(Value::take).unwrap_or(entry);
-    document::merge(&mut server, serde_json::json!({"status": status}));
+    document::merge_non_null(&mut server, serde_json::json!({"status": status}));
     server
 }
 
@@ -96,7 +96,8 @@ fn get(client: &Client, segments: &[&str], query: &[(&str, String)]) -> Result<V
     if !fixed.is_empty() {
         target.extend(["?", fixed]);
     }
-    let request = client.agent()?.get(client.url(&target)).header("accept", "application/json");
+    let request =
+        client.new_http_agent()?.get(client.url(&target)).header("accept", "application/json");
     let request = query.iter().fold(request, |request, (name, value)| request.query(name, value));
     client.read_json(request.call()?)
 }

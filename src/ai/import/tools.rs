@@ -28,7 +28,7 @@ pub fn list_server_tools(
 ) -> Result<Vec<Value>, FetchError> {
     let headers = token.map(|token| ("authorization", format!("Bearer {token}")));
     let headers = headers.into_iter().collect();
-    let mut session = Session { client, url: url.to_owned(), headers, events: None, last_id: 0 };
+    let mut session = McpSession { client, url: url.to_owned(), headers, events: None, last_id: 0 };
     if transport == Transport::Sse {
         session.open_stream()?;
     }
@@ -37,7 +37,7 @@ pub fn list_server_tools(
     tools
 }
 
-struct Session<'a> {
+struct McpSession<'a> {
     client: &'a Client,
     url: String,
     headers: Vec<(&'static str, String)>,
@@ -48,14 +48,15 @@ struct Session<'a> {
 
 const SESSION_ID_HEADER: &str = "mcp-session-id";
 
-impl Session<'_> {
+impl McpSession<'_> {
     /// Opens the SSE stream, whose first event names the URL for messages.
     fn open_stream(&mut self) -> Result<(), FetchError> {
-        let mut request = self.client.agent()?.get(&self.url).header("accept", "text/event-stream");
+        let mut request =
+            self.client.new_http_agent()?.get(&self.url).header("accept", "text/event-stream");
         for (name, value) in &self.headers {
             request = request.header(*name, value);
         }
-        let mut events = EventStream::new(self.client.body(request.call()?)?);
+        let mut events = EventStream::new(self.client.reader(request.call()?)?);
         let endpoint = events.next_event_data("endpoint")?;
         // Require the same origin, so that the access token is not sent to another server.
         let base = Url::parse(&self.url).ok();
@@ -77,7 +78,7 @@ impl Session<'_> {
         let version = result["protocolVersion"].as_str().unwrap_or(PROTOCOL_VERSION);
         self.headers.push(("mcp-protocol-version", version.to_owned()));
         let response = self.post(&json!({"jsonrpc": "2.0", "method": "notifications/initialized"}));
-        self.client.body(response?).map(drop)
+        self.client.reader(response?).map(drop)
     }
 
     /// Fetches all pages of the tool list. Endless pagination is cut off by the import's deadline.
@@ -105,14 +106,15 @@ impl Session<'_> {
     /// Ends a streamable session. This is optional for both sides, so errors are ignored.
     fn close(&self) {
         let has_session = self.headers.iter().any(|(name, _)| *name == SESSION_ID_HEADER);
-        if has_session && let Ok(agent) = self.client.agent() {
+        if has_session && let Ok(agent) = self.client.new_http_agent() {
             let request = agent.delete(&self.url);
             let _ = self.headers.iter().fold(request, |it, (k, v)| it.header(*k, v)).call();
         }
     }
 
     fn post(&self, message: &Value) -> Result<Response<Body>, FetchError> {
-        let request = self.client.agent()?.post(&self.url).content_type("application/json");
+        let request =
+            self.client.new_http_agent()?.post(&self.url).content_type("application/json");
         let request = request.header("accept", "application/json, text/event-stream");
         let request = self.headers.iter().fold(request, |it, (k, v)| it.header(*k, v));
         Ok(request.send(message.to_string())?)
@@ -129,8 +131,10 @@ impl Session<'_> {
         }
         let is_stream = header("content-type").is_some_and(|it| it.contains("text/event-stream"));
         let mut message = match &mut self.events {
-            Some(events) => self.client.body(response).and_then(|_| events.read_response(id))?,
-            None if is_stream => EventStream::new(self.client.body(response)?).read_response(id)?,
+            Some(events) => self.client.reader(response).and_then(|_| events.read_response(id))?,
+            None if is_stream => {
+                EventStream::new(self.client.reader(response)?).read_response(id)?
+            }
             None => self.client.read_json(response)?,
         };
         if let Some(result) = message.get_mut("result") {

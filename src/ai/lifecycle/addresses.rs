@@ -1,12 +1,12 @@
 use super::projection::ReconcilePass;
-use super::{ResourceType, Resources, yield_periodically};
+use super::{Repository, ResourceType, yield_periodically};
 use crate::Result;
 use crate::record::{Record, ServiceRef};
 use crate::store::{FixedAddressService, Service};
 use nacre_shards::message::result::ErrorKind;
 
-impl<T: ResourceType> Resources<'_, T> {
-    pub(super) async fn write_service(
+impl<T: ResourceType> Repository<'_, T> {
+    pub(super) async fn register_fixed_addresses(
         &self,
         pass: &mut ReconcilePass<'_>,
         version: &str,
@@ -17,16 +17,16 @@ impl<T: ResourceType> Resources<'_, T> {
         if fixed.instances.iter().all(|it| store.has_address(&fixed.service, &it.ip, it.port)) {
             return Ok(());
         }
-        self.begin_write(pass)?;
+        self.check_before_write(pass)?;
         pass.work.stale_services.insert(fixed.into());
-        if let Err(error) = store.put_service(fixed).await {
+        if let Err(error) = store.put_fixed_address(fixed).await {
             pass.failures.push((version.to_owned(), error));
         }
         Ok(())
     }
 
     /// Removes the addresses that a version no longer has, then their service if it is empty.
-    pub(super) async fn remove_service(
+    pub(super) async fn remove_stale_addresses(
         &self,
         pass: &mut ReconcilePass<'_>,
         stale: ServiceRef,
@@ -39,7 +39,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let successors: Vec<_> = desired.flat_map(|it| it.addresses.clone()).collect();
         let mut removed = stale.addresses.clone();
         removed.retain(|address| exists(address) && !successors.contains(address));
-        if removed.is_empty() && !store.is_unused(&service, &stale.marker) {
+        if removed.is_empty() && !store.is_marked_and_empty(&service, &stale.marker) {
             return Ok(());
         }
         if !successors.iter().all(exists) {
@@ -55,11 +55,11 @@ impl<T: ResourceType> Resources<'_, T> {
                 return Ok(());
             }
         }
-        self.begin_write(pass)?;
+        self.check_before_write(pass)?;
         for (host, port) in &removed {
             store.remove_address(&service, host, *port).await?;
         }
-        if store.is_unused(&service, &stale.marker) {
+        if store.is_marked_and_empty(&service, &stale.marker) {
             store.remove_service(&service).await?;
         }
         Ok(())

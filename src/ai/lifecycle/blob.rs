@@ -1,6 +1,6 @@
 //! Stores the content of a version as immutable configs.
 
-use super::{ResourceType, Resources, blob_key, key_prefix, report_unreadable};
+use super::{Repository, ResourceType, blob_key, key_prefix, report_unreadable};
 use crate::record::{Blob, Record, RetiredVersion};
 use crate::store::{ConfigFile, Key, Precondition};
 use crate::{Error, Result, naming, work};
@@ -25,7 +25,7 @@ const ORPHAN_AGE_MS: u64 = 24 * 3_600_000;
 const BLOB_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const DATABASE_BLOB_POLLS: usize = 30;
 
-impl<T: ResourceType> Resources<'_, T> {
+impl<T: ResourceType> Repository<'_, T> {
     pub(super) async fn write_blob(&self, name: &str, json: &str, sha256: &str) -> Result<Blob> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
         // The lower bound ensures that any UTF-8 character fits into a part.
@@ -85,7 +85,7 @@ impl<T: ResourceType> Resources<'_, T> {
         let entry =
             |part| store.entry(&record.namespace, &blob_key::<T>(&record.name, &blob.id, part));
         let parts = || (0..blob.parts).map(entry).collect::<Option<Vec<_>>>();
-        for _ in 0..if store.may_lag() { DATABASE_BLOB_POLLS } else { 1 } {
+        for _ in 0..if store.may_lag_behind_writes() { DATABASE_BLOB_POLLS } else { 1 } {
             if let Some(parts) = parts() {
                 return Some(parts);
             }
@@ -119,7 +119,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 serde_json::from_str(&json)
             } else {
                 drop(reservation);
-                work::parse(json.as_bytes())?
+                work::parse_json(json.as_bytes())?
             };
             Ok(parsed.map_err(|error| error.to_string()))
         };

@@ -1,13 +1,13 @@
 //! Pre-commit checks that reject an AI resource change if Nacos' config layout cannot store it.
 
-use super::projection::is_large;
-use super::{ResourceType, Resources, Snapshot};
+use super::projection::exceeds_inline_size;
+use super::{CasRecord, Repository, ResourceType};
 use crate::record::{LATEST, Record, Status};
 use crate::store::Key;
 use crate::work::offload;
 use crate::{Error, Result};
 
-impl<T: ResourceType> Resources<'_, T> {
+impl<T: ResourceType> Repository<'_, T> {
     /// Checks that a version could be published as the latest. Returns the keys of its configs.
     pub(super) async fn check_publishable(
         &self,
@@ -22,9 +22,9 @@ impl<T: ResourceType> Resources<'_, T> {
         version.status = Status::Online;
         let version = version.clone();
         if let Some(fixed) = T::version_service(&published, &version, &content) {
-            self.cx.store().validate_service(&fixed).await?;
+            self.cx.store().check_not_ephemeral(&fixed).await?;
         }
-        let is_large = T::IS_LARGE || self.cx.has_large_params() || is_large(&version);
+        let is_large = T::IS_LARGE || self.cx.has_large_params() || exceeds_inline_size(&version);
         let files = move || {
             let files = T::version_files(&published, &version, &content)?;
             Ok::<_, Error>((files, T::index_files(&published, Some(&content))?))
@@ -37,18 +37,18 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Checks that the versions and the index that an update publishes can be stored as configs.
-    pub(super) async fn check_update(&self, old: &Snapshot, new: &Record) -> Result<()> {
+    pub(super) async fn check_update(&self, old: &CasRecord, new: &Record) -> Result<()> {
         for version in new.online_versions().filter(|it| !is_published(&old.record, &it.version)) {
             let content = self.read_content(new, version).await?;
             let keys = self.check_publishable(new, &version.version, content).await?;
-            self.check_version_keys(old, &version.version, &keys)?;
+            self.check_version_keys_free(old, &version.version, &keys)?;
         }
-        if T::owns_index(new) { self.check_index_keys(old) } else { Ok(()) }
+        if T::owns_index_configs(new) { self.check_index_keys_free(old) } else { Ok(()) }
     }
 
-    pub(super) fn check_version_keys(
+    pub(super) fn check_version_keys_free(
         &self,
-        old: &Snapshot,
+        old: &CasRecord,
         version: &str,
         keys: &[Key],
     ) -> Result<()> {
@@ -57,14 +57,14 @@ impl<T: ResourceType> Resources<'_, T> {
         if is_owned { Ok(()) } else { self.check_keys_free(old, keys) }
     }
 
-    pub(super) fn check_index_keys(&self, old: &Snapshot) -> Result<()> {
-        match T::owns_index(&old.record) {
+    pub(super) fn check_index_keys_free(&self, old: &CasRecord) -> Result<()> {
+        match T::owns_index_configs(&old.record) {
             true => Ok(()),
             false => self.check_keys_free(old, &T::index_keys(&old.record)),
         }
     }
 
-    fn check_keys_free(&self, old: &Snapshot, keys: &[Key]) -> Result<()> {
+    fn check_keys_free(&self, old: &CasRecord, keys: &[Key]) -> Result<()> {
         let record = &old.record;
         let is_taken = |key: &&Key| {
             self.cx.store().entry(&record.namespace, key).is_some()
@@ -73,7 +73,7 @@ impl<T: ResourceType> Resources<'_, T> {
         // If the resource's record changed concurrently, the config may belong to the new record.
         // Report no conflict then: the commit's compare-and-swap will fail instead.
         let Some(Key { group, data_id }) =
-            keys.iter().find(is_taken).filter(|_| self.is_current(old))
+            keys.iter().find(is_taken).filter(|_| self.is_snapshot_current(old))
         else {
             return Ok(());
         };

@@ -5,8 +5,8 @@
 //! for the new state. The last write to each config thus reflects the final state.
 
 use super::write::{ATTEMPTS_MAX, contention_error};
-use super::{ResourceType, Resources, Snapshot, record_key};
-use crate::record::{PendingWork, Record, RetiredVersion, ServiceRef, Transition, Version};
+use super::{CasRecord, Repository, ResourceType, record_key};
+use crate::record::{PendingSync, Record, RetiredVersion, ServiceRef, StatusChange, Version};
 use crate::store::{ConfigFile, FixedAddressService, Key, Service};
 use crate::work::{INLINE_BYTES_MAX, offload};
 use crate::{Error, Result, naming};
@@ -29,8 +29,8 @@ fn hash_files(files: Vec<ConfigFile>) -> Vec<HashedFile> {
 
 /// One attempt to bring the derived configs in line with one snapshot of a record.
 pub(super) struct ReconcilePass<'a> {
-    pub snapshot: &'a Snapshot,
-    pub work: &'a mut PendingWork,
+    pub snapshot: &'a CasRecord,
+    pub work: &'a mut PendingSync,
     /// The keys of the index and version configs that must exist for this state of the record.
     desired: BTreeSet<Key>,
     pub desired_services: Vec<ServiceRef>,
@@ -40,12 +40,12 @@ pub(super) struct ReconcilePass<'a> {
     pub failures: Vec<(String, Error)>,
     /// Versions with a config that could not be written. The index config must not list them.
     incomplete: Vec<String>,
-    pub remaining: PendingWork,
+    pub remaining: PendingSync,
     has_written: bool,
 }
 
 impl<'a> ReconcilePass<'a> {
-    fn new(snapshot: &'a Snapshot, work: &'a mut PendingWork) -> Self {
+    fn new(snapshot: &'a CasRecord, work: &'a mut PendingSync) -> Self {
         Self {
             snapshot,
             work,
@@ -54,18 +54,18 @@ impl<'a> ReconcilePass<'a> {
             references: None,
             failures: Vec::new(),
             incomplete: Vec::new(),
-            remaining: PendingWork::default(),
+            remaining: PendingSync::default(),
             has_written: false,
         }
     }
 }
 
-impl<T: ResourceType> Resources<'_, T> {
+impl<T: ResourceType> Repository<'_, T> {
     /// Completes the pending work of a record, and returns the record. A version that cannot be
-    /// written stays pending, and fails the request only if `is_requested` returns true for it.
+    /// written stays pending, and fails the request only if `is_proposal_requested` returns true for it.
     pub(super) async fn complete_pending_work(
         &self,
-        mut snapshot: Snapshot,
+        mut snapshot: CasRecord,
         is_requested: &dyn Fn(&str) -> bool,
     ) -> Result<Record> {
         let committed = snapshot.record.clone();
@@ -77,14 +77,15 @@ impl<T: ResourceType> Resources<'_, T> {
             remaining.versions.extend(failures.iter().map(|(version, _)| version.clone()));
             match result {
                 Ok(()) => {
-                    if self.update_pending(&snapshot, remaining).await? || !has_written {
+                    if self.set_pending_work(&snapshot, remaining).await? || !has_written {
                         let failure = failures.into_iter().find(|(it, _)| is_requested(it));
-                        return failure
-                            .map_or(Ok(committed), |(_, error)| Err(projection_error(error)));
+                        return failure.map_or(Ok(committed), |(_, error)| {
+                            Err(add_projection_context(error))
+                        });
                     }
                 }
-                Err(error) if error.is_conflict() || !self.is_current(&snapshot) => {}
-                Err(error) => return Err(projection_error(error)),
+                Err(error) if error.is_conflict() || !self.is_snapshot_current(&snapshot) => {}
+                Err(error) => return Err(add_projection_context(error)),
             }
             snapshot = self.reload(&committed.name, attempt).await?;
             snapshot.record.pending.iter().for_each(|pending| work.merge(pending));
@@ -93,26 +94,26 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Replaces the record's pending work with `remaining`. False if the record has changed.
-    async fn update_pending(&self, snapshot: &Snapshot, remaining: PendingWork) -> Result<bool> {
+    async fn set_pending_work(&self, snapshot: &CasRecord, remaining: PendingSync) -> Result<bool> {
         let pending = (!remaining.versions.is_empty()).then_some(remaining);
-        if snapshot.record.pending == pending && !self.cx.store().may_lag() {
+        if snapshot.record.pending == pending && !self.cx.store().may_lag_behind_writes() {
             self.cx.store().catch_up().await?;
-            return Ok(self.is_current(snapshot));
+            return Ok(self.is_snapshot_current(snapshot));
         }
         let mut record = Record { pending, ..snapshot.record.clone() };
-        if record.is_absent() && record.pending.is_none() && !super::retains_owner::<T>(&record) {
+        if record.is_empty() && record.pending.is_none() && !super::retains_owner::<T>(&record) {
             (record.owner, record.scope) = Default::default();
         }
         Ok(self.compare_and_set_record(snapshot, record).await?.is_some())
     }
 
-    pub(super) fn is_current(&self, Snapshot { record, md5 }: &Snapshot) -> bool {
+    pub(super) fn is_snapshot_current(&self, CasRecord { record, md5 }: &CasRecord) -> bool {
         self.cx.store().md5(&record.namespace, &record_key::<T>(&record.name)) == *md5
     }
 
     /// Call before each write of a pass. Fails with a conflict if the stored record has changed.
-    pub(super) fn begin_write(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
-        if !self.is_current(pass.snapshot) {
+    pub(super) fn check_before_write(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
+        if !self.is_snapshot_current(pass.snapshot) {
             return Err(Error::conflict("the record has changed"));
         }
         pass.has_written = true;
@@ -139,10 +140,10 @@ impl<T: ResourceType> Resources<'_, T> {
         stale.extend(pass.work.stale.iter().cloned());
         self.remove_files(pass, stale).await?;
         for service in pass.work.stale_services.clone() {
-            self.remove_service(pass, service).await?;
+            self.remove_stale_addresses(pass, service).await?;
         }
         for retired in pass.work.retired.clone() {
-            self.remove_retired(pass, retired).await?;
+            self.remove_retired_version(pass, retired).await?;
         }
         // Retry a failed index write, because the removals may have freed the quota that it needed.
         if is_indexed { Ok(()) } else { self.write_index(pass).await }
@@ -159,7 +160,7 @@ impl<T: ResourceType> Resources<'_, T> {
             }
         };
         if let Some(service) = &service {
-            self.write_service(pass, &version.version, service).await?;
+            self.register_fixed_addresses(pass, &version.version, service).await?;
         }
         pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
         // If a version has no blob, its configs are the only copy, so do not rewrite them.
@@ -181,12 +182,12 @@ impl<T: ResourceType> Resources<'_, T> {
 
     async fn write_index(&self, pass: &mut ReconcilePass<'_>) -> Result<()> {
         let mut record = pass.snapshot.record.clone();
-        if record.is_absent() || !T::owns_index(&record) {
+        if record.is_empty() || !T::owns_index_configs(&record) {
             return Ok(());
         }
         pass.work.stale.extend(T::index_keys(&record));
         for version in &pass.incomplete {
-            record.apply(Transition::Offline, Some(version))?;
+            record.apply(StatusChange::Offline, Some(version))?;
         }
         let files = self.build_index_files(&record).await?;
         pass.desired.extend(files.iter().map(|(file, _)| file.key.clone()));
@@ -200,7 +201,8 @@ impl<T: ResourceType> Resources<'_, T> {
     ) -> Result<(Vec<HashedFile>, Option<FixedAddressService>)> {
         let content = self.read_content(record, version).await?;
         let service = T::version_service(record, version, &content);
-        let (is_large, record, version) = (is_large(version), record.clone(), version.clone());
+        let (is_large, record, version) =
+            (exceeds_inline_size(version), record.clone(), version.clone());
         let files = move || T::version_files(&record, &version, &content).map(hash_files);
         Ok((offload(is_large, files).await??, service))
     }
@@ -210,7 +212,7 @@ impl<T: ResourceType> Resources<'_, T> {
             Some(latest) => Some(self.read_content(record, latest).await?),
             None => None,
         };
-        let (is_large, record) = (record.latest().is_some_and(is_large), record.clone());
+        let (is_large, record) = (record.latest().is_some_and(exceeds_inline_size), record.clone());
         offload(is_large, move || T::index_files(&record, content.as_ref()).map(hash_files)).await?
     }
 
@@ -223,13 +225,15 @@ impl<T: ResourceType> Resources<'_, T> {
             let outdated: Vec<_> = batch
                 .iter()
                 .map(|(file, md5)| (file, md5, store.md5(namespace, &file.key)))
-                .filter(|(_, md5, stored)| stored.as_ref() != Some(md5) || store.may_lag())
+                .filter(|(_, md5, stored)| {
+                    stored.as_ref() != Some(md5) || store.may_lag_behind_writes()
+                })
                 .collect();
             if outdated.is_empty() {
                 continue;
             }
             // The MD5s were read before this check, so the CAS fails if a newer state is written.
-            self.begin_write(pass)?;
+            self.check_before_write(pass)?;
             pass.work.stale.extend(outdated.iter().map(|(file, ..)| file.key.clone()));
             let writes = outdated
                 .iter()
@@ -241,10 +245,11 @@ impl<T: ResourceType> Resources<'_, T> {
 
     async fn remove_files(&self, pass: &mut ReconcilePass<'_>, mut keys: Vec<Key>) -> Result<()> {
         let (store, namespace) = (self.cx.store(), self.cx.namespace());
-        let may_exist = |key: &Key| store.may_lag() || store.entry(namespace, key).is_some();
+        let may_exist =
+            |key: &Key| store.may_lag_behind_writes() || store.entry(namespace, key).is_some();
         keys.retain(|key| !pass.desired.contains(key) && may_exist(key));
         for batch in keys.chunks(BATCH_CONFIGS) {
-            self.begin_write(pass)?;
+            self.check_before_write(pass)?;
             let removals = batch.iter().map(|key| store.remove(namespace, key));
             join_all(removals).await.into_iter().collect::<Result<()>>()?;
         }
@@ -252,7 +257,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Removes a retired version's configs, then its blob, from which the config names are derived.
-    async fn remove_retired(
+    async fn remove_retired_version(
         &self,
         pass: &mut ReconcilePass<'_>,
         retired: RetiredVersion,
@@ -266,7 +271,7 @@ impl<T: ResourceType> Resources<'_, T> {
                     let keys = files.into_iter().map(|(file, _)| file.key).collect();
                     self.remove_files(pass, keys).await?;
                     if let Some(service) = &service {
-                        self.remove_service(pass, service.into()).await?;
+                        self.remove_stale_addresses(pass, service.into()).await?;
                     }
                 }
                 Err(error) if error.reason == ErrorKind::Busy => return Err(error),
@@ -278,7 +283,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 }
 
-fn projection_error(error: Error) -> Error {
+fn add_projection_context(error: Error) -> Error {
     let message = format!(
         "the change is stored, but its configs could not be updated: {}; repeat the request",
         error.message.trim_end_matches('.')
@@ -286,6 +291,6 @@ fn projection_error(error: Error) -> Error {
     error.with_message(message)
 }
 
-pub(super) fn is_large(version: &Version) -> bool {
+pub(super) fn exceeds_inline_size(version: &Version) -> bool {
     version.content.as_ref().is_some_and(|blob| blob.bytes > INLINE_BYTES_MAX)
 }

@@ -1,6 +1,6 @@
 //! The admin and console routes that all resource types with a lifecycle share.
 
-use super::{ResourceType, Resources, Transition};
+use super::{Repository, ResourceType, StatusChange};
 use crate::Verb::{Delete, Post, Put};
 use crate::record::{Record, Scope};
 use crate::{Context, Error, Response, Result, Route};
@@ -15,26 +15,26 @@ pub fn routes<T: ResourceType>() -> Vec<Route> {
     let named = |route: Route, parameters: &str| {
         route
             .name_param(T::NAME_FIELD)
-            .parameters(format!("{}! {parameters}", T::NAME_FIELD).leak())
+            .with_params(format!("{}! {parameters}", T::NAME_FIELD).leak())
     };
-    let transition = |transition: Transition| {
+    let transition = |transition: StatusChange| {
         let handler = async move |cx: &Context| apply_transition::<T>(cx, transition).await;
         let route = Route::admin(Post, &path(transition.as_str()), handler);
-        let is_switch = matches!(transition, Transition::Online | Transition::Offline);
+        let is_switch = matches!(transition, StatusChange::Online | StatusChange::Offline);
         named(route, if is_switch { "version scope" } else { "version" })
     };
     vec![
-        transition(Transition::Submit),
-        transition(Transition::Publish),
-        transition(Transition::ForcePublish)
-            .resource(format!("/v3/admin/ai{}", path("force-publish"))),
-        transition(Transition::Redraft),
-        transition(Transition::Online),
-        transition(Transition::Offline),
+        transition(StatusChange::Submit),
+        transition(StatusChange::Publish),
+        transition(StatusChange::ForcePublish)
+            .with_resource(format!("/v3/admin/ai{}", path("force-publish"))),
+        transition(StatusChange::Redraft),
+        transition(StatusChange::Online),
+        transition(StatusChange::Offline),
         named(Route::admin(Delete, &path("draft"), delete_draft::<T>), "version"),
         named(Route::admin(Put, &path("labels"), set_labels::<T>), "labels!"),
         named(Route::admin(Put, &path("scope"), set_scope::<T>), "scope!"),
-        named(Route::admin(Put, &path("status"), set_status::<T>), "enabled!:b"),
+        named(Route::admin(Put, &path("status"), set_enabled::<T>), "enabled!:b"),
         named(Route::admin(Put, &path("biz-tags"), set_tags::<T>), "bizTags"),
         named(Route::admin(Put, &path("description"), set_description::<T>), "description"),
     ]
@@ -44,7 +44,7 @@ async fn update<T: ResourceType>(
     cx: &Context,
     edit: impl Fn(&mut Record) -> Result<()>,
 ) -> Result<Record> {
-    Resources::<T>::new(cx).update(cx.required(T::NAME_FIELD)?, edit).await
+    Repository::<T>::new(cx).update(cx.required(T::NAME_FIELD)?, edit).await
 }
 
 async fn update_field<T: ResourceType>(
@@ -60,16 +60,16 @@ async fn update_field<T: ResourceType>(
 
 async fn apply_transition<T: ResourceType>(
     cx: &Context,
-    transition: Transition,
+    transition: StatusChange,
 ) -> Result<Response> {
     let version = cx.param("version");
-    if matches!(transition, Transition::Online | Transition::Offline) {
+    if matches!(transition, StatusChange::Online | StatusChange::Offline) {
         // As in Nacos, an online or offline request without a version affects the whole resource.
         let is_whole =
             |scope: &str| [T::KIND, "skill"].iter().any(|it| scope.eq_ignore_ascii_case(it));
         if version.is_none() || cx.param("scope").is_some_and(is_whole) {
             return update_field::<T>(cx, |record| {
-                record.enabled = transition == Transition::Online
+                record.enabled = transition == StatusChange::Online
             })
             .await;
         }
@@ -85,7 +85,7 @@ async fn apply_transition<T: ResourceType>(
 
 async fn delete_draft<T: ResourceType>(cx: &Context) -> Result<Response> {
     let edit = |record: &mut Record| {
-        let draft = record.require_draft(cx.param("version"))?;
+        let draft = record.require_draft_version(cx.param("version"))?;
         record.remove_version(&draft)
     };
     update::<T>(cx, edit).await.map(|_| Response::ok())
@@ -111,8 +111,8 @@ async fn set_scope<T: ResourceType>(cx: &Context) -> Result<Response> {
     update::<T>(cx, edit).await.map(|_| Response::ok())
 }
 
-async fn set_status<T: ResourceType>(cx: &Context) -> Result<Response> {
-    let enabled = cx.bool_param("enabled")?.ok_or_else(|| Error::missing("enabled"))?;
+async fn set_enabled<T: ResourceType>(cx: &Context) -> Result<Response> {
+    let enabled = cx.bool_param("enabled")?.ok_or_else(|| Error::required("enabled"))?;
     update_field::<T>(cx, |record| record.enabled = enabled).await
 }
 
@@ -153,7 +153,7 @@ pub fn summary_fields(cx: &Context, record: &Record) -> Map<String, Value> {
         ("scope", json!(record.scope.as_str())),
         ("labels", json!(record.labels)),
         ("editingVersion", json!(record.draft().map(|it| &it.version))),
-        ("reviewingVersion", json!(record.reviewing_version().map(|it| &it.version))),
+        ("reviewingVersion", json!(record.version_under_review().map(|it| &it.version))),
         ("onlineCnt", json!(record.online_versions().count())),
         ("downloadCount", json!(0)),
         ("writable", json!(cx.is_writable(record))),

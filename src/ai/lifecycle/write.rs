@@ -1,10 +1,10 @@
 //! Commits changes to an AI resource's record by compare-and-swap (CAS).
 
 use super::{
-    ResourceType, Resources, Snapshot, check_name, ignore_if_damaged, record_key, retains_owner,
+    CasRecord, Repository, ResourceType, check_name, ignore_if_damaged, record_key, retains_owner,
 };
 use crate::record::{
-    Blob, LATEST, PendingWork, Record, RetiredVersion, ServiceRef, Status, Version,
+    Blob, LATEST, PendingSync, Record, RetiredVersion, ServiceRef, Status, Version,
 };
 use crate::store::ConfigFile;
 use crate::work::offload;
@@ -26,9 +26,9 @@ const PENDING_VERSION_BYTES: usize = 128;
 const PENDING_FOREIGN_BYTES: usize = 1024;
 
 /// A change to a record. Type-erased, so that each write is compiled once per resource type.
-type Edit<'a, R> = &'a dyn Fn(&mut Record) -> Result<R>;
+type EditFn<'a, R> = &'a dyn Fn(&mut Record) -> Result<R>;
 
-impl<T: ResourceType> Resources<'_, T> {
+impl<T: ResourceType> Repository<'_, T> {
     /// Stores `content` for the version that `edit` returns, and creates the resource if
     /// necessary. `edit` runs again after each CAS conflict. A published version is not replaced.
     pub async fn save(
@@ -40,8 +40,8 @@ impl<T: ResourceType> Resources<'_, T> {
         self.save_content(name, content, false, &edit).await
     }
 
-    /// Like [`Resources::save`], but may replace the content of a published version.
-    pub async fn overwrite(
+    /// Like [`Repository::save`], but may replace the content of a published version.
+    pub async fn save_overwriting(
         &self,
         name: &str,
         content: T::Content,
@@ -55,7 +55,7 @@ impl<T: ResourceType> Resources<'_, T> {
         name: &str,
         content: T::Content,
         may_overwrite: bool,
-        edit: Edit<'_, String>,
+        edit: EditFn<'_, String>,
     ) -> Result<(Record, String)> {
         check_name::<T>(name)?;
         self.cx.authorize(Action::Write, name).await?;
@@ -83,8 +83,8 @@ impl<T: ResourceType> Resources<'_, T> {
             if let Some(content) = unchecked.take() {
                 keys = self.check_publishable(&new, &version, content).await?;
             }
-            let free = self.check_version_keys(&old, &version, &keys);
-            if let Err(error) = free.and_then(|()| self.check_index_keys(&old)) {
+            let free = self.check_version_keys_free(&old, &version, &keys);
+            if let Err(error) = free.and_then(|()| self.check_index_keys_free(&old)) {
                 outcome = Err(Some(error));
                 break;
             }
@@ -121,14 +121,14 @@ impl<T: ResourceType> Resources<'_, T> {
         &self,
         old: &Record,
         may_overwrite: bool,
-        edit: Edit<'_, String>,
+        edit: EditFn<'_, String>,
     ) -> Result<(Record, String)> {
         let mut new = old.clone();
-        if old.is_absent() && !retains_owner::<T>(old) {
+        if old.is_empty() && !retains_owner::<T>(old) {
             new.owner = self.cx.user().to_owned();
             new.scope = T::DEFAULT_SCOPE;
         }
-        self.check_name_free(old)?;
+        self.check_name_unused(old)?;
         let version = edit(&mut new)?;
         if !may_overwrite && old.version(&version).is_some_and(|it| it.status != Status::Draft) {
             let message = format!("version {version} of {} is published", old.name);
@@ -147,7 +147,7 @@ impl<T: ResourceType> Resources<'_, T> {
         self.update_record(name, &edit).await
     }
 
-    async fn update_record(&self, name: &str, edit: Edit<'_, ()>) -> Result<Record> {
+    async fn update_record(&self, name: &str, edit: EditFn<'_, ()>) -> Result<Record> {
         check_name::<T>(name)?;
         self.cx.authorize(Action::Write, name).await?;
         for attempt in 0..ATTEMPTS_MAX {
@@ -156,8 +156,8 @@ impl<T: ResourceType> Resources<'_, T> {
                 return Err(T::not_found(name));
             }
             let mut new = old.record.clone();
-            let edited = if new.is_absent() { Err(T::not_found(name)) } else { edit(&mut new) };
-            if edited.is_err() || new == old.record && !self.cx.store().may_lag() {
+            let edited = if new.is_empty() { Err(T::not_found(name)) } else { edit(&mut new) };
+            if edited.is_err() || new == old.record && !self.cx.store().may_lag_behind_writes() {
                 // This request may be a retry of one that was interrupted after its commit.
                 let record = self.complete_pending_work(old, &|_| edited.is_ok()).await?;
                 return edited.map(|()| record);
@@ -185,7 +185,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Loads a record. On a retry, first backs off randomly and waits to see the conflicting write.
-    pub(super) async fn reload(&self, name: &str, attempt: u32) -> Result<Snapshot> {
+    pub(super) async fn reload(&self, name: &str, attempt: u32) -> Result<CasRecord> {
         if attempt > 0 {
             let backoff_ms = rand::random_range(0..=u64::from(attempt) * 10);
             executor::sleep(Duration::from_millis(backoff_ms)).await;
@@ -197,7 +197,7 @@ impl<T: ResourceType> Resources<'_, T> {
     fn update_timestamps(&self, old: &Record, new: &mut Record) {
         let now_ms = self.cx.now_ms();
         new.update_time = now_ms;
-        if old.is_absent() {
+        if old.is_empty() {
             new.create_time = now_ms;
         }
         for version in &mut new.versions {
@@ -219,8 +219,8 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Replaces the stored record `old` by `new`. Returns `None` if a concurrent write changed it.
-    async fn commit(&self, old: &Snapshot, mut new: Record) -> Result<Option<Snapshot>> {
-        if new.is_absent() {
+    async fn commit(&self, old: &CasRecord, mut new: Record) -> Result<Option<CasRecord>> {
+        if new.is_empty() {
             // CAS cannot delete the record's config, so write a tombstone. It keeps the visibility
             // scope, which protects the resource's other configs until they are removed.
             let Record { namespace, name, owner, scope, .. } = new;
@@ -239,22 +239,22 @@ impl<T: ResourceType> Resources<'_, T> {
             let message = format!("the metadata of {} exceeds {RECORD_BYTES_MAX} bytes", new.name);
             return Err(Error::too_large(message));
         }
-        new.pending = Some(self.pending_work(&old.record, &new)?);
+        new.pending = Some(self.compute_pending_work(&old.record, &new)?);
         self.compare_and_set_record(old, new).await
     }
 
     pub(super) async fn compare_and_set_record(
         &self,
-        old: &Snapshot,
+        old: &CasRecord,
         mut new: Record,
-    ) -> Result<Option<Snapshot>> {
+    ) -> Result<Option<CasRecord>> {
         new.revision = old.record.revision + 1;
         let bytes_max = self.cx.store().content_bytes_max(&new.namespace);
         let file = ConfigFile::json(record_key::<T>(&new.name), encode_padded(&new, bytes_max)?);
         match self.cx.store().put(&new.namespace, &file, old.md5.as_deref().into()).await {
             Ok(()) => {
                 let md5 = Some(naming::md5_hex(file.content.as_bytes()));
-                Ok(Some(Snapshot { record: new, md5 }))
+                Ok(Some(CasRecord { record: new, md5 }))
             }
             Err(error) if error.is_conflict() => Ok(None),
             Err(error) => Err(error),
@@ -262,7 +262,7 @@ impl<T: ResourceType> Resources<'_, T> {
     }
 
     /// Computes the follow-up work that replacing `old` by `new` requires, plus unfinished work.
-    fn pending_work(&self, old: &Record, new: &Record) -> Result<PendingWork> {
+    fn compute_pending_work(&self, old: &Record, new: &Record) -> Result<PendingSync> {
         let mut pending = old.pending.clone().unwrap_or_default();
         let changed = new.versions.iter().filter(|it| old.version(&it.version) != Some(it));
         pending.versions.extend(changed.map(|it| it.version.clone()));
@@ -296,7 +296,7 @@ impl<T: ResourceType> Resources<'_, T> {
                 }
             }
         }
-        if !old.is_absent() && T::owns_index(old) {
+        if !old.is_empty() && T::owns_index_configs(old) {
             pending.stale.extend(T::index_keys(old));
         }
         Ok(pending)
@@ -304,7 +304,11 @@ impl<T: ResourceType> Resources<'_, T> {
 }
 
 /// Finds the version committed by an earlier, interrupted save of the same content and edit.
-fn find_interrupted_save(record: &Record, sha256: &str, edit: Edit<'_, String>) -> Option<String> {
+fn find_interrupted_save(
+    record: &Record,
+    sha256: &str,
+    edit: EditFn<'_, String>,
+) -> Option<String> {
     let pending = record.pending.as_ref()?;
     let would_add = |version: &str| {
         let mut before = record.clone();
@@ -329,7 +333,7 @@ fn encode(record: &Record) -> Result<String> {
 /// grows it. A full storage quota rejects only growth, so these operations still work.
 fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
     let mut json = encode(record)?;
-    if record.is_absent() {
+    if record.is_empty() {
         return Ok(json);
     }
     // The quota measures content as an escaped JSON string.
@@ -339,8 +343,8 @@ fn encode_padded(record: &Record, bytes_max: usize) -> Result<String> {
         PENDING_VERSION_BYTES + version.version.len() + foreign
     };
     let pending = PENDING_BYTES + record.versions.iter().map(pending_bytes).sum::<usize>();
-    let padding =
-        (size(&encode(&record.with_largest_encoding())?) + pending).saturating_sub(size(&json));
+    let padding = (size(&encode(&record.with_longest_encoded_state())?) + pending)
+        .saturating_sub(size(&json));
     let padding = padding.min(bytes_max.saturating_sub(json.len()));
     json.insert_str(json.len() - 1, &" ".repeat(padding));
     Ok(json)

@@ -1,64 +1,66 @@
 //! The MCP API for clients: its gRPC requests and HTTP routes.
 
-use super::spec::Specification;
+use super::spec::ServerSpec;
 use super::write::{self, Mode};
 use super::{
-    Mcp, UnsetFields, endpoints, nulls, outline, published_summary, server_detail, server_id,
-    version_not_found,
+    Mcp, UnsetFields, content_without_tools, endpoints, latest_summary, nulls, server_detail,
+    server_id, version_not_found,
 };
 use crate::Action::Write;
 use crate::Verb::{Get, Post};
 use crate::document::{self, items};
-use crate::lifecycle::Resources;
+use crate::lifecycle::Repository;
 use crate::record::Record;
 use crate::store::{Instance, Service};
-use crate::{Context, Error, PartlyCachedJson, Response, Result, Route, Rpc, search};
+use crate::{Context, Error, PartiallyCachedJson, Response, Result, Route, Rpc, search};
 use nacre_proto::code::Code;
 use serde_json::{Value, json};
 
 const FILTER_VALUES_MAX: usize = 32;
 
-pub fn rpcs() -> Vec<Rpc> {
+pub fn client_rpcs() -> Vec<Rpc> {
     vec![
         Rpc::query(
             ["QueryMcpServerRequest", "QueryMcpServerResponse"],
             "mcpName",
             "mcpServerDetailInfo",
-            query_rpc,
+            query_server_rpc,
         ),
         Rpc::new(
             "ReleaseMcpServerRequest",
             "ReleaseMcpServerResponse",
             Write,
             "mcpName",
-            release_rpc,
+            release_server_rpc,
         ),
         Rpc::new(
             "McpServerEndpointRequest",
             "McpServerEndpointResponse",
             Write,
             "mcpName",
-            endpoint_rpc,
+            change_endpoint_rpc,
         )
         .ephemeral(),
     ]
 }
 
-pub fn routes() -> Vec<Route> {
+pub fn client_routes() -> Vec<Route> {
     vec![
-        Route::client(Get, "/mcp", query_http).name_param("mcpName").parameters("mcpName! version"),
-        Route::client(Post, "/mcp", release_http).name_param("mcpName").parameters(
+        Route::client_api(Get, "/mcp", query_server_http)
+            .name_param("mcpName")
+            .with_params("mcpName! version"),
+        Route::client_api(Post, "/mcp", release_server_http).name_param("mcpName").with_params(
             "&serverSpecification! mcpName &toolSpecification &resourceSpecification \
              &endpointSpecification createDraft:b",
         ),
-        Route::client(Get, "/mcp/search", search_servers)
+        Route::client_api(Get, "/mcp/search", search_servers)
             .authn_only()
-            .parameters("query tagsAll protocolsAny capabilitiesAny pageNo:i pageSize:i"),
+            .with_params("query tagsAll protocolsAny capabilitiesAny pageNo:i pageSize:i"),
     ]
 }
 
-async fn query_server(cx: &Context, unset: UnsetFields) -> Result<PartlyCachedJson> {
-    let record = Resources::<Mcp>::new(cx).get(cx.required("mcpName")?).await?;
+async fn query_server(cx: &Context, unset: UnsetFields) -> Result<PartiallyCachedJson> {
+    let record = Repository::<Mcp>::new(cx).get(cx.required("mcpName")?).await?;
     let requested = cx.param("version");
     let version = record
         .resolve_online(requested, None)
@@ -66,18 +68,18 @@ async fn query_server(cx: &Context, unset: UnsetFields) -> Result<PartlyCachedJs
     server_detail(cx, &record, version, unset).await
 }
 
-async fn query_rpc(cx: &Context) -> Result<PartlyCachedJson> {
+async fn query_server_rpc(cx: &Context) -> Result<PartiallyCachedJson> {
     query_server(cx, UnsetFields::Omitted).await
 }
 
-async fn query_http(cx: &Context) -> Result<Response> {
+async fn query_server_http(cx: &Context) -> Result<Response> {
     query_server(cx, UnsetFields::Null).await?.into_response()
 }
 
-async fn release_server(cx: &Context) -> Result<Record> {
+async fn release_mcp_server(cx: &Context) -> Result<Record> {
     let mode =
         if cx.bool_param("createDraft")? == Some(true) { Mode::CreateDraft } else { Mode::Release };
-    let spec = Specification::from_request(cx).await?;
+    let spec = ServerSpec::from_request(cx).await?;
     if mode == Mode::Release
         && let Some(record) = write::find_withdrawn(cx, &spec).await?
     {
@@ -86,31 +88,31 @@ async fn release_server(cx: &Context) -> Result<Record> {
     write::save(cx, spec, mode).await
 }
 
-async fn release_rpc(cx: &Context) -> Result<Value> {
-    Ok(json!({"mcpId": server_id(&release_server(cx).await?)}))
+async fn release_server_rpc(cx: &Context) -> Result<Value> {
+    Ok(json!({"mcpId": server_id(&release_mcp_server(cx).await?)}))
 }
 
-async fn release_http(cx: &Context) -> Result<Response> {
-    Ok(Response::data(server_id(&release_server(cx).await?)))
+async fn release_server_http(cx: &Context) -> Result<Response> {
+    Ok(Response::data(server_id(&release_mcp_server(cx).await?)))
 }
 
 pub(super) async fn parse_endpoint_request(cx: &Context) -> Result<(Record, Instance)> {
     let name = cx.required("mcpName")?;
     let host = document::parse_host("address", &cx.param("address").into())?;
     let port = document::parse_port("port", &cx.int_param("port")?.into())?;
-    Ok((Resources::<Mcp>::new(cx).get(name).await?, Instance::new(host, port)))
+    Ok((Repository::<Mcp>::new(cx).get(name).await?, Instance::new(host, port)))
 }
 
-async fn endpoint_rpc(cx: &Context) -> Result<Value> {
+async fn change_endpoint_rpc(cx: &Context) -> Result<Value> {
     let kind = cx.required("type")?;
     let (record, mut instance) = parse_endpoint_request(cx).await?;
     match kind {
         "registerEndpoint" => {
-            let service = prepare_registration(cx, &record, &mut instance).await?;
+            let service = prepare_endpoint_registration(cx, &record, &mut instance).await?;
             cx.register_endpoints(&service, vec![instance]).await?;
         }
         "deregisterEndpoint" => {
-            for service in registered_services(cx, &record, &instance).await? {
+            for service in services_listing_instance(cx, &record, &instance).await? {
                 cx.deregister_endpoints(&service).await?;
             }
         }
@@ -132,7 +134,7 @@ fn no_service_error(record: &Record) -> Error {
 ///
 /// Offline versions accept endpoints too, so that they are ready when the version goes online, and
 /// so that a client can register again after a reconnect.
-pub(super) async fn prepare_registration(
+pub(super) async fn prepare_endpoint_registration(
     cx: &Context,
     record: &Record,
     instance: &mut Instance,
@@ -140,7 +142,7 @@ pub(super) async fn prepare_registration(
     let requested = cx.param("version");
     let version = requested.map_or(record.latest(), |version| record.version(version));
     let version = version.ok_or_else(|| version_not_found(record, requested))?;
-    let content = outline(cx, record, version).await?;
+    let content = content_without_tools(cx, record, version).await?;
     let service = endpoints::registration_service(cx.namespace(), &content);
     let service = service.ok_or_else(|| no_service_error(record))?;
     endpoints::authorize_service_access(cx, Write, &record.name, &service).await?;
@@ -150,7 +152,7 @@ pub(super) async fn prepare_registration(
 
 /// Finds the services from which to deregister an endpoint. The SDKs send no version, and the
 /// latest may have changed since the registration, so all versions' services are searched.
-pub(super) async fn registered_services(
+pub(super) async fn services_listing_instance(
     cx: &Context,
     record: &Record,
     instance: &Instance,
@@ -158,7 +160,7 @@ pub(super) async fn registered_services(
     let requested = cx.param("version");
     let mut services: Vec<Service> = Vec::new();
     for version in record.versions.iter().filter(|it| requested.is_none_or(|v| v == it.version)) {
-        let content = outline(cx, record, version).await?;
+        let content = content_without_tools(cx, record, version).await?;
         services.extend(endpoints::registration_service(cx.namespace(), &content));
     }
     if services.is_empty() {
@@ -180,7 +182,8 @@ pub(super) async fn registered_services(
 
 async fn search_servers(cx: &Context) -> Result<Response> {
     let page = cx.page_params(100)?;
-    let [protocols, capabilities] = ["protocolsAny", "capabilitiesAny"].map(|name| cx.params(name));
+    let [protocols, capabilities] =
+        ["protocolsAny", "capabilitiesAny"].map(|name| cx.param_values(name));
     if protocols.len().max(capabilities.len()) > FILTER_VALUES_MAX {
         return Err(Error::invalid(format!("a filter has more than {FILTER_VALUES_MAX} values")));
     }
@@ -200,14 +203,14 @@ async fn search_servers(cx: &Context) -> Result<Response> {
     let mut results = Vec::new();
     for record in &records {
         let is_unfiltered = protocols.is_empty() && capabilities.is_empty();
-        if is_unfiltered || published_summary(cx.store(), record)?.is_some_and(|it| matches(&it)) {
+        if is_unfiltered || latest_summary(cx.store(), record)?.is_some_and(|it| matches(&it)) {
             results.push(record);
         }
     }
     let (total, mut summaries) = (results.len(), Vec::new());
     for record in page.slice(results) {
-        if let Some(mut summary) = published_summary(cx.store(), record)? {
-            nulls::add_server_nulls(&mut summary);
+        if let Some(mut summary) = latest_summary(cx.store(), record)? {
+            nulls::add_unset_server_fields(&mut summary);
             summaries.push(crate::work::to_raw_json(&summary)?);
         }
     }

@@ -24,7 +24,7 @@ fn referenced_service(namespace: &str, reference: &Value) -> Option<Service> {
 }
 
 /// Applies an endpoint specification. Without one, a remote MCP server gets a dedicated service.
-pub(super) fn attach_endpoint(
+pub(super) fn apply_endpoint_spec(
     namespace: &str,
     name: &str,
     version: &str,
@@ -52,7 +52,7 @@ pub(super) fn attach_endpoint(
             namespace,
             &document::pick_fields(data, &["groupName", "serviceName"]),
         )
-        .ok_or_else(|| Error::missing("endpointSpecification.data.serviceName"))?,
+        .ok_or_else(|| Error::required("endpointSpecification.data.serviceName"))?,
         Some(_) => {
             return Err(Error::invalid("`endpointSpecification.type` must be `REF` or `DIRECT`"));
         }
@@ -99,7 +99,10 @@ impl FrontendSource {
     }
 }
 
-fn front_services<'a>(namespace: &'a str, content: &'a Content) -> impl Iterator<Item = Service> {
+fn frontend_services<'a>(
+    namespace: &'a str,
+    content: &'a Content,
+) -> impl Iterator<Item = Service> {
     content.front_endpoints().iter().filter_map(|config| {
         match FrontendSource::new(namespace, config) {
             Ok(FrontendSource::Service(service)) => Some(service),
@@ -109,7 +112,7 @@ fn front_services<'a>(namespace: &'a str, content: &'a Content) -> impl Iterator
 }
 
 pub(super) fn referenced_services(namespace: &str, content: &Content) -> Vec<Service> {
-    front_services(namespace, content)
+    frontend_services(namespace, content)
         .chain(referenced_service(namespace, content.service_ref()))
         .collect()
 }
@@ -144,14 +147,14 @@ pub(super) async fn authorize_references(
 /// is the gateway's service.
 pub(super) fn registration_service(namespace: &str, content: &Content) -> Option<Service> {
     match content.server["protocol"] == "http" {
-        true => front_services(namespace, content).next(),
+        true => frontend_services(namespace, content).next(),
         false => referenced_service(namespace, content.service_ref()),
     }
 }
 
 /// Returns the persistent service that holds an MCP version's address. It has no instances if the
 /// version refers to that service but stores no address, as versions written by Nacos do.
-pub(super) fn fixed_service(
+pub(super) fn fixed_address_service(
     record: &Record,
     version: &Version,
     content: &Content,
@@ -197,7 +200,7 @@ pub(crate) async fn list_endpoints(
         let _reservation = work::reserve(each * addresses.len() * work::TREE_COPIES_MAX)?;
         let to_endpoint = |(host, port): (String, u16)| {
             let mut endpoint = json!({"address": host, "port": port});
-            document::merge(&mut endpoint, common.clone());
+            document::merge_non_null(&mut endpoint, common.clone());
             endpoint
         };
         Ok(addresses.into_iter().map(to_endpoint).collect())

@@ -1,7 +1,7 @@
 //! The configs in which Nacos stores MCP servers, and which gateways read.
 
 use super::spec::Content;
-use super::{basic_info, online_versions, server_id};
+use super::{basic_info, online_versions_json, server_id};
 use crate::cache::{self, Entry};
 use crate::document::{self, items, text};
 use crate::record::{Record, Version};
@@ -23,7 +23,7 @@ const NAME_TAG: &str = "mcpServerName=";
 /// Maximum characters in one config tag, as enforced by the config API.
 const TAG_CHARS_MAX: usize = 64;
 
-pub fn versions_key(id: &str) -> Key {
+pub fn version_index_key(id: &str) -> Key {
     Key::new(VERSIONS_GROUP, format!("{id}{VERSIONS_SUFFIX}"))
 }
 
@@ -58,11 +58,11 @@ pub fn version_files(record: &Record, version: &Version, content: &Content) -> V
     files
 }
 
-pub fn versions_file(record: &Record, latest: &Version, content: &Content) -> ConfigFile {
+pub fn index_file(record: &Record, latest: &Version, content: &Content) -> ConfigFile {
     let mut info = basic_info(record, latest, content);
     info["latestPublishedVersion"] = latest.version.as_str().into();
-    info["versionDetails"] = online_versions(record);
-    let file = config_file(record, versions_key(server_id(record)), &info);
+    info["versionDetails"] = online_versions_json(record);
+    let file = config_file(record, version_index_key(server_id(record)), &info);
     if NAME_TAG.len() + record.name.len() > TAG_CHARS_MAX {
         return file;
     }
@@ -74,7 +74,7 @@ fn read_object(store: &Store, namespace: &str, key: &Key) -> Result<Option<Value
 }
 
 pub fn name_by_id(store: &Store, namespace: &str, id: &str) -> Result<Option<String>> {
-    let key = versions_key(id);
+    let key = version_index_key(id);
     let Some(tags) = store.tags(namespace, &key) else { return Ok(None) };
     Ok(match tags.split(',').find_map(|tag| tag.strip_prefix(NAME_TAG)) {
         Some(name) => Some(name.to_owned()),
@@ -93,8 +93,8 @@ fn ids_cache_key(namespace: &str) -> String {
 }
 
 /// Maps MCP server names to IDs, and caches the map so that a list request scans only once.
-fn scan_ids(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
-    crate::metrics::count_scan();
+fn scan_server_ids(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
+    crate::metrics::count_versions_file_scan();
     let mut ids = Map::new();
     // If two MCP servers have the same name, every node chooses the one with the smaller ID.
     for key in store.list(namespace, VERSIONS_GROUP) {
@@ -108,7 +108,7 @@ fn scan_ids(store: &Store, namespace: &str) -> Result<Rc<Entry>> {
 }
 
 pub fn server_names(store: &Store, namespace: &str) -> Result<BTreeSet<String>> {
-    let ids = scan_ids(store, namespace)?;
+    let ids = scan_server_ids(store, namespace)?;
     Ok(ids.tree.as_object().into_iter().flat_map(Map::keys).cloned().collect())
 }
 
@@ -119,16 +119,16 @@ fn id_by_name(store: &Store, namespace: &str, name: &str) -> Result<Option<Strin
     {
         return Ok(Some(id));
     }
-    Ok(find(scan_ids(store, namespace)?))
+    Ok(find(scan_server_ids(store, namespace)?))
 }
 
-pub fn published_namespaces(store: &Store) -> Vec<String> {
+pub fn namespaces_with_servers(store: &Store) -> Vec<String> {
     store.namespaces_with_group(VERSIONS_GROUP)
 }
 
 /// Reads the latest version's summary from the index, which is cheaper than reading its content.
-pub fn published_summary(store: &Store, record: &Record) -> Result<Option<Value>> {
-    let summary = read_object(store, &record.namespace, &versions_key(server_id(record)))?;
+pub fn latest_summary(store: &Store, record: &Record) -> Result<Option<Value>> {
+    let summary = read_object(store, &record.namespace, &version_index_key(server_id(record)))?;
     let (Some(latest), Some(mut summary)) = (record.latest(), summary) else { return Ok(None) };
     let members = json!({
         "namespaceId": record.namespace,
@@ -138,9 +138,9 @@ pub fn published_summary(store: &Store, record: &Record) -> Result<Option<Value>
         "version": latest.version,
         "versionDetail": super::version_detail(record, latest),
         "latestPublishedVersion": latest.version,
-        "versionDetails": online_versions(record),
+        "versionDetails": online_versions_json(record),
     });
-    document::merge(&mut summary, members);
+    document::merge_non_null(&mut summary, members);
     Ok(Some(summary))
 }
 
@@ -152,7 +152,7 @@ pub fn read_record(
 ) -> Result<Option<Record>> {
     let id = id.map_or_else(|| id_by_name(store, namespace, name), |id| Ok(Some(id.to_owned())))?;
     let Some(id) = id else { return Ok(None) };
-    let key = versions_key(&id);
+    let key = version_index_key(&id);
     let Some(info) = store.outline(namespace, &key)? else { return Ok(None) };
     let (created_ms, modified_ms) =
         store.created_and_modified_ms(namespace, &key).unwrap_or_default();

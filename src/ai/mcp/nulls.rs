@@ -3,36 +3,36 @@
 use crate::document::{self, items_mut};
 use serde_json::Value;
 
-fn add_nulls(object: &mut Value, names: &str) {
+fn fill_nulls(object: &mut Value, names: &str) {
     if let Value::Object(members) = object {
         names.split(' ').for_each(|name| _ = members.entry(name).or_insert(Value::Null));
     }
 }
 
-pub fn add_server_nulls(server: &mut Value) {
-    add_nulls(server, "protocol frontProtocol description repository packages icons websiteUrl");
-    add_nulls(server, "remoteServerConfig localServerConfig status capabilities");
-    add_nulls(&mut server["versionDetail"], "release_date");
+pub fn add_unset_server_fields(server: &mut Value) {
+    fill_nulls(server, "protocol frontProtocol description repository packages icons websiteUrl");
+    fill_nulls(server, "remoteServerConfig localServerConfig status capabilities");
+    fill_nulls(&mut server["versionDetail"], "release_date");
     let remote = &mut server["remoteServerConfig"];
     // nacos-mcp-router cannot build a URL from a null path.
     document::set_if_empty(remote, "exportPath", "".into());
-    add_nulls(remote, "serviceRef frontEndpointConfigList");
+    fill_nulls(remote, "serviceRef frontEndpointConfigList");
     if let Some(reference) = remote.get_mut("serviceRef") {
-        add_nulls(reference, "namespaceId groupName serviceName transportProtocol");
+        fill_nulls(reference, "namespaceId groupName serviceName transportProtocol");
     }
 }
 
 /// Sets the missing fields of a `McpServerDetailInfo` to `null`, except for tools and resources.
-pub fn add_detail_nulls(server: &mut Value) {
-    add_server_nulls(server);
+pub fn add_unset_detail_fields(server: &mut Value) {
+    add_unset_server_fields(server);
     for name in ["backendEndpoints", "frontendEndpoints"] {
-        add_nulls(server, name);
-        items_mut(server, name).iter_mut().for_each(|it| add_nulls(it, "protocol path headers"));
+        fill_nulls(server, name);
+        items_mut(server, name).iter_mut().for_each(|it| fill_nulls(it, "protocol path headers"));
     }
 }
 
-pub fn add_tool_nulls(tools: &mut Value) {
+pub fn add_unset_tool_fields(tools: &mut Value) {
     items_mut(tools, "tools")
         .iter_mut()
-        .for_each(|it| add_nulls(it, "name description inputSchema"));
+        .for_each(|it| fill_nulls(it, "name description inputSchema"));
 }

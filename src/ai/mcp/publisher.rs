@@ -7,7 +7,9 @@
 //! Clients that register the same address share one instance. Each holds a lease on the instance,
 //! which is removed with the last lease. Leases count toward the quota of the endpoint's namespace.
 
-use super::client::{parse_endpoint_request, prepare_registration, registered_services};
+use super::client::{
+    parse_endpoint_request, prepare_endpoint_registration, services_listing_instance,
+};
 use crate::Action::{Read, Write};
 use crate::Verb::{Delete, Post, Put};
 use crate::store::{Instance, Service};
@@ -22,22 +24,22 @@ const ENDPOINTS_MAX: usize = 100;
 
 pub fn routes() -> Vec<Route> {
     const ENDPOINT: &str = "mcpName! address! port!:i version @X-Nacos-Client-Id!";
-    let endpoint = |route: Route| route.ephemeral().name_param("mcpName").parameters(ENDPOINT);
+    let endpoint = |route: Route| route.ephemeral().name_param("mcpName").with_params(ENDPOINT);
     vec![
-        endpoint(Route::client(Post, "/mcp/endpoints", register)),
-        endpoint(Route::client(Delete, "/mcp/endpoints", deregister)),
+        endpoint(Route::client_api(Post, "/mcp/endpoints", register)),
+        endpoint(Route::client_api(Delete, "/mcp/endpoints", deregister)),
         // The heartbeat route is declared as a read, so that it needs no quorum. The handler checks
         // the write permission for each endpoint.
-        Route::client(Put, "/mcp/endpoints/heartbeat", heartbeat)
-            .action(Read)
+        Route::client_api(Put, "/mcp/endpoints/heartbeat", heartbeat)
+            .with_action(Read)
             .authn_only()
-            .parameters("@X-Nacos-Client-Id!"),
+            .with_params("@X-Nacos-Client-Id!"),
     ]
 }
 
 /// The service that indexes the caller's endpoints. A client is identified by its ID and its user.
 fn index_service(cx: &Context) -> Result<Service> {
-    let id = cx.header("x-nacos-client-id").ok_or_else(|| Error::missing("X-Nacos-Client-Id"))?;
+    let id = cx.header("x-nacos-client-id").ok_or_else(|| Error::required("X-Nacos-Client-Id"))?;
     let is_valid = |byte: u8| byte.is_ascii_alphanumeric() || b"._:-".contains(&byte);
     if id.len() > 256 || !id.bytes().all(is_valid) {
         let reason = "X-Nacos-Client-Id must have 1 to 256 letters, digits, `.`, `_`, `:` or `-`";
@@ -66,7 +68,7 @@ fn parse_index_entry(entry: &Instance) -> Option<(String, Service, Instance)> {
     Some((server, Service::new(namespace, group, name), endpoint))
 }
 
-fn lease_service(service: &Service, endpoint: &Instance) -> Service {
+fn lease_store(service: &Service, endpoint: &Instance) -> Service {
     let key = json!([service.namespace, service.group, service.name, endpoint.ip, endpoint.port]);
     let group = format!("{LEASE_GROUP_PREFIX}{}", service.namespace);
     Service::new(AI_CLIENTS_NAMESPACE, group, naming::sha256_hex(key.to_string().as_bytes()))
@@ -87,7 +89,7 @@ fn liveness_response() -> Response {
 /// Registers the client's endpoint for an MCP server version, replacing its previous one.
 async fn register(cx: &Context) -> Result<Response> {
     let (index, (record, mut endpoint)) = (index_service(cx)?, parse_endpoint_request(cx).await?);
-    let service = prepare_registration(cx, &record, &mut endpoint).await?;
+    let service = prepare_endpoint_registration(cx, &record, &mut endpoint).await?;
     let entry = index_entry(&record.name, &service, &endpoint);
     let (replaced, others): (Vec<_>, Vec<_>) =
         cx.store().instances(&index).await?.into_iter().partition(|it| it.cluster == entry.cluster);
@@ -95,7 +97,7 @@ async fn register(cx: &Context) -> Result<Response> {
         crate::metrics::count_limit_reached("mcp_client_endpoints");
         return Err(Error::invalid(format!("a client can have {ENDPOINTS_MAX} endpoints")));
     }
-    let (leases, mut lease) = (lease_service(&service, &endpoint), lease_instance(&index, &entry));
+    let (leases, mut lease) = (lease_store(&service, &endpoint), lease_instance(&index, &entry));
     lease.metadata.clone_from(&endpoint.metadata);
     // Take the lease first, so a concurrent release sees it or ends before the endpoint is added.
     register_instance(cx, &leases, &lease).await?;
@@ -114,7 +116,7 @@ async fn register(cx: &Context) -> Result<Response> {
 
 async fn deregister(cx: &Context) -> Result<Response> {
     let (index, (record, endpoint)) = (index_service(cx)?, parse_endpoint_request(cx).await?);
-    for service in registered_services(cx, &record, &endpoint).await? {
+    for service in services_listing_instance(cx, &record, &endpoint).await? {
         super::endpoints::authorize_service_access(cx, Write, &record.name, &service).await?;
         release_lease(cx, &index, &index_entry(&record.name, &service, &endpoint)).await?;
     }
@@ -125,7 +127,7 @@ async fn deregister(cx: &Context) -> Result<Response> {
 async fn release_lease(cx: &Context, index: &Service, entry: &Instance) -> Result<()> {
     deregister_instance(cx, index, entry).await?;
     let Some((_, service, endpoint)) = parse_index_entry(entry) else { return Ok(()) };
-    let (leases, local_lease) = (lease_service(&service, &endpoint), lease_instance(index, entry));
+    let (leases, local_lease) = (lease_store(&service, &endpoint), lease_instance(index, entry));
     if !renew_instance(cx, &leases, &local_lease).await? {
         return Ok(());
     }
@@ -164,7 +166,7 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
         if cx.in_namespace(&service.namespace).authorize(Write, &server).await.is_err() {
             continue;
         }
-        let (leases, lease) = (lease_service(&service, &endpoint), lease_instance(&index, entry));
+        let (leases, lease) = (lease_store(&service, &endpoint), lease_instance(&index, entry));
         let is_renewed = renew_instance(cx, &leases, &lease).await?
             && renew_instance(cx, &service, &endpoint).await?
             && renew_instance(cx, &index, entry).await?;
@@ -183,31 +185,34 @@ async fn heartbeat(cx: &Context) -> Result<Response> {
 
 /// Sends a heartbeat for an instance. Returns false if the instance does not exist.
 async fn renew_instance(cx: &Context, service: &Service, instance: &Instance) -> Result<bool> {
-    let call =
-        Call::Heartbeat { name: service_name(service), address: address(instance), instance: None };
+    let call = Call::Heartbeat {
+        name: raw_service_name(service),
+        address: raw_address(instance),
+        instance: None,
+    };
     Ok(!matches!(cx.store().call_shard(call).await?, CallResult::UnknownInstance))
 }
 
 async fn register_instance(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
-    let call = Call::Register { name: service_name(service), instance: instance.to_wire(true) };
+    let call = Call::Register { name: raw_service_name(service), instance: instance.to_wire(true) };
     cx.store().call_shard(call).await.map(drop)
 }
 
 async fn deregister_instance(cx: &Context, service: &Service, instance: &Instance) -> Result<()> {
     let call = Call::Deregister {
-        name: service_name(service),
-        address: address(instance),
+        name: raw_service_name(service),
+        address: raw_address(instance),
         ephemeral: true,
     };
     cx.store().call_shard(call).await.map(drop)
 }
 
-fn service_name(service: &Service) -> RawName {
+fn raw_service_name(service: &Service) -> RawName {
     let Service { namespace, group, name } = service.clone();
     RawName { namespace, group, service: name }
 }
 
-fn address(instance: &Instance) -> RawAddress {
+fn raw_address(instance: &Instance) -> RawAddress {
     let Instance { ip, port, cluster, .. } = instance.clone();
     RawAddress { ip, port: port.into(), cluster }
 }

@@ -123,7 +123,7 @@ impl Content {
 }
 
 #[derive(Debug)]
-pub struct Specification {
+pub struct ServerSpec {
     pub name: String,
     pub version: String,
     pub id: Option<String>,
@@ -132,10 +132,10 @@ pub struct Specification {
     pub has_endpoint: bool,
 }
 
-impl Specification {
+impl ServerSpec {
     pub async fn from_request(cx: &Context) -> Result<Self> {
         let server = SERVER.parse_param(cx, "serverSpecification").await?;
-        let mut server = server.ok_or_else(|| Error::missing("serverSpecification"))?;
+        let mut server = server.ok_or_else(|| Error::required("serverSpecification"))?;
         if let Some(version) = text(&server["versionDetail"]["version"]) {
             server["version"] = json!(version);
         }
@@ -164,14 +164,15 @@ impl Specification {
     ) -> Result<Self> {
         SERVER.validate("serverSpecification", &mut server)?;
         let member = |name| text(&server[name]).map(str::to_owned);
-        let name = member("name").ok_or_else(|| Error::missing("serverSpecification.name"))?;
+        let name = member("name").ok_or_else(|| Error::required("serverSpecification.name"))?;
         let version = member("version")
-            .ok_or_else(|| Error::missing("serverSpecification.versionDetail.version"))?;
+            .ok_or_else(|| Error::required("serverSpecification.versionDetail.version"))?;
         let (id, enabled) = (member("id"), server["enabled"].as_bool());
         check_name(&name)?;
         document::check_version(&version)?;
 
-        let (mut tools, resources) = (tools.filter(has_content), resources.filter(has_content));
+        let (mut tools, resources) =
+            (tools.filter(has_nonempty_field), resources.filter(has_nonempty_field));
         // Default `enabled` to true, as Nacos does, because gateways read an absent field as false.
         let metas = tools.as_mut().and_then(|tools| tools.get_mut("toolsMeta")?.as_object_mut());
         for meta in metas.into_iter().flat_map(|metas| metas.values_mut()) {
@@ -191,14 +192,14 @@ impl Specification {
             let reason = format!("a version can have {FRONT_ENDPOINTS_MAX} frontend endpoints");
             return Err(Error::invalid(reason));
         }
-        endpoints::attach_endpoint(namespace, &name, &version, endpoint, &mut content)?;
+        endpoints::apply_endpoint_spec(namespace, &name, &version, endpoint, &mut content)?;
         let has_endpoint = text(&endpoint["type"]).is_some();
         Ok(Self { name, version, id, enabled, content, has_endpoint })
     }
 }
 
 /// Whether any field is non-empty. Java clients send empty collections for absent tools.
-fn has_content(specification: &Value) -> bool {
+fn has_nonempty_field(specification: &Value) -> bool {
     let is_empty = |member: &Value| *member == json!([]) || *member == json!({});
     specification.as_object().is_some_and(|members| !members.values().all(is_empty))
 }

@@ -1,13 +1,13 @@
-use super::{Content, KEY, Prompt};
+use super::{KEY, Prompt, PromptContent};
 use crate::bundle::read::{attachment_header, resolve_version, select_version, version_md5};
 use crate::cache::Entry;
-use crate::lifecycle::{self, Resources};
+use crate::lifecycle::{self, Repository};
 use crate::record::{Record, Version};
-use crate::{Context, Error, PartlyCachedJson, Response, Result, search, work};
+use crate::{Context, Error, PartiallyCachedJson, Response, Result, search, work};
 use serde_json::{Value, json};
 
 async fn requested_record(cx: &Context) -> Result<Record> {
-    Resources::<Prompt>::new(cx).get(cx.required(KEY)?).await
+    Repository::<Prompt>::new(cx).get(cx.required(KEY)?).await
 }
 
 async fn prompt_document(
@@ -15,16 +15,18 @@ async fn prompt_document(
     record: &Record,
     version: &Version,
     mut members: Value,
-) -> Result<PartlyCachedJson> {
-    let encode = |content: Content| work::encode(b"", &content, b"").map(Entry::from_bytes);
+) -> Result<PartiallyCachedJson> {
+    let encode = |content: PromptContent| {
+        work::encode_json_between(b"", &content, b"").map(Entry::from_bytes)
+    };
     let content =
-        Resources::<Prompt>::new(cx).derive_cached((record, version), "json", encode).await?;
+        Repository::<Prompt>::new(cx).derive_cached((record, version), "json", encode).await?;
     members["md5"] = version_md5(version).into();
-    PartlyCachedJson::new(&content.encoded, &members)
+    PartiallyCachedJson::new(&content.encoded, &members)
 }
 
 /// Returns the prompt for a client, or a not-modified error if the client's MD5 is current.
-pub async fn query(cx: &Context) -> Result<PartlyCachedJson> {
+pub async fn query(cx: &Context) -> Result<PartiallyCachedJson> {
     let record = requested_record(cx).await?;
     let version = resolve_version(cx, &record)?;
     if cx.param("md5") == Some(version_md5(version).as_str()) {
@@ -71,11 +73,11 @@ fn page_response(cx: &Context, records: Vec<Record>) -> Result<Response> {
     Ok(Response::page(total, page, items))
 }
 
-pub async fn list(cx: &Context) -> Result<Response> {
+pub async fn list_prompts(cx: &Context) -> Result<Response> {
     page_response(cx, search::filter_records::<Prompt>(cx).await?)
 }
 
-pub async fn search(cx: &Context) -> Result<Response> {
+pub async fn search_prompts(cx: &Context) -> Result<Response> {
     page_response(cx, search::search_online::<Prompt>(cx, "query").await?)
 }
 
@@ -94,7 +96,7 @@ pub async fn list_versions(cx: &Context) -> Result<Response> {
 }
 
 async fn version_detail(cx: &Context, record: &Record, version: &Version) -> Result<Value> {
-    let content = Resources::<Prompt>::new(cx).read_content(record, version).await?;
+    let content = Repository::<Prompt>::new(cx).read_content(record, version).await?;
     let mut detail = version_summary(record, version);
     detail["template"] = content.template.into();
     detail["variables"] = json!(content.variables);
@@ -119,7 +121,7 @@ pub async fn get_detail(cx: &Context) -> Result<Response> {
 }
 
 /// Serves a version as Markdown. Front matter values are written as JSON, which is valid YAML.
-pub async fn download(cx: &Context) -> Result<Response> {
+pub async fn download_as_markdown(cx: &Context) -> Result<Response> {
     let record = requested_record(cx).await?;
     let version = select_version(&record, cx.param("version"))?;
     let detail = version_detail(cx, &record, version).await?;

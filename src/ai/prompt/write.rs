@@ -1,8 +1,8 @@
 //! Prompt writes: drafts, and the routes that publish and label without a draft.
 
-use super::{Content, KEY, Prompt, Variable};
+use super::{KEY, Prompt, PromptContent, TemplateVariable};
 use crate::bundle::read::select_version;
-use crate::lifecycle::{ResourceType, Resources, parse_tags};
+use crate::lifecycle::{Repository, ResourceType, parse_tags};
 use crate::metrics::count_limit_reached;
 use crate::naming::sha256_hex;
 use crate::record::Record;
@@ -12,13 +12,13 @@ use serde_json::json;
 /// Bytes reserved in a prompt's config for its key, version and MD5.
 const ENVELOPE_BYTES: usize = 2_048;
 
-async fn content_from_request(cx: &Context) -> Result<Content> {
+async fn content_from_request(cx: &Context) -> Result<PromptContent> {
     let template = cx.required("template")?.to_owned();
-    let variables: Vec<Variable> = cx.json_param("variables").await?.unwrap_or_default();
+    let variables: Vec<TemplateVariable> = cx.json_param("variables").await?.unwrap_or_default();
     if variables.iter().any(|variable| variable.name.trim().is_empty()) {
         return Err(Error::invalid("a variable has no name"));
     }
-    Ok(Content { template, variables })
+    Ok(PromptContent { template, variables })
 }
 
 fn set_metadata(cx: &Context, record: &mut Record) -> Result<()> {
@@ -32,9 +32,9 @@ fn set_metadata(cx: &Context, record: &mut Record) -> Result<()> {
 }
 
 /// Saves `content` as the version that `choose` adds or selects, and returns that version.
-async fn save(
+async fn save_version(
     cx: &Context,
-    content: Content,
+    content: PromptContent,
     choose: impl Fn(&mut Record) -> Result<String>,
 ) -> Result<String> {
     let json = json!(content).to_string();
@@ -56,11 +56,11 @@ async fn save(
         }
         Ok(target)
     };
-    Ok(Resources::<Prompt>::new(cx).save(cx.required(KEY)?, content, change).await?.1)
+    Ok(Repository::<Prompt>::new(cx).save(cx.required(KEY)?, content, change).await?.1)
 }
 
 pub async fn create_draft(cx: &Context) -> Result<Response> {
-    let resources = Resources::<Prompt>::new(cx);
+    let resources = Repository::<Prompt>::new(cx);
     let content = match (cx.param("template"), cx.param("basedOnVersion")) {
         (Some(_), Some(_)) => {
             return Err(Error::invalid("expected either template or basedOnVersion"));
@@ -72,21 +72,21 @@ pub async fn create_draft(cx: &Context) -> Result<Response> {
         }
     };
     let choose = |record: &mut Record| {
-        let target = cx.param("targetVersion").map_or_else(|| record.next_version(), str::to_owned);
+        let target = cx.param("targetVersion").map_or_else(|| record.next_patch(), str::to_owned);
         record.add_draft(&target)?;
         Ok(target)
     };
-    Ok(Response::data(save(cx, content, choose).await?))
+    Ok(Response::data(save_version(cx, content, choose).await?))
 }
 
 pub async fn update_draft(cx: &Context) -> Result<Response> {
     let choose = |record: &mut Record| {
-        if record.is_absent() {
+        if record.is_empty() {
             return Err(Prompt::not_found(&record.name));
         }
-        record.require_draft(cx.param("version"))
+        record.require_draft_version(cx.param("version"))
     };
-    save(cx, content_from_request(cx).await?, choose).await?;
+    save_version(cx, content_from_request(cx).await?, choose).await?;
     Ok(Response::ok())
 }
 
@@ -96,17 +96,17 @@ pub async fn publish(cx: &Context) -> Result<Response> {
         record.add_online(version, true)?;
         Ok(version.to_owned())
     };
-    save(cx, content_from_request(cx).await?, choose).await?;
+    save_version(cx, content_from_request(cx).await?, choose).await?;
     Ok(Response::data(true))
 }
 
 pub async fn delete(cx: &Context) -> Result<Response> {
-    Resources::<Prompt>::new(cx).delete(cx.required(KEY)?).await?;
+    Repository::<Prompt>::new(cx).delete(cx.required(KEY)?).await?;
     Ok(Response::data(true))
 }
 
 async fn update(cx: &Context, change: impl Fn(&mut Record) -> Result<()>) -> Result<Response> {
-    Resources::<Prompt>::new(cx).update(cx.required(KEY)?, change).await?;
+    Repository::<Prompt>::new(cx).update(cx.required(KEY)?, change).await?;
     Ok(Response::data(true))
 }
 

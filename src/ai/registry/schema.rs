@@ -66,9 +66,9 @@ pub fn conform_to_schema(server: &mut Value) {
     set_if_empty(server, "$schema", SCHEMA.into());
     set_if_empty(server, "description", server["name"].clone());
     let url = |value: &Value| Url::parse(value.as_str()?).ok();
-    retain_if(server, "title", |title| text(title).is_some());
-    retain_if(server, "websiteUrl", |website| url(website).is_some());
-    retain_if(server, "repository", |repository| url(&repository["url"]).is_some());
+    retain_valid(server, "title", |title| text(title).is_some());
+    retain_valid(server, "websiteUrl", |website| url(website).is_some());
+    retain_valid(server, "repository", |repository| url(&repository["url"]).is_some());
     if let Some(repository) = server.get_mut("repository") {
         let host = url(&repository["url"]).and_then(|url| url.host_str().map(str::to_owned));
         set_if_empty(
@@ -81,8 +81,8 @@ pub fn conform_to_schema(server: &mut Value) {
     for icon in items_mut(server, "icons") {
         const TYPES: [&str; 5] =
             ["image/png", "image/jpeg", "image/jpg", "image/svg+xml", "image/webp"];
-        retain_if(icon, "sizes", Value::is_array);
-        retain_if(icon, "mimeType", |kind| TYPES.iter().any(|it| kind == it));
+        retain_valid(icon, "sizes", Value::is_array);
+        retain_valid(icon, "mimeType", |kind| TYPES.iter().any(|it| kind == it));
     }
     items_mut(server, "packages").iter_mut().for_each(conform_package);
     let is_complete = |it: &Value| {
@@ -96,13 +96,13 @@ pub fn conform_to_schema(server: &mut Value) {
 fn conform_package(package: &mut Value) {
     let name = document::take_field(package, "name");
     set_if_empty(package, "identifier", name);
-    retain_if(package, "version", |version| text(version).is_some_and(|it| it != "latest"));
-    retain_if(package, "registryBaseUrl", |url| text(url).is_some());
-    retain_if(package, "fileSha256", |digest| text(digest).is_some());
+    retain_valid(package, "version", |version| text(version).is_some_and(|it| it != "latest"));
+    retain_valid(package, "registryBaseUrl", |url| text(url).is_some());
+    retain_valid(package, "fileSha256", |digest| text(digest).is_some());
     if let Some(Value::String(digest)) = package.get_mut("fileSha256") {
         digest.make_ascii_lowercase();
     }
-    retain_if(package, "transport", |transport| text(&transport["type"]).is_some());
+    retain_valid(package, "transport", |transport| text(&transport["type"]).is_some());
     set_if_empty(package, "transport", json!({"type": "stdio"}));
     conform_inputs(package, "environmentVariables");
     if let Some(transport) = package.get_mut("transport") {
@@ -112,7 +112,9 @@ fn conform_package(package: &mut Value) {
         for argument in items_mut(package, list) {
             conform_input(argument);
             let is_named = has_name(argument);
-            retain_if(argument, "type", |kind| kind == "positional" || kind == "named" && is_named);
+            retain_valid(argument, "type", |kind| {
+                kind == "positional" || kind == "named" && is_named
+            });
             let kind = if is_named { "named" } else { "positional" };
             set_if_empty(argument, "type", kind.into());
             // A positional argument needs a value or hint. Its value is missing if it was a secret.
@@ -130,7 +132,7 @@ fn conform_inputs(object: &mut Value, list: &str) {
 
 fn conform_input(input: &mut Value) {
     const FORMATS: [&str; 4] = ["string", "number", "boolean", "filepath"];
-    retain_if(input, "format", |format| format.as_str().is_some_and(|it| FORMATS.contains(&it)));
+    retain_valid(input, "format", |format| format.as_str().is_some_and(|it| FORMATS.contains(&it)));
     for (name, member) in input.as_object_mut().into_iter().flatten() {
         match (name.as_str(), &*member) {
             ("isRequired" | "isRepeated" | "isSecret", Value::String(flag)) => {
@@ -148,7 +150,7 @@ fn has_name(input: &Value) -> bool {
     text(&input["name"]).is_some()
 }
 
-fn retain_if(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
+fn retain_valid(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> bool) {
     if !is_valid(&object[name]) {
         document::take_field(object, name);
     }
@@ -161,7 +163,7 @@ fn retain_items(object: &mut Value, name: &str, is_valid: impl Fn(&Value) -> boo
 }
 
 /// Converts a server name to the form `namespace/name`, which the schema requires.
-pub fn qualified_name(name: &str) -> String {
+pub fn qualified_server_name(name: &str) -> String {
     let is_valid = name.split_once('/').is_some_and(|(namespace, rest)| {
         !namespace.is_empty() && !namespace.contains('_') && !rest.is_empty() && !rest.contains('/')
     });
@@ -170,7 +172,7 @@ pub fn qualified_name(name: &str) -> String {
 
 /// Makes a `server.json` meet the schema's name format and length limits, which Nacos lacks.
 pub fn apply_schema_limits(server: &mut Value) {
-    server["name"] = qualified_name(server["name"].as_str().unwrap_or_default()).into();
+    server["name"] = qualified_server_name(server["name"].as_str().unwrap_or_default()).into();
     for name in ["description", "title"] {
         if let Some(Value::String(text)) = server.get_mut(name) {
             *text = document::truncate(text, TEXT_CHARS_MAX);

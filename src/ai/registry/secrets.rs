@@ -15,7 +15,7 @@ fn remove_recursively(value: &mut Value, is_secret: bool) {
     let is_secret = is_secret || value["isSecret"] == true || value["isSecret"] == "true";
     let is_secret = is_secret || value["is_secret"] == true;
     let keeps_value =
-        value["value"].as_str().is_some_and(|it| is_template(it, &value["variables"]));
+        value["value"].as_str().is_some_and(|it| has_only_placeholders(it, &value["variables"]));
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| remove_recursively(item, false)),
         Value::Object(members) => {
@@ -38,7 +38,7 @@ fn remove_recursively(value: &mut Value, is_secret: bool) {
 
 /// Whether a value consists only of placeholders and separators, optionally preceded by an
 /// authentication scheme or `NAME=`. Any other text may be a secret.
-fn is_template(value: &str, variables: &Value) -> bool {
+fn has_only_placeholders(value: &str, variables: &Value) -> bool {
     let is_word = |text: &str, is_letter: fn(&u8) -> bool| {
         !text.is_empty() && text.bytes().all(|byte| is_letter(&byte) || byte == b'_')
     };
@@ -70,10 +70,10 @@ mod tests {
     fn only_placeholder_values_count_as_templates() {
         let variables = json!({"user-1": {}});
         for value in ["{user-1}", "Bearer {api_key}", "GITHUB_TOKEN={token}", "{user-1}:{PASS}"] {
-            assert!(is_template(value, &variables), "{value}");
+            assert!(has_only_placeholders(value, &variables), "{value}");
         }
         for value in ["x", "Bearer x", "x{user-1}", "{user-1}:x", "{0f8f-ad}", "{\"a\":1}", "{a"] {
-            assert!(!is_template(value, &variables), "{value}");
+            assert!(!has_only_placeholders(value, &variables), "{value}");
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{schema, secrets};
 use crate::document::{self, format_date, items, text, without_nulls};
-use crate::mcp::spec::{Content, Specification};
+use crate::mcp::spec::{Content, ServerSpec};
 use crate::record::{Record, Version};
 use crate::{Error, Result};
 use nacre_transport::outbound::{Endpoint, authority};
@@ -23,11 +23,11 @@ fn find_transport(name: &Value) -> Option<(&'static str, &'static str)> {
 }
 
 /// When the version or its MCP server last changed. A new latest version changes the server too.
-pub fn updated_ms(record: &Record, version: &Version) -> u64 {
+pub fn last_modified_ms(record: &Record, version: &Version) -> u64 {
     version.update_time.max(record.update_time)
 }
 
-pub fn registry_entry(
+pub fn registry_entry_json(
     record: &Record,
     version: &Version,
     content: &Content,
@@ -35,7 +35,7 @@ pub fn registry_entry(
     frontend: &[Value],
 ) -> Value {
     let mut server = json!({"name": record.name, "version": version.version, "description": ""});
-    document::merge(&mut server, document::pick_fields(&content.server, COMMON_MEMBERS));
+    document::merge_non_null(&mut server, document::pick_fields(&content.server, COMMON_MEMBERS));
     let native = find_transport(&content.server["protocol"]);
     // Prefer frontend endpoints: the backend behind a translating gateway does not speak MCP.
     let (endpoints, default) = match frontend.is_empty() {
@@ -59,7 +59,7 @@ pub fn registry_entry(
     let official = json!({
         "status": status.unwrap_or("active"),
         "publishedAt": format_date(version.publish_time),
-        "updatedAt": format_date(updated_ms(record, version)),
+        "updatedAt": format_date(last_modified_ms(record, version)),
         "isLatest": crate::mcp::is_latest(record, version),
     });
     json!({"server": server, "_meta": {OFFICIAL_META_KEY: official}})
@@ -82,7 +82,7 @@ fn default_port(scheme: &str) -> u16 {
 }
 
 /// Converts a `server.json` to Nacos' specification. The first remote becomes its direct endpoint.
-pub fn to_specification(namespace: &str, mut server: Value) -> Result<Specification> {
+pub fn to_specification(namespace: &str, mut server: Value) -> Result<ServerSpec> {
     if !server.is_object() {
         return Err(Error::invalid("the source's entry is not a JSON object"));
     }
@@ -109,8 +109,8 @@ pub fn to_specification(namespace: &str, mut server: Value) -> Result<Specificat
         }
         None => ("stdio", Value::Null),
     };
-    document::merge(&mut server, json!({"protocol": protocol, "frontProtocol": protocol}));
-    Specification::new(namespace, server, None, None, &endpoint)
+    document::merge_non_null(&mut server, json!({"protocol": protocol, "frontProtocol": protocol}));
+    ServerSpec::new(namespace, server, None, None, &endpoint)
 }
 
 struct Remote<'a> {

@@ -12,11 +12,11 @@ pub struct FrontMatter {
     pub name: Option<String>,
     pub description: Option<String>,
     pub version: Option<String>,
-    pub metadata: Option<Metadata>,
+    pub metadata: Option<SkillMetadata>,
 }
 
 #[derive(Debug, Default, Deserialize)]
-pub struct Metadata {
+pub struct SkillMetadata {
     pub version: Option<String>,
 }
 

@@ -3,11 +3,11 @@
 
 use super::Skill;
 use crate::Verb::Get;
-use crate::bundle::content::{VersionSummary, registry_archive};
+use crate::bundle::content::{VersionSummary, pack_registry_archive};
 use crate::bundle::read::{RESERVED, attachment_header};
 use crate::bundle::{Bundle, BundleType};
 use crate::cache::Entry;
-use crate::lifecycle::{ResourceType, Resources};
+use crate::lifecycle::{Repository, ResourceType};
 use crate::record::{Record, Scope, Version};
 use crate::{Context, Error, Response, Result, Route, document, search};
 use percent_encoding::utf8_percent_encode;
@@ -24,11 +24,11 @@ pub fn routes() -> Vec<Route> {
         return Vec::new();
     }
     vec![
-        Route::registry(Get, "/registry/{ns}/.well-known/agent-skills/index.json", get_index),
-        Route::registry(Get, "/registry/{ns}/.well-known/agent-skills/{*path}", get_file),
-        Route::registry(Get, "/registry/{ns}/.well-known/skills/index.json", get_legacy_index),
-        Route::registry(Get, "/registry/{ns}/.well-known/skills/{*path}", get_file),
-        Route::registry(Get, "/registry/{ns}/api/search", search),
+        Route::registry_api(Get, "/registry/{ns}/.well-known/agent-skills/index.json", get_index),
+        Route::registry_api(Get, "/registry/{ns}/.well-known/agent-skills/{*path}", get_file),
+        Route::registry_api(Get, "/registry/{ns}/.well-known/skills/index.json", get_legacy_index),
+        Route::registry_api(Get, "/registry/{ns}/.well-known/skills/{*path}", get_file),
+        Route::registry_api(Get, "/registry/{ns}/api/search", search),
     ]
 }
 
@@ -44,7 +44,7 @@ async fn index_entries(
 ) -> Result<Vec<Value>> {
     let cx = cx.in_namespace(cx.required("ns")?);
     let mut entries = Vec::new();
-    for record in Resources::<Skill>::new(&cx).list().await? {
+    for record in Repository::<Skill>::new(&cx).list().await? {
         if let Some(version) = served_version(&record) {
             let mut summary = VersionSummary::from_version(version)?;
             summary.description = document::truncate(&summary.description, DESCRIPTION_CHARS_MAX);
@@ -86,11 +86,11 @@ async fn get_file(cx: &Context) -> Result<Response> {
         None => (requested.strip_suffix(".zip").ok_or_else(missing)?, None),
     };
     let cx = cx.in_namespace(cx.required("ns")?);
-    let resources = Resources::<Skill>::new(&cx);
+    let resources = Repository::<Skill>::new(&cx);
     let record = resources.get(name).await?;
     let version = served_version(&record).ok_or_else(|| Skill::not_found(name))?;
     let Some(path) = path else {
-        let pack = |bundle: Bundle| registry_archive(&bundle.decode()?).map(Entry::from_bytes);
+        let pack = |bundle: Bundle| pack_registry_archive(&bundle.decode()?).map(Entry::from_bytes);
         let archive = resources.derive_cached((&record, version), "archive", pack).await?;
         let response = Response::bytes("application/zip", archive.encoded.clone());
         return Ok(response.header("content-disposition", &attachment_header(requested)));

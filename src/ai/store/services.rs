@@ -67,11 +67,11 @@ pub struct Instance {
     pub weight: f64,
     pub healthy: bool,
     pub enabled: bool,
-    #[serde(deserialize_with = "without_nulls")]
+    #[serde(deserialize_with = "deserialize_map_without_nulls")]
     pub metadata: BTreeMap<String, String>,
 }
 
-fn without_nulls<'de, D: serde::Deserializer<'de>>(
+fn deserialize_map_without_nulls<'de, D: serde::Deserializer<'de>>(
     deserializer: D,
 ) -> Result<BTreeMap<String, String>, D::Error> {
     let pairs = BTreeMap::<String, Option<String>>::deserialize(deserializer)?;
@@ -125,7 +125,7 @@ impl Store {
             return Err(unexpected_response());
         };
         let _reservation = work::reserve(view.json_len() * work::TREE_COPIES_MAX)?;
-        let list: InstanceList = work::parse(&view.body(&filter))?
+        let list: InstanceList = work::parse_json(&view.body(&filter))?
             .map_err(|error| Error::internal(format!("invalid instance list: {error}")))?;
         Ok(list.hosts)
     }
@@ -184,7 +184,7 @@ impl Store {
     }
 
     /// Fails if ephemeral instances already use the service's name.
-    pub async fn validate_service(&self, fixed: &FixedAddressService) -> Result<()> {
+    pub async fn check_not_ephemeral(&self, fixed: &FixedAddressService) -> Result<()> {
         if !fixed.instances.is_empty() {
             self.is_persistent(&fixed.service).await?;
         }
@@ -192,29 +192,29 @@ impl Store {
     }
 
     /// Registers the configured addresses in their service, keeping other instances. Idempotent.
-    pub async fn put_service(&self, fixed: &FixedAddressService) -> Result<()> {
+    pub async fn put_fixed_address(&self, fixed: &FixedAddressService) -> Result<()> {
         for attempt in 1..PUT_ATTEMPTS_MAX {
-            match self.try_put_service(fixed).await {
+            match self.try_put_fixed_address(fixed).await {
                 Err(error) if error.reason == ErrorKind::Invalid => {}
                 result => return result,
             }
             executor::sleep(PUT_BACKOFF * attempt).await;
             self.catch_up().await?;
         }
-        self.try_put_service(fixed).await
+        self.try_put_fixed_address(fixed).await
     }
 
-    async fn try_put_service(&self, fixed: &FixedAddressService) -> Result<()> {
+    async fn try_put_fixed_address(&self, fixed: &FixedAddressService) -> Result<()> {
         let FixedAddressService { service, metadata, instances } = fixed;
         let is_persistent = self.is_persistent(service).await?;
         if is_persistent == Some(false) {
             // Delete the empty ephemeral service, because it would reject persistent instances.
-            self.commit(Call::Delete { name: service.to_name() }).await?;
+            self.commit_write(Call::Delete { name: service.to_name() }).await?;
         }
         if is_persistent != Some(true) {
             let metadata = serde_json::json!(metadata.iter().copied().collect::<BTreeMap<_, _>>());
             let settings = RawSettings { metadata: metadata.to_string(), ..RawSettings::default() };
-            self.commit(Call::Create { name: service.to_name(), settings, ephemeral: false })
+            self.commit_write(Call::Create { name: service.to_name(), settings, ephemeral: false })
                 .await?;
         }
         for instance in instances {
@@ -225,9 +225,9 @@ impl Store {
                 checker: NO_HEALTH_CHECK.to_owned(),
                 metadata: String::new(),
             };
-            self.commit(Call::SetCluster { name: service.to_name(), cluster }).await?;
+            self.commit_write(Call::SetCluster { name: service.to_name(), cluster }).await?;
             let instance = instance.to_wire(false);
-            self.commit(Call::Register { name: service.to_name(), instance }).await?;
+            self.commit_write(Call::Register { name: service.to_name(), instance }).await?;
         }
         Ok(())
     }
@@ -235,10 +235,11 @@ impl Store {
     pub async fn remove_address(&self, service: &Service, host: &str, port: u16) -> Result<()> {
         let (ip, cluster) = (host.to_owned(), DEFAULT_CLUSTER.to_owned());
         let address = RawAddress { ip, port: port.into(), cluster };
-        self.commit(Call::Deregister { name: service.to_name(), address, ephemeral: false }).await
+        self.commit_write(Call::Deregister { name: service.to_name(), address, ephemeral: false })
+            .await
     }
 
-    pub fn is_unused(&self, service: &Service, marker: &str) -> bool {
+    pub fn is_marked_and_empty(&self, service: &Service, marker: &str) -> bool {
         let entry = self.replicated_entry(service).ok().flatten();
         entry.is_some_and(|entry| entry.instances.is_empty())
             && self.is_marked_persistent(service, marker)
@@ -248,7 +249,7 @@ impl Store {
     pub async fn remove_service(&self, service: &Service) -> Result<()> {
         let is_superseded =
             |code| matches!(code, Code::ServiceNotExist | Code::ServiceDeleteFailure);
-        match self.commit(Call::Delete { name: service.to_name() }).await {
+        match self.commit_write(Call::Delete { name: service.to_name() }).await {
             Err(error) if is_superseded(error.code) => Ok(()),
             result => result,
         }

@@ -37,7 +37,7 @@ pub(super) fn start_record(
     }
     let user = match (&input.claims, denial) {
         (Some(claims), _) => claims.user.name.to_string(),
-        (None, Some(denial)) => api.authenticator.denied_user(&input.credentials(), denial),
+        (None, Some(denial)) => api.authenticator.denied_user_name(&input.credentials(), denial),
         (None, None) => String::new(),
     };
     let request = Request::new(source, effect == Effect::Durable);

@@ -6,7 +6,7 @@ use super::route::Version;
 use super::{Api, CallError, Outcome};
 pub(super) use crate::denial::denial_to_error;
 use crate::identity_names;
-use nacre_auth::authenticator::Login;
+use nacre_auth::authenticator::Grant;
 use nacre_auth::oidc;
 use nacre_auth::password::{self, Password};
 use nacre_proto::code::Code;
@@ -60,7 +60,7 @@ fn check_case_conflict(api: &Api, user: &str) -> Result<(), CallError> {
     Err(CallError::new(ErrorKind::from_http_status(403), Code::AccessDenied, text))
 }
 
-pub(super) fn login_reply(login: &Login) -> Reply {
+pub(super) fn login_reply(login: &Grant) -> Reply {
     let body = json!({
         "accessToken": login.token,
         "tokenTtl": login.ttl_s,
@@ -181,7 +181,7 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 fn require_local_user(api: &Api, name: &str) -> Result<(), CallError> {
-    let provider = match api.authenticator.is_external(name) {
+    let provider = match api.authenticator.is_external_user(name) {
         false => return Ok(()),
         true if api.authenticator.is_ldap_user(name) => "directory",
         true => "identity provider",

@@ -39,7 +39,7 @@ pub(super) async fn begin_login(api: &Api, oidc: &OidcProvider) -> Outcome {
         ("scope", &rules.scope),
         ("state", &attempt.state()),
         ("nonce", &attempt.nonce()),
-        ("code_challenge", &attempt.challenge()),
+        ("code_challenge", &attempt.pkce_challenge()),
         ("code_challenge_method", "S256"),
     ] {
         address.push_str(&format!("{separator}{name}={}", url_encode(value)));
@@ -74,7 +74,7 @@ pub(super) async fn finish_login(api: &Api, oidc: &OidcProvider, input: &Input<'
         let text = "this login was not started in this browser or has timed out; log in again";
         return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
     };
-    let (verifier, nonce) = (attempt.verifier(), attempt.nonce());
+    let (verifier, nonce) = (attempt.pkce_verifier(), attempt.nonce());
     let exchange = CodeGrant { code: code.to_owned(), verifier, nonce };
     let login = api.authenticator.exchange_code(exchange, input.source).await.map_err(
         |denial| match denial {

@@ -28,7 +28,7 @@ impl UnsentBytes {
         let share = |percent| heap::limit() / 100 * percent;
         let has_share = others <= share(GUARANTEED_PERCENT)
             || heap::allocated() <= share(OPPORTUNISTIC_PERCENT);
-        if heap::record_admission(has_share) && heap::admit(0) {
+        if heap::count_if_rejected(has_share) && heap::admit(0) {
             Ok(())
         } else {
             Err(out_of_memory_error())

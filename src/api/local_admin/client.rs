@@ -24,7 +24,7 @@ pub fn connect(data: &Path) -> io::Result<Option<UnixStream>> {
     match UnixStream::connect(path) {
         // The sockets in a killed process's io_uring stay open for a moment, but never respond. So
         // check that the process still exists.
-        Ok(stream) => match peer::credentials(&stream)?.pid.map(test_kill_process) {
+        Ok(stream) => match peer::peer_credentials(&stream)?.pid.map(test_kill_process) {
             Some(Err(Errno::SRCH)) => Ok(None),
             _ => Ok(Some(stream)),
         },

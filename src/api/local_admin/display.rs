@@ -7,7 +7,7 @@ use std::fmt::Display;
 pub use nacre_transport::http1::date::plain_date as time;
 
 pub fn escape(text: &str) -> String {
-    nacre_runtime::escape::line(text).into_owned()
+    nacre_runtime::escape::one_line(text).into_owned()
 }
 
 pub fn cell_text(value: &Value) -> String {

@@ -145,7 +145,7 @@ impl<W: Write> Sink for EventPrinter<W> {
         let text = self.format_batch(&part);
         let written = self
             .out
-            .write_all(nacre_runtime::escape::output(&text).as_bytes())
+            .write_all(nacre_runtime::escape::multiline(&text).as_bytes())
             .and_then(|()| self.out.flush());
         let is_closed = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
         self.is_closed = written.as_ref().is_err_and(is_closed);

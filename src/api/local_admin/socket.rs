@@ -148,7 +148,7 @@ async fn handle_audited(
     request: Request,
     conn: &mut AdminConnection,
 ) -> CommandResult {
-    let peer = peer::credentials(conn.0.get_ref())?;
+    let peer = peer::peer_credentials(conn.0.get_ref())?;
     let audited = audit::start_record(&request, peer);
     let result = scope(audited.clone(), pin!(handler.handle(request, conn))).await;
     audited.inspect(|audited| audited.finish(if result.is_ok() { 200 } else { 400 }));
@@ -160,7 +160,7 @@ struct AdminConnection(Pollable<UnixStream>);
 impl AdminConnection {
     /// Wraps an accepted stream. Fails if the peer is neither the server's user nor root.
     fn new(stream: UnixStream) -> io::Result<Self> {
-        let uid = peer::credentials(&stream)?.uid;
+        let uid = peer::peer_credentials(&stream)?.uid;
         if uid != rustix::process::geteuid() && !uid.is_root() {
             return Err(io::ErrorKind::PermissionDenied.into());
         }

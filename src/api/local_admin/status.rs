@@ -58,7 +58,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     context.locks.report_blocked(&context.members);
     let alerts = context.members.alerts();
     let identities = context.replica.tables.identities();
-    let known_passwords = settings.known_passwords.users(&identities.load());
+    let known_passwords = settings.known_passwords.affected_users(&identities.load());
     json!({
         "fine": is_up && writes && is_database_ok && alerts.is_empty(),
         "alerts": *alerts,

@@ -59,7 +59,7 @@ impl Caller<'_> {
             Err(denial) => {
                 let mut credentials = Credentials::default();
                 self.metadata.iter().for_each(|(name, value)| credentials.add(name, value));
-                let user = self.api.authenticator.denied_user(&credentials, denial);
+                let user = self.api.authenticator.denied_user_name(&credentials, denial);
                 request.set_authorization(&user, resource, Some(denial));
             }
         }

@@ -110,7 +110,7 @@ impl StreamAccess {
             self.authenticator.check_not_revoked(user)?;
             let credentials = self.credentials();
             if credentials.token().is_some() {
-                self.authenticator.identify(&credentials, self.authenticator.now())?;
+                self.authenticator.identify_from_cache(&credentials, self.authenticator.now())?;
             }
         }
         Ok(std::mem::replace(&mut self.epoch, epoch) != epoch && self.is_restricted())

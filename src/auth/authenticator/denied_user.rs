@@ -7,7 +7,7 @@ use nacre_shards::auth::Denial;
 impl Authenticator {
     /// The name of a user who was authenticated but denied permission; empty for other denials.
     /// Uses the authentication result that was just cached.
-    pub fn denied_user(&self, credentials: &Credentials<'_>, denial: Denial) -> String {
+    pub fn denied_user_name(&self, credentials: &Credentials<'_>, denial: Denial) -> String {
         use Denial::{Forbidden, PolicyBusy, PolicyDenied, PolicyUnavailable};
         if !matches!(denial, Forbidden | PolicyDenied | PolicyUnavailable | PolicyBusy) {
             return String::new();

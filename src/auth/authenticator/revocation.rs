@@ -67,8 +67,8 @@ impl Authenticator {
         }
     }
 
-    pub fn identities_changed(&self, epoch: u64) -> IdentitiesChanged<'_> {
-        IdentitiesChanged { authenticator: self, epoch, waker_key: None }
+    pub fn identities_changed(&self, epoch: u64) -> IdentityChangeFuture<'_> {
+        IdentityChangeFuture { authenticator: self, epoch, waker_key: None }
     }
 
     /// Wakes the revocation watchers if the identity table has changed, and returns their number.
@@ -88,13 +88,13 @@ impl Authenticator {
     }
 }
 
-pub struct IdentitiesChanged<'a> {
+pub struct IdentityChangeFuture<'a> {
     authenticator: &'a Authenticator,
     epoch: u64,
     waker_key: Option<u32>,
 }
 
-impl Future for IdentitiesChanged<'_> {
+impl Future for IdentityChangeFuture<'_> {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -111,7 +111,7 @@ impl Future for IdentitiesChanged<'_> {
     }
 }
 
-impl Drop for IdentitiesChanged<'_> {
+impl Drop for IdentityChangeFuture<'_> {
     fn drop(&mut self) {
         if let Some(index) = self.waker_key {
             self.authenticator.0.watchers.wakers.borrow_mut().remove(index);

@@ -13,15 +13,15 @@ use std::net::IpAddr;
 type CheckKey = (u128, Fingerprint);
 
 /// A running password check. Yields its result and the client address used for throttling.
-type SharedCheck = BoxedLocal<(Option<JobResult>, IpAddr)>;
+type PasswordCheck = BoxedLocal<(Option<JobResult>, IpAddr)>;
 
 #[derive(Default)]
-pub(super) struct PendingChecks {
-    jobs: RefCell<HashMap<CheckKey, WeakShared<SharedCheck>, ahash::RandomState>>,
+pub(super) struct PendingPasswordChecks {
+    jobs: RefCell<HashMap<CheckKey, WeakShared<PasswordCheck>, ahash::RandomState>>,
     pub joined_count: Cell<u64>,
 }
 
-/// Removes a job from `PendingChecks` when it ends, or when its last waiter is dropped.
+/// Removes a job from `PendingPasswordChecks` when it ends, or when its last waiter is dropped.
 struct JobGuard(Authenticator, CheckKey);
 
 impl Drop for JobGuard {
@@ -32,7 +32,7 @@ impl Drop for JobGuard {
 
 impl Authenticator {
     /// Checks a password, or joins an identical running check. `None` if the job queue is full.
-    pub(super) async fn check_password_shared(
+    pub(super) async fn check_password_coalesced(
         &self,
         attempt: PasswordAttempt,
         stored: Fingerprint,
@@ -47,14 +47,14 @@ impl Authenticator {
         }
     }
 
-    fn join_or_start(&self, key: CheckKey, attempt: &PasswordAttempt) -> Shared<SharedCheck> {
+    fn join_or_start(&self, key: CheckKey, attempt: &PasswordAttempt) -> Shared<PasswordCheck> {
         let checks = &self.0.checks;
         if let Some(job) = checks.jobs.borrow().get(&key).and_then(WeakShared::upgrade) {
             checks.joined_count.set(checks.joined_count.get() + 1);
             return job;
         }
         let (registration, attempt) = (JobGuard(self.clone(), key), attempt.clone());
-        let job: SharedCheck = Box::pin(async move {
+        let job: PasswordCheck = Box::pin(async move {
             let from = attempt.from;
             let result = registration.0.run_on_worker(AuthJob::Check(attempt)).await;
             drop(registration);

@@ -228,8 +228,8 @@ fn oidc_users_get_roles_from_their_token() {
             env.query_config(&signer.issue(&other, 1_060)),
             Err(AuthorizeError::Denied(Denial::Forbidden))
         );
-        assert!(env.authenticator.is_external("OIDC_ann"));
-        assert!(!env.authenticator.is_external("bob"));
+        assert!(env.authenticator.is_external_user("OIDC_ann"));
+        assert!(!env.authenticator.is_external_user("bob"));
     }
 }
 
@@ -372,7 +372,7 @@ fn policy_service_is_queried_only_for_its_namespaces() {
 
 /// Checks each (password, source host) login concurrently and cancels the first. Returns the other
 /// logins' results, and the number of jobs that the password thread received.
-fn check_concurrently(
+fn check_logins_concurrently(
     logins: &[(&'static str, u8)],
     throttle: LoginThrottle,
 ) -> (Vec<Result<(), Denial>>, usize) {
@@ -394,8 +394,8 @@ fn check_concurrently(
     drop(checks.remove(0));
     let (mut jobs, throttle) = (0, Arc::new(throttle));
     let finish = |mut check| loop {
-        jobs += worker::run_queued(&inbox, &throttle);
-        authenticator.wake_tasks();
+        jobs += worker::run_queued_jobs(&inbox, &throttle);
+        authenticator.wake_waiting_tasks();
         if let Some(result) = block_on(poll_once(&mut check)) {
             return result;
         }
@@ -405,17 +405,18 @@ fn check_concurrently(
 }
 
 #[test]
-fn concurrent_identical_passwords_share_one_job() {
+fn concurrent_logins_with_the_same_password_share_one_hashing_job() {
     let logins: Vec<_> = (0..=200).map(|host| ("right", host)).chain([("wrong", 1); 100]).collect();
-    let (results, jobs) = check_concurrently(&logins, LoginThrottle::default());
+    let (results, jobs) = check_logins_concurrently(&logins, LoginThrottle::default());
     assert_eq!(results, [vec![Ok(()); 200], vec![Err(Denial::BadCredentials); 100]].concat());
     assert_eq!(jobs, 2);
 }
 
 #[test]
-fn throttled_address_does_not_fail_other_clients_of_a_shared_check() {
+fn throttled_address_does_not_fail_others_waiting_on_the_same_password_check() {
     let throttle = LoginThrottle::default();
     (0..1_000).for_each(|_| throttle.record_failure("", IpAddr::from([127, 0, 0, 1]), 0));
-    let (results, jobs) = check_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle);
+    let (results, jobs) =
+        check_logins_concurrently(&[("right", 1), ("right", 1), ("right", 2)], throttle);
     assert_eq!((results, jobs), (vec![Err(Denial::Throttled), Ok(())], 2));
 }

@@ -38,7 +38,7 @@ impl DecisionCache {
         (now < *until).then_some(*allows)
     }
 
-    pub fn add(&mut self, request: &[u8], allows: bool, until: Instant) {
+    pub fn insert_decision(&mut self, request: &[u8], allows: bool, until: Instant) {
         if self.young.len() >= POLICY_CACHE_MAX {
             self.old = std::mem::take(&mut self.young);
         }
@@ -56,14 +56,14 @@ mod tests {
     fn decisions_expire_and_the_cache_is_bounded() {
         let (mut cache, start) = (DecisionCache::default(), now());
         let until = start + Duration::from_secs(1);
-        cache.add(b"a", true, until);
-        cache.add(b"b", false, until);
+        cache.insert_decision(b"a", true, until);
+        cache.insert_decision(b"b", false, until);
         assert_eq!(cache.get(b"a", start), Some(true));
         assert_eq!(cache.get(b"b", start), Some(false));
         assert_eq!(cache.get(b"c", start), None);
         assert_eq!(cache.get(b"a", until), None);
         for number in 0..3 * POLICY_CACHE_MAX {
-            cache.add(&number.to_le_bytes(), true, until);
+            cache.insert_decision(&number.to_le_bytes(), true, until);
             assert!(cache.young.len() + cache.old.len() <= 2 * POLICY_CACHE_MAX);
         }
         let last = 3 * POLICY_CACHE_MAX - 1;

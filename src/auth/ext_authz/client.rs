@@ -88,7 +88,8 @@ impl PolicyClient {
 
 async fn run_driver(shared: Rc<ClientState>) {
     loop {
-        let session = async { future::or(shared.wait_until_stalled(), shared.serve()).await };
+        let session =
+            async { future::or(shared.wait_until_stalled(), shared.serve_one_connection()).await };
         let result = isolate_future("policy", session).await;
         shared.stalled_for.set(None);
         match result.unwrap_or_else(|panicked| Err(io::Error::other(panicked).into())) {
@@ -154,12 +155,12 @@ impl ClientState {
     ///
     /// # Errors
     /// Connecting fails, or the connection is lost with calls in flight.
-    async fn serve(&self) -> Result<(), CallError> {
+    async fn serve_one_connection(&self) -> Result<(), CallError> {
         let (client, connection) = self.connect().await?;
         let (mut connection, mut calls) = (Some(connection), FuturesUnordered::new());
         let (mut is_draining, mut idle_timer, mut failure) = (false, None, None);
         poll_fn(|cx| {
-            while !is_draining && let Some(check) = self.next_check() {
+            while !is_draining && let Some(check) = self.pop_awaited_check() {
                 idle_timer = None;
                 match client.call(CHECK, &check.message) {
                     Ok(call) => calls.push(self.forward_decision(call, check.reply)),
@@ -192,7 +193,7 @@ impl ClientState {
         .await
     }
 
-    fn next_check(&self) -> Option<QueuedCheck> {
+    fn pop_awaited_check(&self) -> Option<QueuedCheck> {
         let mut queue = self.queue.borrow_mut();
         std::iter::from_fn(|| queue.pop_front()).find(|check| !check.reply.is_closed())
     }

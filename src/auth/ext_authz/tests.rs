@@ -51,7 +51,7 @@ fn resource_names_are_escaped_in_the_check_path() {
 }
 
 #[test]
-fn unchecked_namespaces_are_denied() {
+fn namespaces_that_await_an_external_authorization_check_are_denied() {
     let unknown = NamespaceAccess { settings: Some(test_settings()), ..NamespaceAccess::default() };
     assert!(!unknown.may_read_in("shop") && unknown.may_read_in("free"));
     let allowed = Box::new([[true, false], [false, false]]);
@@ -65,7 +65,7 @@ fn unchecked_namespaces_are_denied() {
 }
 
 #[test]
-fn fails_closed_and_limits_checks_in_flight() {
+fn external_authz_denies_on_failure_and_limits_concurrent_checks() {
     let ended = nacre_runtime::executor::run(async {
         let service = ExtAuthz::new(test_settings(), Arc::default());
         let principal = Rc::default();

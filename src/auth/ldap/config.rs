@@ -29,7 +29,7 @@ pub struct LdapConfig {
 }
 
 impl LdapConfig {
-    pub fn local_name(&self, name: &str) -> String {
+    pub fn account_name(&self, name: &str) -> String {
         match self.case_sensitive {
             true => format!("{PREFIX}{name}"),
             false => format!("{PREFIX}{}", name.to_lowercase()),

@@ -24,7 +24,7 @@ pub struct LdapLogin<'a> {
 }
 
 #[derive(Default)]
-struct Matches {
+struct SearchHits {
     entries: Vec<String>,
     /// The alternative URLs of each referral.
     referrals: Vec<Vec<String>>,
@@ -43,7 +43,7 @@ impl<'a> LdapLogin<'a> {
             let entry = template.replace("{0}", &dn_escape(self.name));
             return self.bind_as_user(ldap, &entry).await;
         }
-        let Matches { entries, mut referrals } = self.search(&mut ldap, &config.base).await?;
+        let SearchHits { entries, mut referrals } = self.search(&mut ldap, &config.base).await?;
         let mut candidates: Vec<_> =
             entries.into_iter().map(|entry| (ldap.clone(), entry)).collect();
         let mut visited = vec![(server, config.base.clone())];
@@ -95,7 +95,7 @@ impl<'a> LdapLogin<'a> {
         &self,
         server: &LdapServer,
         base: &str,
-    ) -> Result<(Ldap, Matches), DirectoryError> {
+    ) -> Result<(Ldap, SearchHits), DirectoryError> {
         let searched = async {
             let mut ldap = self.with_timeout(self.connect(server, true)).await?;
             let matches = self.search(&mut ldap, base).await?;
@@ -160,7 +160,7 @@ impl<'a> LdapLogin<'a> {
         Ok(is_valid)
     }
 
-    async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {
+    async fn search(&self, ldap: &mut Ldap, base: &str) -> Result<SearchHits, DirectoryError> {
         let LdapConfig { bind_dn, bind_password, .. } = self.config;
         if !bind_dn.is_empty() && !self.bind(ldap, bind_dn, &bind_password.0).await? {
             // Treat this as an outage: retrying the bind at each login might lock the account.
@@ -169,7 +169,11 @@ impl<'a> LdapLogin<'a> {
         self.with_timeout(self.read_matches(ldap, base)).await
     }
 
-    async fn read_matches(&self, ldap: &mut Ldap, base: &str) -> Result<Matches, DirectoryError> {
+    async fn read_matches(
+        &self,
+        ldap: &mut Ldap,
+        base: &str,
+    ) -> Result<SearchHits, DirectoryError> {
         let filter = format!("({}={})", self.config.attribute, ldap_escape(self.name));
         let seconds = self.config.timeout.as_secs_f32().ceil() as i32;
         // Two entries are enough to see that the name is not unique.
@@ -177,7 +181,7 @@ impl<'a> LdapLogin<'a> {
         let ldap = ldap.with_search_options(options.timelimit(seconds));
         let mut stream =
             ldap.streaming_search(base, Scope::Subtree, &filter, NO_ATTRIBUTES).await?;
-        let mut matches = Matches::default();
+        let mut matches = SearchHits::default();
         for _ in 0..DIRECTORY_MESSAGES_MAX {
             match stream.next().await? {
                 Some(item) if item.is_ref() => matches.referrals.push(parse_refs(item.0)),

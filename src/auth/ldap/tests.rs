@@ -75,7 +75,7 @@ fn only_an_outage_marks_the_server_as_down() {
 }
 
 #[test]
-fn login_requires_exactly_one_entry() {
+fn login_requires_the_search_to_find_exactly_one_entry() {
     for (dns, code) in [(&[][..], 0), (&["uid=a", "uid=b"], 0), (&[""], 0), (&["uid=a"], 4)] {
         assert_eq!(login(&[search_response(dns, code)]), (LdapOutcome::Rejected, false), "{dns:?}");
     }

@@ -44,12 +44,12 @@ impl LoginAttempt {
     }
 
     /// The PKCE verifier, which is needed to exchange the code.
-    pub fn verifier(&self) -> String {
+    pub fn pkce_verifier(&self) -> String {
         self.derive_value(b"verifier")
     }
 
-    pub fn challenge(&self) -> String {
-        URL_SAFE_NO_PAD.encode(Sha256::digest(self.verifier()))
+    pub fn pkce_challenge(&self) -> String {
+        URL_SAFE_NO_PAD.encode(Sha256::digest(self.pkce_verifier()))
     }
 
     fn derive_value(&self, purpose: &[u8]) -> String {
@@ -65,7 +65,8 @@ mod tests {
     fn login_attempt_is_restored_only_from_a_valid_cookie() {
         let attempt = LoginAttempt::generate();
         let again = LoginAttempt::from_cookie(&attempt.cookie()).expect("its own cookie");
-        let all = |it: &LoginAttempt| [it.state(), it.nonce(), it.verifier(), it.challenge()];
+        let all =
+            |it: &LoginAttempt| [it.state(), it.nonce(), it.pkce_verifier(), it.pkce_challenge()];
         assert_eq!(all(&attempt), all(&again));
         assert_ne!(all(&attempt), all(&LoginAttempt::generate()));
         let mut different = all(&attempt).to_vec();

@@ -12,7 +12,7 @@ use serde_json::Value;
 const NAME_CLAIMS: [&str; 3] = ["preferred_username", "email", "sub"];
 
 /// Extracts the user from a verified token. Fails on an invalid name or too many roles.
-pub fn from_payload(payload: &TokenPayload, settings: &OidcSettings) -> Result<Claims, Denial> {
+pub fn extract_user(payload: &TokenPayload, settings: &OidcSettings) -> Result<Claims, Denial> {
     let reject = |reason: &str| {
         tracing::warn!(target: "nacre::auth", reason, "rejected an OIDC user");
         Denial::InvalidToken

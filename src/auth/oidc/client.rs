@@ -70,18 +70,18 @@ impl OidcClient {
         }
     }
 
-    pub fn refresh_if_due(&mut self) {
-        if self.clock.tick().now.tick_ms >= self.next_refresh_ms {
+    pub fn refresh_keys_if_due(&mut self) {
+        if self.clock.start_iteration().now.tick_ms >= self.next_refresh_ms {
             self.refresh_metadata();
         }
     }
 
     pub fn now_ms(&mut self) -> u64 {
-        self.clock.tick().now.tick_ms
+        self.clock.start_iteration().now.tick_ms
     }
 
     /// Fetches the keys for an unknown key ID. Jobs queued behind a fetch share its result.
-    pub fn refresh_unless_recent(&mut self) {
+    pub fn refresh_keys_unless_recent(&mut self) {
         if self.now_ms() >= self.oidc.next_fetch_ms.load(Ordering::Relaxed) {
             self.refresh_metadata();
         }
@@ -90,7 +90,7 @@ impl OidcClient {
     /// Fetches the discovery document and keys. On failure, keeps the old keys and returns false.
     fn refresh_metadata(&mut self) -> bool {
         let outcome = isolate("oidc", || self.fetch_metadata()).unwrap_or_else(|it| Err(it.into()));
-        let now_ms = self.clock.tick().now.tick_ms;
+        let now_ms = self.clock.start_iteration().now.tick_ms;
         self.oidc.record_fetch(now_ms);
         match outcome {
             Ok(metadata) => {
@@ -136,10 +136,11 @@ impl OidcClient {
     }
 
     pub fn exchange_code(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
-        isolate("oidc", || self.redeem_code(grant)).unwrap_or(Err(Denial::IdpUnreachable))
+        isolate("oidc", || self.redeem_and_verify_code(grant))
+            .unwrap_or(Err(Denial::IdpUnreachable))
     }
 
-    fn redeem_code(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
+    fn redeem_and_verify_code(&mut self, grant: &CodeGrant) -> Result<Claims, Denial> {
         if self.oidc.metadata().is_none() && !self.refresh_metadata() {
             return Err(Denial::IdpUnreachable);
         }
@@ -150,7 +151,7 @@ impl OidcClient {
         let id_token =
             text("id_token").ok_or_else(|| reject_login("the token response has no id_token"))?;
         let audience = [oidc.settings.client_id.clone()];
-        let now_s = self.clock.tick().now.unix_ms / 1_000;
+        let now_s = self.clock.start_iteration().now.unix_ms / 1_000;
         let verify = |metadata: &ProviderMetadata| {
             metadata.verify_token(id_token, &oidc.settings, &audience, now_s)
         };
@@ -173,7 +174,7 @@ impl OidcClient {
             return Err(reject_login("the ID token was issued to another client"));
         }
         self.add_missing_claims(&mut payload, &metadata, text("access_token"));
-        claims::from_payload(&payload, &oidc.settings)
+        claims::extract_user(&payload, &oidc.settings)
     }
 
     fn request_tokens(

@@ -13,7 +13,7 @@ static PROVIDER: CryptoProvider = CryptoProvider {
 };
 
 /// Makes `ring` the crypto provider of `jsonwebtoken`. Repeated calls have no effect.
-pub fn install_provider() {
+pub fn install_crypto_provider() {
     let _ = PROVIDER.install_default();
 }
 

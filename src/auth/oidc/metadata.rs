@@ -86,7 +86,7 @@ impl ProviderMetadata {
         now_s: u64,
     ) -> Result<TokenPayload, TokenError> {
         let payload = self.verify_ignoring_expiry(token, settings, Some(audiences))?;
-        let at = |name: &str| payload.get(name).and_then(parse_timestamp);
+        let at = |name: &str| payload.get(name).and_then(parse_timestamp_seconds);
         let reason = match (at("exp"), at("nbf")) {
             (Some(expires_s), _) if expires_s.saturating_add(settings.skew_s) < now_s => {
                 return Err(TokenError::Denied(Denial::Expired));
@@ -97,7 +97,7 @@ impl ProviderMetadata {
             (Some(_), _) => return Ok(payload),
             (None, _) => "no exp claim",
         };
-        Err(reject_token(reason))
+        Err(token_rejection(reason))
     }
 
     /// Verifies a token's signature and issuer, and its audience if `audiences` is given.
@@ -108,7 +108,7 @@ impl ProviderMetadata {
         audiences: Option<&[String]>,
     ) -> Result<TokenPayload, TokenError> {
         if token.len() > PROVIDER_TOKEN_BYTES_MAX {
-            return Err(reject_token("too long"));
+            return Err(token_rejection("too long"));
         }
         let unsupported = TokenError::Denied(Denial::BadAlgorithm);
         let (signed, signature) = token.rsplit_once('.').ok_or(unsupported)?;
@@ -120,7 +120,7 @@ impl ProviderMetadata {
             return Err(unsupported);
         }
         if crit {
-            return Err(reject_token("unsupported critical header parameter"));
+            return Err(token_rejection("unsupported critical header parameter"));
         }
         // Without a key id, every key is tried.
         let mut keys = self.keys.iter().filter(|key| key.matches(kid.as_deref(), alg)).peekable();
@@ -128,15 +128,15 @@ impl ProviderMetadata {
         let verify =
             |key: &ProviderKey| crypto::verify(signature, signed.as_bytes(), &key.decoding, alg);
         if !keys.any(|key| verify(key).unwrap_or(false)) {
-            return Err(reject_token("invalid signature"));
+            return Err(token_rejection("invalid signature"));
         }
         let payload: TokenPayload =
-            decode_token_part(payload).ok_or_else(|| reject_token("invalid payload"))?;
+            decode_token_part(payload).ok_or_else(|| token_rejection("invalid payload"))?;
         if payload.get("iss").is_none_or(|issuer| *issuer != *self.issuer) {
-            return Err(reject_token("wrong issuer"));
+            return Err(token_rejection("wrong issuer"));
         }
         if audiences.is_some_and(|audiences| !has_audience(&payload, audiences)) {
-            return Err(reject_token("wrong audience"));
+            return Err(token_rejection("wrong audience"));
         }
         Ok(payload)
     }
@@ -154,11 +154,11 @@ fn has_audience(payload: &TokenPayload, audiences: &[String]) -> bool {
     }
 }
 
-fn parse_timestamp(value: &Value) -> Option<u64> {
+fn parse_timestamp_seconds(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_f64().filter(|at| *at >= 0.0).map(|at| at as u64))
 }
 
-fn reject_token(reason: &str) -> TokenError {
+fn token_rejection(reason: &str) -> TokenError {
     tracing::debug!(target: "nacre::auth", reason, "rejected an OIDC token");
     TokenError::Denied(Denial::InvalidToken)
 }

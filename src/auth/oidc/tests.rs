@@ -77,7 +77,7 @@ impl TestProvider {
         format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
 
-    fn verify(&self, payload: &Value) -> Result<Claims, TokenError> {
+    fn verify_token(&self, payload: &Value) -> Result<Claims, TokenError> {
         self.oidc.verify(&self.sign(&json!({ "alg": "ES256", "kid": "one" }), payload), NOW)
     }
 }
@@ -101,7 +101,7 @@ fn payload_with(changes: &Value) -> Value {
 }
 
 #[test]
-fn token_claims_are_validated() {
+fn tokens_with_invalid_or_expired_claims_are_rejected() {
     let provider = TestProvider::new(settings());
     let invalid = Err(TokenError::Denied(Denial::InvalidToken));
     let expired = Err(TokenError::Denied(Denial::Expired));
@@ -125,7 +125,7 @@ fn token_claims_are_validated() {
         (json!({ "preferred_username": "a".repeat(200) }), invalid),
         (json!({ "preferred_username": null, "sub": null }), invalid),
     ] {
-        let found = provider.verify(&payload_with(&changes)).map(|claims| claims.expires_s);
+        let found = provider.verify_token(&payload_with(&changes)).map(|claims| claims.expires_s);
         assert_eq!(found, expected, "{changes}");
     }
 }
@@ -195,7 +195,8 @@ fn fetches_for_unknown_keys_are_rate_limited() {
 #[test]
 fn token_claims_are_mapped_to_roles() {
     let found = |rules: OidcSettings, changes: Value| {
-        let user = TestProvider::new(rules).verify(&payload_with(&changes)).expect("a user").user;
+        let user =
+            TestProvider::new(rules).verify_token(&payload_with(&changes)).expect("a user").user;
         let roles: Vec<String> = user.roles.iter().map(|role| role.to_string()).collect();
         (user.name.to_string(), roles)
     };
@@ -225,7 +226,7 @@ fn token_claims_are_mapped_to_roles() {
 }
 
 #[test]
-fn discovery_document_is_validated() {
+fn invalid_discovery_documents_are_rejected() {
     let provider = TestProvider::new(settings());
     let read = |changes: Value, keys: Value| {
         let mut document = discovery_document();
@@ -280,6 +281,6 @@ fn roles_and_groups_of_both_tokens_are_merged() {
     let access = json!({ "sub": "1", "groups": ["b"], "realm_access": roles, "email": "second" });
     claims::merge(&mut payload, object(access));
     claims::merge(&mut payload, object(json!({ "sub": "2", "groups": ["of another user"] })));
-    let user = claims::from_payload(&payload, &settings()).expect("a user").user;
+    let user = claims::extract_user(&payload, &settings()).expect("a user").user;
     assert_eq!((&*user.name, user.roles.join(",")), ("OIDC_first", "a,b,c".to_owned()));
 }

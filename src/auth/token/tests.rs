@@ -34,7 +34,7 @@ const GOLDEN: [(u8, &str); 5] = [
     ),
 ];
 
-fn signer(bytes: u8) -> TokenSigner {
+fn test_signer(bytes: u8) -> TokenSigner {
     TokenSigner::new(&(0..bytes).collect::<Vec<u8>>()).unwrap()
 }
 
@@ -51,7 +51,7 @@ fn signed_token(signer: &TokenSigner, header: &str, payload: &str) -> String {
 #[test]
 fn tokens_match_nacos_byte_for_byte() {
     for (bytes, token) in GOLDEN {
-        let signer = signer(bytes);
+        let signer = test_signer(bytes);
         assert_eq!(signer.issue(&"nacos".into(), EXPIRES_S), token);
         let claims = Claims { user: "nacos".into(), expires_s: EXPIRES_S };
         assert_eq!(signer.verify(token, NOW_S), Ok(claims));
@@ -64,19 +64,19 @@ fn accepts_standard_tokens_of_other_issuers() {
     let token = "eyJ0eXAiOiJKV1QiLCJhbGciOiJIUzI1NiJ9.\
                  eyJleHAiOjE3OTUyODM0MjYsInN1YiI6Im5hY29zIiwiaWF0IjoxfQ.\
                  NBDHWfSYZx4UnbYPQxsvHccMPUCA202b5SWWq3Vq3MM";
-    assert_eq!(signer(32).verify(token, NOW_S).unwrap().user, "nacos".into());
+    assert_eq!(test_signer(32).verify(token, NOW_S).unwrap().user, "nacos".into());
 }
 
 #[test]
 fn token_is_valid_through_its_expiry_second() {
     let (bytes, token) = GOLDEN[0];
-    assert!(signer(bytes).verify(token, EXPIRES_S).is_ok());
-    assert_eq!(signer(bytes).verify(token, EXPIRES_S + 1), Err(Denial::Expired));
+    assert!(test_signer(bytes).verify(token, EXPIRES_S).is_ok());
+    assert_eq!(test_signer(bytes).verify(token, EXPIRES_S + 1), Err(Denial::Expired));
 }
 
 #[test]
 fn token_is_valid_from_its_nbf_second() {
-    let ours = signer(32);
+    let ours = test_signer(32);
     let token = |nbf: &str| {
         let payload = format!(r#"{{"sub":"nacos","exp":{EXPIRES_S},"nbf":{nbf}}}"#);
         signed_token(&ours, r#"{"alg":"HS256"}"#, &payload)
@@ -90,7 +90,7 @@ fn token_is_valid_from_its_nbf_second() {
 
 #[test]
 fn forged_tokens_are_rejected() {
-    let ours = signer(32);
+    let ours = test_signer(32);
     let payload = r#"{"sub":"nacos","exp":1795283426}"#;
     let (_, golden) = GOLDEN[0];
     let unsigned = &golden[..golden.rfind('.').unwrap() + 1];
@@ -101,7 +101,7 @@ fn forged_tokens_are_rejected() {
         (signed_token(&ours, r#"{"alg":"HS512"}"#, payload), Denial::BadAlgorithm),
         (signed_token(&ours, r#"{"alg":"HS256","crit":["x"]}"#, payload), Denial::BadAlgorithm),
         (signed_token(&ours, r#"{"alg":"HS256","crit":null}"#, payload), Denial::BadAlgorithm),
-        (signed_token(&signer(33), r#"{"alg":"HS256"}"#, payload), Denial::InvalidToken),
+        (signed_token(&test_signer(33), r#"{"alg":"HS256"}"#, payload), Denial::InvalidToken),
         (signed_token(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"nacos"}"#), Denial::InvalidToken),
         (
             signed_token(&ours, r#"{"alg":"HS256"}"#, r#"{"sub":"","exp":1795283426}"#),
@@ -128,7 +128,7 @@ fn forged_tokens_are_rejected() {
 }
 
 #[test]
-fn weak_or_malformed_keys_are_rejected() {
+fn weak_or_malformed_signing_keys_are_rejected() {
     let fine = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
     assert_eq!(decode_key(fine), Ok((0..32).collect()));
     assert_eq!(decode_key(fine.trim_end_matches('=')), Ok((0..32).collect()));
@@ -148,10 +148,10 @@ fn weak_or_malformed_keys_are_rejected() {
 
 proptest! {
     #[test]
-    fn arbitrary_input_is_rejected_without_panic(token in ".{0,200}", bits in any::<[u8; 3]>()) {
-        prop_assert!(signer(32).verify(&token, NOW_S).is_err());
+    fn arbitrary_token_is_rejected_without_panic(token in ".{0,200}", bits in any::<[u8; 3]>()) {
+        prop_assert!(test_signer(32).verify(&token, NOW_S).is_err());
         let parts = bits.map(|bit| encode_base64(&format!("{{\"alg\":\"HS256\",\"x\":{bit}}}")));
-        prop_assert!(signer(32).verify(&parts.join("."), NOW_S).is_err());
+        prop_assert!(test_signer(32).verify(&parts.join("."), NOW_S).is_err());
     }
 
     #[test]
@@ -162,14 +162,14 @@ proptest! {
         prop_assume!(changed[at] != byte);
         changed[at] = byte;
         if let Ok(changed) = String::from_utf8(changed) {
-            prop_assert!(signer(bytes).verify(&changed, NOW_S).is_err());
+            prop_assert!(test_signer(bytes).verify(&changed, NOW_S).is_err());
         }
     }
 
     #[test]
-    fn any_user_name_round_trips(user in "\\PC{1,50}") {
+    fn any_user_name_round_trips_through_a_token(user in "\\PC{1,50}") {
         prop_assume!(!user.trim().is_empty());
-        let token = signer(64).issue(&(&*user).into(), EXPIRES_S);
-        prop_assert_eq!(signer(64).verify(&token, NOW_S).unwrap().user, (&*user).into());
+        let token = test_signer(64).issue(&(&*user).into(), EXPIRES_S);
+        prop_assert_eq!(test_signer(64).verify(&token, NOW_S).unwrap().user, (&*user).into());
     }
 }

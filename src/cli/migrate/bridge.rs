@@ -1,12 +1,12 @@
 //! The command lines of `nacre bridge` and `nacre bridge-resolve`.
 
 use super::Error;
-use super::{DELETIONS_MAX, Environment, Servers, jobs_parser};
+use super::{DELETIONS_MAX, EnvVars, ServerAccess, jobs_parser};
 use clap::{Args, ValueEnum};
 use nacre_migrate::bridge::conflicts::{self, ConflictList};
 use nacre_migrate::bridge::options::{BridgeOptions, SyncMode, share_a_database};
 use nacre_migrate::bridge::{Bridge, NOT_COMPARED};
-use nacre_migrate::http::{self, HttpClient, HttpError, Limits, Login};
+use nacre_migrate::http::{self, Auth, ClientLimits, HttpClient, HttpError};
 use nacre_migrate::side::Server;
 use nacre_migrate::state::StateDirectory;
 use nacre_proto::list;
@@ -34,7 +34,7 @@ pub struct BridgeCommand {
     /// Address of the old server, such as http://old:8848
     pub source: String,
     #[command(flatten)]
-    pub servers: Servers,
+    pub servers: ServerAccess,
     /// Sync direction of configs and persistent instances; ephemeral instances sync both ways
     /// [default: two-way, or instances-only if both servers use one database]
     #[arg(long, value_enum)]
@@ -97,7 +97,7 @@ pub struct ResolveCommand {
     pub state: PathBuf,
     /// The server whose version is copied to the other; if the item is absent there, it is deleted
     #[arg(long, value_enum, requires = "selection")]
-    pub keep: Option<Keep>,
+    pub keep: Option<SideToKeep>,
     /// Conflict IDs
     #[arg(value_name = "ID", group = "selection", requires = "keep")]
     pub ids: Vec<String>,
@@ -108,17 +108,17 @@ pub struct ResolveCommand {
 
 /// The values of `--keep`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Keep {
+pub enum SideToKeep {
     /// The old server
     Old,
     /// The new server
     New,
 }
 
-pub fn run(
+pub fn run_bridge(
     command: &BridgeCommand,
     data: &Path,
-    environment: &Environment,
+    environment: &EnvVars,
 ) -> Result<(String, u8), Error> {
     let bases = [&command.source, &command.servers.to].map(|address| http::base_url(address));
     if bases[0] == bases[1] {
@@ -181,17 +181,18 @@ pub fn run(
 fn connect_servers(
     command: &BridgeCommand,
     state: &StateDirectory,
-    environment: &Environment,
+    environment: &EnvVars,
     clock: Epoch,
 ) -> Result<[Server; 2], Error> {
-    let limits = Limits { connections: 2 * usize::from(command.jobs), timeout: REQUEST_TIMEOUT };
-    let find = |address: &str, login: &Login, pinned: Vec<SocketAddr>| {
+    let limits =
+        ClientLimits { connections: 2 * usize::from(command.jobs), timeout: REQUEST_TIMEOUT };
+    let find = |address: &str, login: &Auth, pinned: Vec<SocketAddr>| {
         let http = HttpClient::new(address, login.clone(), limits, clock);
         http.resolver().pin(pinned);
         let side = Server::connect(http)?;
         Ok::<_, HttpError>((side.cluster_id()?, side))
     };
-    let wait_for = |address: &str, login: &Login| {
+    let wait_for = |address: &str, login: &Auth| {
         let mut is_logged = false;
         loop {
             match find(address, login, Vec::new()) {
@@ -210,7 +211,7 @@ fn connect_servers(
     let is_new = |id| new_id.is_some() && id == new_id;
     // Probe without credentials: the old server's host name may now resolve to the new server,
     // which may reject the old server's user.
-    if !is_new(wait_for(&command.source, &Login::None)?.0) {
+    if !is_new(wait_for(&command.source, &Auth::None)?.0) {
         let (_, old) = wait_for(&command.source, &login)?;
         if let (false, Ok(addresses)) = (command.dry_run, old.http.resolver().addresses()) {
             state.save(OLD_ADDRESSES_FILE, &*addresses)?;
@@ -247,8 +248,8 @@ pub fn resolve_conflicts(command: &ResolveCommand) -> Result<(String, u8), Error
                 u8::from(!lines.is_empty()),
             ));
         }
-        Some(Keep::Old) => Replica::Remote,
-        Some(Keep::New) => Replica::Local,
+        Some(SideToKeep::Old) => Replica::Remote,
+        Some(SideToKeep::New) => Replica::Local,
     };
     if !mode.writes_to(keep.other()) {
         return Err(Error::rejected(
@@ -279,7 +280,7 @@ pub fn resolve_conflicts(command: &ResolveCommand) -> Result<(String, u8), Error
         }
         thread::sleep(RESOLVE_POLL);
         let before = ids.len();
-        ids.retain(|id| conflicts::request_path(&state, id, keep).exists());
+        ids.retain(|id| conflicts::resolution_request_path(&state, id, keep).exists());
         if ids.len() < before {
             deadline_ms = clock.elapsed_ms() + RESOLVE_TIMEOUT_MS;
         }

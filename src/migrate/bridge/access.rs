@@ -52,7 +52,7 @@ pub fn read_item(sides: [&Server; 2], at: usize, item: &Item) -> Result<ItemStat
             read_config(sides[at], name, sides.iter().all(|it| it.reports_usage()))
         }
         Item::Instance(name, key) => read_instance(sides[at], name, key),
-        _ => Err(HttpError::rejected("the bridge does not reconcile this kind of item")),
+        _ => Err(HttpError::permanent("the bridge does not reconcile this kind of item")),
     }
 }
 
@@ -61,7 +61,7 @@ fn read_instance(
     name: &ServiceName,
     key: &InstanceKey,
 ) -> Result<ItemState, HttpError> {
-    let mut instance = side.get_persistent(name, key)?;
+    let mut instance = side.get_persistent_instance(name, key)?;
     let stamp = instance.as_mut().map(|it| side.read_provenance(name, it)).transpose()?.flatten();
     let digest = instance.as_ref().map(|it| Digest {
         content: instance_digest(it),
@@ -77,7 +77,7 @@ pub fn has_equal_settings(
     name: &ServiceName,
     cluster: &str,
 ) -> Result<bool, HttpError> {
-    let both = sides[0].get_settings(name)?.zip(sides[1].get_settings(name)?);
+    let both = sides[0].get_service_settings(name)?.zip(sides[1].get_service_settings(name)?);
     Ok(both.is_none_or(|(old, new)| {
         old.has_same_settings(&new) && old.cluster(cluster) == new.cluster(cluster)
     }))
@@ -131,20 +131,20 @@ pub fn copy_item(
         (Item::Config(name), None) => target.remove_config(name),
         (Item::Instance(name, _), Some(Content::Instance(instance))) => {
             // Copy a new service's settings first: its health check affects what clients see.
-            if target.get_settings(name)?.is_none()
+            if target.get_service_settings(name)?.is_none()
                 && let Some(service) = origin.get_service(name)?
                 && let Err(error) = copy_services::copy_settings(target, &service, None)
             {
                 // A concurrent write in this batch may have created the service.
-                let existing = target.get_settings(name)?.ok_or(error)?;
+                let existing = target.get_service_settings(name)?.ok_or(error)?;
                 copy_services::copy_settings(target, &service, Some(&existing))?;
             }
-            target.replace_persistent(name, instance, is_forced)
+            target.replace_persistent_instance(name, instance, is_forced)
         }
         (Item::Instance(name, key), None) => {
             target.deregister(name, key)?;
-            target.poll_persistent(name, key, &|it| it.is_none()).map(drop)
+            target.poll_until_written(name, key, &|it| it.is_none()).map(drop)
         }
-        _ => Err(HttpError::rejected("the bridge does not reconcile this kind of item")),
+        _ => Err(HttpError::permanent("the bridge does not reconcile this kind of item")),
     }
 }

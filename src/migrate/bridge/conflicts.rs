@@ -27,7 +27,7 @@ pub fn early_deletion_reason(at: usize) -> String {
 }
 
 /// Returns the conflict reason for an item whose state on server `at` is older than the baseline.
-pub fn rollback_reason(at: usize) -> String {
+pub fn rollback_conflict_reason(at: usize) -> String {
     format!("the {} server was restored, lost data or was edited in SQL", SIDE_NAMES[at])
 }
 
@@ -76,12 +76,12 @@ pub fn conflict_id(item: &Item, observed: &Observation<Digest>) -> String {
     Md5::digest(&all.to_string()).to_hex()[..ID_DIGITS].to_owned()
 }
 
-pub fn resolve_command(directory: &StateDirectory) -> String {
+pub fn resolve_command_hint(directory: &StateDirectory) -> String {
     format!("nacre bridge-resolve --state '{}' --keep old|new ID...", directory.0.display())
 }
 
 /// The path of the marker file that picks a conflict's winner. The bridge deletes it when done.
-pub fn request_path(directory: &StateDirectory, id: &str, keep: Replica) -> PathBuf {
+pub fn resolution_request_path(directory: &StateDirectory, id: &str, keep: Replica) -> PathBuf {
     directory.0.join(REQUESTS_DIR).join(format!("{id}.{}", SIDE_NAMES[index(keep)]))
 }
 
@@ -91,17 +91,17 @@ pub fn request_resolution(
     id: &str,
     keep: Replica,
 ) -> Result<(), StateError> {
-    remove_request(directory, id, keep.other())?;
-    let path = request_path(directory, id, keep);
+    remove_resolution_request(directory, id, keep.other())?;
+    let path = resolution_request_path(directory, id, keep);
     fs::write(&path, "").map_err(|error| StateError::new(&path, error))
 }
 
-pub fn remove_request(
+pub fn remove_resolution_request(
     directory: &StateDirectory,
     id: &str,
     keep: Replica,
 ) -> Result<(), StateError> {
-    let path = request_path(directory, id, keep);
+    let path = resolution_request_path(directory, id, keep);
     match fs::remove_file(&path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StateError::new(&path, error)),
         _ => Ok(()),
@@ -109,7 +109,7 @@ pub fn remove_request(
 }
 
 /// Reads the pending requests: for each conflict ID, the server whose version to keep.
-pub fn pending_requests(
+pub fn read_resolutions(
     directory: &StateDirectory,
 ) -> Result<HashMap<String, Replica>, StateError> {
     let path = directory.0.join(REQUESTS_DIR);

@@ -35,7 +35,7 @@ pub struct Changes {
 }
 
 /// Detects changed items by caching the digests of both servers.
-pub struct Detector<'a> {
+pub struct ChangeDetector<'a> {
     sides: [&'a Server; 2],
     options: &'a BridgeOptions,
     pub scanners: [ConfigScanner<'a>; 2],
@@ -47,7 +47,7 @@ pub struct Detector<'a> {
     pub failures: BTreeMap<(usize, String), String>,
 }
 
-impl<'a> Detector<'a> {
+impl<'a> ChangeDetector<'a> {
     pub fn new(sides: [&'a Server; 2], options: &'a BridgeOptions) -> Self {
         Self {
             sides,
@@ -114,7 +114,7 @@ impl<'a> Detector<'a> {
         self.failures.clear();
         for (at, scanner) in self.scanners.iter_mut().enumerate() {
             for id in &self.namespaces {
-                match scanner.refresh(id, is_due) {
+                match scanner.rescan(id, is_due) {
                     Ok(names) => changes.listed.extend(names.into_iter().map(Item::Config)),
                     Err(error) => {
                         let text =

@@ -27,12 +27,12 @@ const OVERRIDE_LIFETIME_MS: u64 = 50_000;
 /// How long Nacos may take to list the bridge's copy of an instance that registered on nacre.
 const PROBE_TIMEOUT_MS: u64 = 15_000;
 
-/// The precision of [`Observation::listed_ms`]. A coarse value avoids frequent state file writes.
+/// The precision of [`AddressHistory::listed_ms`]. A coarse value avoids frequent state file writes.
 const TIME_PRECISION_MS: u64 = 5_000;
 
 /// What the bridge has observed at an address that was disabled on Nacos. Times are Unix ms.
 #[derive(Debug, Clone, Copy)]
-struct Observation {
+struct AddressHistory {
     /// When Nacos last listed the disabled client.
     listed_ms: u64,
     /// The earliest time at which an operator's override on Nacos could have expired. Until then,
@@ -40,7 +40,7 @@ struct Observation {
     deadline_ms: u64,
 }
 
-impl Observation {
+impl AddressHistory {
     fn new(listed_ms: u64) -> Self {
         Self { listed_ms, deadline_ms: listed_ms.saturating_add(OVERRIDE_LIFETIME_MS) }
     }
@@ -54,7 +54,7 @@ pub type HoldChange = (InstanceKey, Option<Hold>);
 /// Tracks the instances held disabled that the bridge may still re-enable without an operator.
 #[derive(Default)]
 pub struct HoldTracker {
-    observations: BTreeMap<ServiceName, BTreeMap<InstanceKey, Observation>>,
+    observations: BTreeMap<ServiceName, BTreeMap<InstanceKey, AddressHistory>>,
     saved: SavedObservations,
 }
 
@@ -74,12 +74,12 @@ impl HoldTracker {
         let mut tracker = Self { saved, ..Self::default() };
         for (name, key, listed_ms) in &tracker.saved {
             let observations = tracker.observations.entry(name.clone()).or_default();
-            observations.insert(key.clone(), Observation::new(*listed_ms));
+            observations.insert(key.clone(), AddressHistory::new(*listed_ms));
         }
         tracker
     }
 
-    fn to_saved(&self) -> SavedObservations {
+    fn snapshot(&self) -> SavedObservations {
         let all = self.observations.iter().flat_map(|(name, observations)| {
             observations.iter().map(|(key, it)| (name.clone(), key.clone(), it.listed_ms))
         });
@@ -88,7 +88,7 @@ impl HoldTracker {
 
     /// Writes the observations if they have changed.
     pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
-        let current = self.to_saved();
+        let current = self.snapshot();
         if current != self.saved {
             state.save(FILE, &current)?;
             self.saved = current;
@@ -96,12 +96,12 @@ impl HoldTracker {
         Ok(())
     }
 
-    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
+    pub fn observed_services(&self) -> impl Iterator<Item = &ServiceName> {
         self.observations.keys()
     }
 
-    /// Drops observations too old to justify re-enabling an instance. Call before [`Self::plan`].
-    pub fn expire(&mut self, unix_ms: u64) {
+    /// Drops observations too old to justify re-enabling an instance. Call before [`Self::plan_changes`].
+    pub fn drop_old_observations(&mut self, unix_ms: u64) {
         self.observations.retain(|_, observations| {
             observations.retain(|_, it| {
                 unix_ms < it.deadline_ms.min(it.listed_ms.saturating_add(RETENTION_MS))
@@ -110,13 +110,13 @@ impl HoldTracker {
         });
     }
 
-    fn is_observed(&self, name: &ServiceName, key: &InstanceKey) -> bool {
+    fn has_observation(&self, name: &ServiceName, key: &InstanceKey) -> bool {
         self.observations.get(name).is_some_and(|it| it.contains_key(key))
     }
 
     /// Plans which instances of a service to hold disabled or release, from its lists on Nacos and
     /// nacre. `is_replaying` means that Nacos has just restarted and may lack operators' overrides.
-    pub fn plan(
+    pub fn plan_changes(
         &mut self,
         name: &ServiceName,
         [old, new]: [&[Instance]; 2],
@@ -131,7 +131,7 @@ impl HoldTracker {
         let observations = self.observations.entry(name.clone()).or_default();
         for (key, _) in old.iter().filter(|(_, it)| !it.enabled && !is_mirror(it)) {
             observations
-                .insert(key.clone(), Observation::new(unix_ms - unix_ms % TIME_PRECISION_MS));
+                .insert(key.clone(), AddressHistory::new(unix_ms - unix_ms % TIME_PRECISION_MS));
         }
         for (key, observation) in observations.iter_mut() {
             if new.get(key).is_none_or(|it| is_mirror(it)) {
@@ -151,9 +151,9 @@ impl HoldTracker {
     pub fn report_lines(&self, lists: &HashMap<ServiceName, Vec<Instance>>) -> [Vec<String>; 2] {
         let (mut held, mut unresolved) = (Vec::new(), Vec::new());
         for (name, list) in lists {
-            for instance in list.iter().filter(|it| it.is_held()) {
+            for instance in list.iter().filter(|it| it.is_disabled_by_hold()) {
                 let item = Item::Instance(name.clone(), instance.key());
-                if !is_mirror(instance) && !self.is_observed(name, &instance.key()) {
+                if !is_mirror(instance) && !self.has_observation(name, &instance.key()) {
                     unresolved.push(format!(
                         "{item}: stays offline, because an operator may have disabled it on the \
                          old server; enable or disable it on the new server"
@@ -173,7 +173,7 @@ impl HoldTracker {
 /// Decides whether nacre's instance `on_new` must be held disabled, given Nacos' instance `on_old`.
 fn desired_hold(on_old: Option<&Instance>, on_new: &Instance, trusts_probe: bool) -> Option<Hold> {
     // Only mirrored instances get a new hold. An operator's edit on nacre ends an existing hold.
-    if !is_mirror(on_new) && !on_new.is_held() {
+    if !is_mirror(on_new) && !on_new.is_disabled_by_hold() {
         return None;
     }
     match on_old {

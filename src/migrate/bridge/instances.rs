@@ -8,7 +8,7 @@ use super::holds::HoldTracker;
 use super::liveness::LivenessMonitor;
 use super::mirrors::{self, BRIDGE_KEYS, MARK, MirrorRecord, MirrorRecords, MirrorStep, is_mirror};
 use super::options::SIDE_NAMES;
-use super::overrides::{OverrideTracker, Time};
+use super::overrides::{Clocks, OverrideTracker};
 use super::service_names::ServiceNames;
 use super::writer::{MirrorWriteResult, MirrorWriter};
 use crate::ai_layout::MCP_SERVICE_GROUP;
@@ -121,7 +121,7 @@ pub struct EphemeralReconciler<'a> {
     mismatches: BTreeSet<String>,
 }
 
-type Lists = [HashMap<ServiceName, Vec<Instance>>; 2];
+type ListPair = [HashMap<ServiceName, Vec<Instance>>; 2];
 
 impl<'a> EphemeralReconciler<'a> {
     pub fn new(sides: [&'a Server; 2], jobs: usize, is_read_only: bool, clock: Epoch) -> Self {
@@ -165,15 +165,15 @@ impl<'a> EphemeralReconciler<'a> {
             if !names.is_listed {
                 server.mark_down(now_ms);
             }
-            server.try_recovery(has_stayed_up, names.is_listed, now_ms);
+            server.mark_up_if_recovered(has_stayed_up, names.is_listed, now_ms);
         }
         self.failures = names.iter().flat_map(|it| it.failures.clone()).collect();
         let tracked = self
             .servers
             .iter()
             .flat_map(|server| server.originals.keys().chain(server.records.keys()))
-            .chain(self.overrides.services())
-            .chain(self.holds.services());
+            .chain(self.overrides.tracked_services())
+            .chain(self.holds.observed_services());
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);
         // Poll connection counts after listing, when a hung server is already marked as down.
@@ -192,7 +192,7 @@ impl<'a> EphemeralReconciler<'a> {
         }
         self.adopt_existing_mirrors(&lists);
         for at in [0, 1] {
-            self.servers[at].update_records(&mut lists[at], SIDE_NAMES[at], now_ms);
+            self.servers[at].update_mirror_records(&mut lists[at], SIDE_NAMES[at], now_ms);
         }
         if self.same_since_ms.is_some() || has_same_id || is_same_server(&lists) {
             // The old server is gone, so only an operator can resolve the instances still held.
@@ -200,7 +200,7 @@ impl<'a> EphemeralReconciler<'a> {
             return RoundReport { held, unsynced, ..self.run_round_after_takeover(&lists, now_ms) };
         }
         // Sync holds (which keep an address disabled) first: changing one needs an instance there.
-        let hold_changes = self.sync_holds(&lists, now_ms);
+        let hold_changes = self.sync_disable_holds(&lists, now_ms);
         let [held, unresolved] = self.holds.report_lines(&lists[1]);
         for at in [0, 1] {
             self.servers[at].update_originals(&lists[at], now_ms);
@@ -214,16 +214,16 @@ impl<'a> EphemeralReconciler<'a> {
             self.describe_edited_mirrors(&lists, now_ms),
         );
         unsynced.extend(std::mem::take(&mut self.mismatches));
-        unsynced.extend(self.overrides.describe_lost());
+        unsynced.extend(self.overrides.describe_lost_overrides());
         unsynced.extend(unresolved);
         let changes = changes + hold_changes;
         RoundReport { changes, rejected, persistent, unsynced, held, ..self.base_report() }
     }
 
     /// Sets and releases holds (disabled addresses) on the new server, and counts the changes.
-    fn sync_holds(&mut self, lists: &Lists, now_ms: u64) -> usize {
+    fn sync_disable_holds(&mut self, lists: &ListPair, now_ms: u64) -> usize {
         let ([old, new], unix_ms) = (&self.servers, wall_ms());
-        self.holds.expire(unix_ms);
+        self.holds.drop_old_observations(unix_ms);
         let are_up = old.down_since_ms.is_none() && new.down_since_ms.is_none();
         if !(are_up && old.side.hides_overrides() && new.side.has_conditional_mirrors()) {
             return 0;
@@ -232,12 +232,12 @@ impl<'a> EphemeralReconciler<'a> {
         for (name, on_new) in &lists[1] {
             let Some(on_old) = lists[0].get(name) else { continue };
             let planned =
-                self.holds.plan(name, [on_old, on_new], old.is_replaying(now_ms), unix_ms);
+                self.holds.plan_changes(name, [on_old, on_new], old.is_replaying(now_ms), unix_ms);
             changes.extend(planned.into_iter().map(|(key, hold)| (name, key, hold)));
         }
         if !self.is_read_only {
             let failures = parallel::map(&changes, self.jobs, |(name, key, hold)| {
-                let error = new.call(|it| it.set_hold(name, key, *hold)).err()?;
+                let error = new.call(|it| it.set_instance_hold(name, key, *hold)).err()?;
                 let item = Item::Instance((*name).clone(), key.clone());
                 Some(format!("hold of {item} on the new server: {error}"))
             });
@@ -276,7 +276,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     fn track_overrides(&mut self, lists: &mut HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
         let (server, none) = (&self.servers[0], MirrorRecords::new());
-        let (mut steps, now) = (Vec::new(), Time { elapsed_ms: now_ms, unix_ms: wall_ms() });
+        let (mut steps, now) = (Vec::new(), Clocks { elapsed_ms: now_ms, unix_ms: wall_ms() });
         for (name, list) in lists {
             let records = server.records.get(name).unwrap_or(&none);
             let planned = self.overrides.plan(name, list, records, now);
@@ -293,12 +293,12 @@ impl<'a> EphemeralReconciler<'a> {
                 let item = Item::Instance(name.clone(), step.key());
                 self.failures.push(format!("override of {item} on the old server: {error}"));
             }
-            self.overrides.record(name, &step, result.ok());
+            self.overrides.on_result(name, &step, result.ok());
         }
     }
 
     /// Returns a report line for each mirrored instance that an operator edited or a client took.
-    fn describe_edited_mirrors(&self, lists: &Lists, now_ms: u64) -> Vec<String> {
+    fn describe_edited_mirrors(&self, lists: &ListPair, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
             for (name, records) in &server.records {
@@ -319,7 +319,7 @@ impl<'a> EphemeralReconciler<'a> {
     }
 
     /// On the first read of each server, takes over the mirrors that an earlier bridge run left.
-    fn adopt_existing_mirrors(&mut self, lists: &Lists) {
+    fn adopt_existing_mirrors(&mut self, lists: &ListPair) {
         for (to, from) in [(0, 1), (1, 0)] {
             if self.servers[to].has_adopted {
                 continue;
@@ -341,10 +341,10 @@ impl<'a> EphemeralReconciler<'a> {
                         continue;
                     }
                     if is_claimed {
-                        records.insert(key, MirrorRecord::claimed(mirror));
+                        records.insert(key, MirrorRecord::new_claimed(mirror));
                         continue;
                     }
-                    records.insert(key.clone(), MirrorRecord::adopted(mirror, other));
+                    records.insert(key.clone(), MirrorRecord::from_earlier_run(mirror, other));
                     let originals = self.servers[from].originals.entry(name.clone()).or_default();
                     let adopted =
                         ListedInstance { instance: mirrors::to_original(mirror), at_ms: None };
@@ -354,7 +354,7 @@ impl<'a> EphemeralReconciler<'a> {
         }
     }
 
-    fn persistent_instances(&self, lists: &Lists, now_ms: u64) -> PersistentInstances {
+    fn persistent_instances(&self, lists: &ListPair, now_ms: u64) -> PersistentInstances {
         let incarnation = |server: &ServerState<'_>| {
             let is_current = server.down_since_ms.is_none() && !server.is_replaying(now_ms);
             is_current.then_some(server.up_since_ms)
@@ -375,7 +375,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Runs a sync round after the new server has taken over the old server's address. Mirrored
     /// instances are kept until the old server's clients have re-registered.
-    fn run_round_after_takeover(&mut self, lists: &Lists, now_ms: u64) -> RoundReport {
+    fn run_round_after_takeover(&mut self, lists: &ListPair, now_ms: u64) -> RoundReport {
         let since_ms = *self.same_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
         if now_ms >= since_ms + REREGISTER_MS {
@@ -408,7 +408,7 @@ impl<'a> EphemeralReconciler<'a> {
     }
 
     /// Lists all services' instances on both servers, omitting services that could not be read.
-    fn read_lists(&mut self, now_ms: u64) -> Lists {
+    fn read_lists(&mut self, now_ms: u64) -> ListPair {
         let queries: Vec<(usize, ServiceName)> = self
             .services
             .iter()
@@ -450,7 +450,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Lists the instances of whole namespaces (Nacos 3.x API), and reports which servers are
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
-    fn read_namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (Lists, [bool; 2]) {
+    fn read_namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (ListPair, [bool; 2]) {
         let servers = &self.servers;
         let is_v3 = |at: usize| servers[at].side.generation == ApiVersion::V3;
         let namespaces: BTreeSet<(usize, &str)> =
@@ -459,7 +459,7 @@ impl<'a> EphemeralReconciler<'a> {
         let result = parallel::map(&namespaces, self.jobs, |(at, namespace)| {
             servers[*at].call(|side| side.list_namespace_instances(namespace))
         });
-        let (mut lists, mut is_unreachable) = (Lists::default(), [false; 2]);
+        let (mut lists, mut is_unreachable) = (ListPair::default(), [false; 2]);
         for ((at, namespace), result) in namespaces.into_iter().zip(result) {
             match result {
                 Ok(services) => lists[at].extend(services),
@@ -477,7 +477,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Returns the services that must not be mirrored to server `to`: the endpoints of MCP servers
     /// whose visibility scope on that server is different or unknown.
-    fn withheld_services(&mut self, to: usize, lists: &Lists) -> HashSet<ServiceName> {
+    fn withheld_services(&mut self, to: usize, lists: &ListPair) -> HashSet<ServiceName> {
         let (origin, target) = (&self.servers[1 - to], &self.servers[to]);
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
         let names: Vec<_> = names.filter(|name| lists[to].contains_key(*name)).cloned().collect();
@@ -488,7 +488,7 @@ impl<'a> EphemeralReconciler<'a> {
         for (name, result) in names.into_iter().zip(results) {
             if let Ok(Some(mismatch)) = result {
                 let line = format!("service {name}: {}", mismatch.reason());
-                self.mismatches.insert(nacre_runtime::escape::line(&line).to_string());
+                self.mismatches.insert(nacre_runtime::escape::one_line(&line).to_string());
             }
             let is_withheld = result.map(|it| it.is_some()).unwrap_or_else(|error| {
                 self.failures.push(format!("scope of service {name}: {error}"));
@@ -502,7 +502,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Makes the mirrors (instance copies) on each server in `sides` match the instances registered
     /// on the other server. Returns the number of changes and the number of rejected changes.
-    fn sync_mirrors(&mut self, lists: &Lists, sides: &[usize], now_ms: u64) -> (usize, usize) {
+    fn sync_mirrors(&mut self, lists: &ListPair, sides: &[usize], now_ms: u64) -> (usize, usize) {
         let (mut steps, none) = (Vec::new(), MirrorRecords::new());
         for &to in sides {
             let withheld = self.withheld_services(to, lists);
@@ -517,7 +517,7 @@ impl<'a> EphemeralReconciler<'a> {
                     .collect();
                 let originals = originals.iter().map(AsRef::as_ref);
                 let planned =
-                    mirrors::plan_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
+                    mirrors::plan_mirror_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
                 let origin = &self.servers[1 - to];
                 let is_due = |step: &MirrorStep| {
                     let keeps_alive =
@@ -542,7 +542,7 @@ impl<'a> EphemeralReconciler<'a> {
         };
         steps.retain(|(to, name, step)| {
             !matches!(step, MirrorStep::Remove(_))
-                || writer(*to, *name, step).conditional_form().is_some()
+                || writer(*to, *name, step).conditional_mirror_form().is_some()
         });
         let results = parallel::map(&steps, self.jobs, |(to, name, step)| {
             execute_mirror_step([&servers[1 - *to], &servers[*to]], &writer(*to, *name, step), step)
@@ -575,18 +575,18 @@ fn execute_mirror_step(
     let name = writer.service;
     match step {
         MirrorStep::Register { original, with_override, occupant } => {
-            let form = target.call(|_| writer.register(original, *occupant))?;
+            let form = target.call(|_| writer.register_mirror(original, *occupant))?;
             if *with_override {
                 target.call(|side| side.set_override(name, original, original.overridden))?;
             }
             Ok(form)
         }
-        MirrorStep::Heartbeat(original) => target.call(|_| writer.renew(original)),
+        MirrorStep::Heartbeat(original) => target.call(|_| writer.renew_mirror(original)),
         MirrorStep::Remove(mirror) => {
             target.call(|it| it.remove_mirror(name, &mirror.key())).map(|()| None)
         }
         MirrorStep::RemoveDuplicate(mirror) => {
-            target.call(|_| writer.remove_duplicate(mirror)).map(|()| None)
+            target.call(|_| writer.remove_duplicate_mirror(mirror)).map(|()| None)
         }
         // A nacre target received the overrides while the client was registered there.
         MirrorStep::InheritOverride(_) if target.side.is_nacre() => Ok(None),
@@ -639,7 +639,7 @@ impl ServerState<'_> {
     }
 
     /// Marks an unreachable server as up if it is ready again, and its services have been listed.
-    fn try_recovery(&mut self, has_stayed_up: bool, is_listed: bool, now_ms: u64) {
+    fn mark_up_if_recovered(&mut self, has_stayed_up: bool, is_listed: bool, now_ms: u64) {
         let Some(down_since_ms) = self.down_since_ms else { return };
         let responds = has_stayed_up
             && self.side.http.responds_within(RECOVERY_TIMEOUT)
@@ -678,7 +678,7 @@ impl ServerState<'_> {
     }
 
     /// Flags the listed instances that the bridge registered, and forgets those that are gone.
-    fn update_records(
+    fn update_mirror_records(
         &mut self,
         lists: &mut HashMap<ServiceName, Vec<Instance>>,
         side_name: &str,
@@ -686,8 +686,8 @@ impl ServerState<'_> {
     ) {
         self.records.retain(|name, records| {
             if let Some(list) = lists.get_mut(name) {
-                mirrors::mark_recorded_mirrors(list, records, side_name, now_ms);
-                mirrors::update_records(list, records, self.up_since_ms, now_ms);
+                mirrors::mark_unmarked_mirrors(list, records, side_name, now_ms);
+                mirrors::update_records_from_list(list, records, self.up_since_ms, now_ms);
             }
             !records.is_empty()
         });
@@ -730,7 +730,7 @@ impl ServerState<'_> {
 }
 
 /// Detects that both addresses reach one server: one lists a mirror registered via the other.
-fn is_same_server(lists: &Lists) -> bool {
+fn is_same_server(lists: &ListPair) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();
         let mut marks = all.filter_map(|instance| instance.metadata.get(MARK));
@@ -743,7 +743,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn mirror_marks_reveal_one_server_behind_both_addresses() {
+    fn mirror_markers_reveal_that_both_addresses_reach_one_server() {
         let text = str::to_owned;
         let name = ServiceName { namespace: text("public"), group: text("G"), service: text("s") };
         let marked = |side: &str| Instance {

@@ -2,7 +2,7 @@
 
 use crate::item::Item;
 use crate::state::{StateDirectory, StateError};
-use nacre_reconcile::instance::Registrations;
+use nacre_reconcile::instance::LastRegistrations;
 use nacre_reconcile::{Baseline, ClusterId, Observation, Replica, Version};
 use nacre_shards::config::md5::Md5;
 use serde::{Deserialize, Serialize};
@@ -58,16 +58,16 @@ pub struct Entry {
     pub old_cluster: Option<ClusterId>,
     pub baseline: Baseline<Digest>,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub registrations: Registrations,
+    pub registrations: LastRegistrations,
 }
 
-fn is_default(registrations: &Registrations) -> bool {
-    *registrations == Registrations::default()
+fn is_default(registrations: &LastRegistrations) -> bool {
+    *registrations == LastRegistrations::default()
 }
 
 /// Adds the attribute digest to a baseline from an earlier release, which recorded none. The digest
 /// is taken from whichever server is still at the revision that the baseline recorded.
-pub fn with_attributes(
+pub fn backfill_attributes(
     baseline: &Baseline<Digest>,
     observed: &Observation<Digest>,
 ) -> Baseline<Digest> {

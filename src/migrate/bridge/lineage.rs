@@ -21,14 +21,14 @@ pub fn find_history_conflict(
     else {
         return Ok(None);
     };
-    let settled = observed.before_write(Some(baseline), target);
+    let settled = observed.baseline_before_write(Some(baseline), target);
     let (Some(settled), Some(replaced)) = (settled, observed.version(target).digest) else {
         return Ok(None);
     };
     let had_digest = |side: Replica, digest: Digest| {
         let since = settled.revision(side);
         match observed.version(side).revision > since {
-            true => sides[index(side)].had_content(name, digest.content, since.unwrap_or(0)),
+            true => sides[index(side)].had_content_since(name, digest.content, since.unwrap_or(0)),
             false => Ok(false),
         }
     };

@@ -67,7 +67,7 @@ impl LivenessProbe {
             true => Some(self.connect()),
             false => None,
         };
-        let has_stayed = is_first || self.stream.as_ref().is_some_and(is_open);
+        let has_stayed = is_first || self.stream.as_ref().is_some_and(is_connection_open);
         if !has_stayed {
             self.stream = None;
         }
@@ -93,7 +93,7 @@ impl LivenessProbe {
     }
 }
 
-fn is_open(stream: &TcpStream) -> bool {
+fn is_connection_open(stream: &TcpStream) -> bool {
     match stream.peek(&mut [0]) {
         Ok(read) => read > 0,
         Err(error) => error.kind() == io::ErrorKind::WouldBlock,

@@ -172,7 +172,7 @@ pub fn with_probe_values<'a>(
     records: &MirrorRecords,
     hides_overrides: bool,
 ) -> Cow<'a, Instance> {
-    if original.is_held() {
+    if original.is_disabled_by_hold() {
         return Cow::Owned(Instance { weight: PROBE_WEIGHT, ..original.clone() });
     }
     let is_ambiguous =
@@ -209,7 +209,7 @@ fn has_same_weight_and_enabled(one: &Instance, other: &Instance) -> bool {
 }
 
 impl MirrorRecord {
-    pub fn adopted(mirror: &Instance, original: Option<&Instance>) -> Self {
+    pub fn from_earlier_run(mirror: &Instance, original: Option<&Instance>) -> Self {
         let form = if mirror.metadata.contains_key(TIMEOUT_KEY) {
             MirrorForm::Full
         } else {
@@ -234,8 +234,8 @@ impl MirrorRecord {
     }
 
     /// Creates the record for a mirror that a client had taken over during an earlier bridge run.
-    pub fn claimed(mirror: &Instance) -> Self {
-        Self { phase: Phase::Claimed, ..Self::adopted(mirror, None) }
+    pub fn new_claimed(mirror: &Instance) -> Self {
+        Self { phase: Phase::Claimed, ..Self::from_earlier_run(mirror, None) }
     }
 
     pub fn is_claimed(&self) -> bool {
@@ -259,12 +259,12 @@ impl MirrorRecord {
             || now_ms >= self.heartbeat_ms.max(up_since_ms) + EXPIRED_MS
     }
 
-    fn is_past_list_lag(&self, now_ms: u64) -> bool {
+    fn list_lag_elapsed(&self, now_ms: u64) -> bool {
         now_ms >= self.since_ms + LIST_LAG_MS
     }
 }
 
-pub fn matches_interval(mirror: &Instance, interval_ms: u64) -> bool {
+pub fn has_interval(mirror: &Instance, interval_ms: u64) -> bool {
     mirror.metadata.get(INTERVAL_KEY).is_none_or(|it| it.parse() == Ok(interval_ms))
 }
 
@@ -282,14 +282,14 @@ pub fn edited_mirrors<'a>(
         let record = records.get(&found.key()).filter(|it| it.phase == Phase::Live);
         let differs =
             |it: &MirrorRecord| !to_original(&it.mirror).has_same_values(&to_original(found));
-        record.is_some_and(|it| it.is_past_list_lag(now_ms) && differs(it))
+        record.is_some_and(|it| it.list_lag_elapsed(now_ms) && differs(it))
     };
     list.iter().filter(|it| is_mirror(it)).filter(is_edited).collect()
 }
 
 /// Updates `records` from a server's instance list, and unmarks the mirrors in `list` that clients
 /// have taken over. A vanished mirror's record is dropped once its override has expired.
-pub fn update_records(
+pub fn update_records_from_list(
     list: &mut [Instance],
     records: &mut MirrorRecords,
     up_since_ms: u64,
@@ -300,14 +300,14 @@ pub fn update_records(
     for (address, record) in records.iter_mut().filter(|(_, it)| it.phase != Phase::Removed) {
         let Some(found) = listed.remove(address) else {
             // The client has replaced the mirror, or the mirror has expired or was lost.
-            if record.is_past_list_lag(now_ms) {
+            if record.list_lag_elapsed(now_ms) {
                 (record.phase, record.since_ms) = (Phase::Removed, now_ms);
             }
             continue;
         };
         record.is_first_unconfirmed &= !has_same_weight_and_enabled(found, &record.mirror);
         record.is_confirmed_unhealthy |=
-            !found.healthy && !record.mirror.healthy && record.is_past_list_lag(now_ms);
+            !found.healthy && !record.mirror.healthy && record.list_lag_elapsed(now_ms);
         if found.healthy && record.should_have_expired(up_since_ms, now_ms) {
             (record.phase, *found) = (Phase::Claimed, to_original(found));
         } else if record.is_claimed() {
@@ -318,13 +318,13 @@ pub fn update_records(
 }
 
 /// Adds [`MARK`] to the mirrors in `list` that were registered without it for lack of space.
-pub fn mark_recorded_mirrors(
+pub fn mark_unmarked_mirrors(
     list: &mut [Instance],
     records: &MirrorRecords,
     side: &str,
     now_ms: u64,
 ) {
-    let is_listed = |it: &&MirrorRecord| it.phase == Phase::Live || !it.is_past_list_lag(now_ms);
+    let is_listed = |it: &&MirrorRecord| it.phase == Phase::Live || !it.list_lag_elapsed(now_ms);
     for record in records.values().filter(|it| it.form == MirrorForm::Unmarked).filter(is_listed) {
         if let Some(found) = list.iter_mut().find(|it| it.key() == record.mirror.key()) {
             found.metadata.insert(MARK.to_owned(), side.to_owned());
@@ -333,7 +333,7 @@ pub fn mark_recorded_mirrors(
 }
 
 /// Plans the steps after which the server has exactly one mirror per instance in `originals`.
-pub fn plan_steps<'a>(
+pub fn plan_mirror_steps<'a>(
     originals: impl Iterator<Item = &'a Instance>,
     listed: &[Instance],
     records: &MirrorRecords,
@@ -360,7 +360,7 @@ pub fn plan_steps<'a>(
             }
             false => Occupant::Vacant,
         };
-        steps.extend(plan_refresh(
+        steps.extend(plan_mirror_refresh(
             original,
             mirrors.remove(&address),
             records.get(&address),
@@ -374,7 +374,7 @@ pub fn plan_steps<'a>(
     }
     for (address, found) in mirrors.into_iter().filter(|(_, it)| it.cluster != TOMBSTONE_CLUSTER) {
         steps.extend(match records.get(&address) {
-            Some(record) if record.phase != Phase::Live && !record.is_past_list_lag(now_ms) => None,
+            Some(record) if record.phase != Phase::Live && !record.list_lag_elapsed(now_ms) => None,
             Some(record) if record.phase != Phase::Removed => {
                 Some(MirrorStep::Remove(found.clone()))
             }
@@ -386,7 +386,7 @@ pub fn plan_steps<'a>(
 
 /// Plans the step that keeps the mirror of instance `original` up to date. An operator's edit of
 /// the mirror is kept until an operator edits the original.
-fn plan_refresh(
+fn plan_mirror_refresh(
     original: &Instance,
     found: Option<&Instance>,
     record: Option<&MirrorRecord>,
@@ -404,7 +404,7 @@ fn plan_refresh(
     };
     let (Some(record), Some(found)) = (record, found) else {
         let is_pending =
-            occupant != Occupant::Mirror && record.is_some_and(|it| !it.is_past_list_lag(now_ms));
+            occupant != Occupant::Mirror && record.is_some_and(|it| !it.list_lag_elapsed(now_ms));
         return register(has_override).filter(|_| !is_pending);
     };
     if original.overridden != record.mirror.overridden {
@@ -413,9 +413,9 @@ fn plan_refresh(
     if !is_current(record) {
         return register(false);
     }
-    let is_probe = original.is_held()
+    let is_probe = original.is_disabled_by_hold()
         || (record.is_first_unconfirmed && !has_override && found.may_be_overridden());
-    if is_probe && record.is_past_list_lag(now_ms) && !has_same_weight_and_enabled(found, original)
+    if is_probe && record.list_lag_elapsed(now_ms) && !has_same_weight_and_enabled(found, original)
     {
         return Some(MirrorStep::InheritOverride(found.clone()));
     }
@@ -425,7 +425,7 @@ fn plan_refresh(
     match (original.healthy, found.healthy) {
         _ if is_edited
             && record.form != MirrorForm::Unmarked
-            && record.is_past_list_lag(now_ms) =>
+            && record.list_lag_elapsed(now_ms) =>
         {
             Some(MirrorStep::RemoveBridgeKeys(found.clone()))
         }
@@ -433,7 +433,7 @@ fn plan_refresh(
             Some(MirrorStep::Heartbeat(original.clone()))
         }
         // An unhealthy mirror gets no heartbeats; if its original is still listed, recreate it.
-        (false, true) if record.mirror.healthy || record.is_past_list_lag(now_ms) => {
+        (false, true) if record.mirror.healthy || record.list_lag_elapsed(now_ms) => {
             register(false)
         }
         _ => None,

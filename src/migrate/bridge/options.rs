@@ -68,7 +68,7 @@ pub fn share_a_database(old: &Server, new: &Server) -> Result<bool, HttpError> {
         let rows = sample(old)?.0;
         is_empty &= rows.is_empty() && sample(new)?.0.is_empty();
         for row in rows {
-            let is_equal = new.get_config_id(&row.name)? == Some(row.id);
+            let is_equal = new.get_config_row_id(&row.name)? == Some(row.id);
             *(if is_equal { &mut equal } else { &mut different }) += 1;
         }
     }

@@ -48,7 +48,7 @@ struct SavedOverride {
 type SavedOverrides = Vec<(ServiceName, InstanceKey, SavedOverride)>;
 
 #[derive(Debug, Clone, Copy)]
-pub struct Time {
+pub struct Clocks {
     pub elapsed_ms: u64,
     pub unix_ms: u64,
 }
@@ -73,7 +73,7 @@ struct AddressListing<'a> {
 }
 
 #[derive(Default)]
-struct AddressState {
+struct OverrideState {
     known: Option<SavedOverride>,
     /// The override values listed for the client's instance when its address was last probed.
     checked: Option<Override>,
@@ -84,24 +84,24 @@ struct AddressState {
     is_lost: bool,
 }
 
-impl AddressState {
-    fn is_probed_within(&self, duration_ms: u64, now: Time) -> bool {
+impl OverrideState {
+    fn is_probed_within(&self, duration_ms: u64, now: Clocks) -> bool {
         self.probed_ms.is_some_and(|ms| now.elapsed_ms < ms + duration_ms)
     }
 
     /// Saves the override whose values Nacos lists for this mirror or probe instance.
-    fn record_override(&mut self, mirror: &Instance, now: Time) {
+    fn record_override(&mut self, mirror: &Instance, now: Clocks) {
         let copied_ms = now.unix_ms.next_multiple_of(TIME_PRECISION_MS);
         self.known = Some(SavedOverride { values: Override::from_instance(mirror), copied_ms });
         self.is_lost = false;
     }
 
     /// Decides the next steps for an address. `registered` is the bridge's mirror instance there.
-    fn plan(
+    fn next_steps(
         &mut self,
         listed: &AddressListing<'_>,
         registered: Option<&Instance>,
-        now: Time,
+        now: Clocks,
     ) -> Vec<OverrideStep> {
         if let Some(probe) = listed.probe {
             let restoration = listed.client.and_then(|it| self.evaluate_probe(probe, it, now));
@@ -138,7 +138,7 @@ impl AddressState {
         &mut self,
         probe: &Instance,
         client: &Instance,
-        now: Time,
+        now: Clocks,
     ) -> Option<OverrideStep> {
         self.is_pending = false;
         let is_repeated = self.checked.replace(Override::from_instance(client)).is_some();
@@ -155,7 +155,7 @@ impl AddressState {
 /// Tracks the instance addresses on Nacos that are known to have an operator's override.
 #[derive(Default)]
 pub struct OverrideTracker {
-    entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, AddressState>>,
+    entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, OverrideState>>,
     saved: SavedOverrides,
 }
 
@@ -167,7 +167,7 @@ impl OverrideTracker {
     fn from_saved(saved: SavedOverrides) -> Self {
         let mut tracker = Self { saved, ..Self::default() };
         for (name, key, known) in &tracker.saved {
-            let entry = AddressState { known: Some(*known), ..AddressState::default() };
+            let entry = OverrideState { known: Some(*known), ..OverrideState::default() };
             tracker.entries.entry(name.clone()).or_default().insert(key.clone(), entry);
         }
         tracker
@@ -183,7 +183,7 @@ impl OverrideTracker {
         Ok(())
     }
 
-    fn collect_overrides(&self, is_selected: fn(&AddressState) -> bool) -> SavedOverrides {
+    fn collect_overrides(&self, is_selected: fn(&OverrideState) -> bool) -> SavedOverrides {
         let all = self.entries.iter().flat_map(|(name, entries)| {
             let selected = entries.iter().filter(move |(_, it)| is_selected(it));
             selected.filter_map(|(key, it)| Some((name.clone(), key.clone(), it.known?)))
@@ -191,11 +191,11 @@ impl OverrideTracker {
         all.collect()
     }
 
-    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
+    pub fn tracked_services(&self) -> impl Iterator<Item = &ServiceName> {
         self.entries.keys()
     }
 
-    pub fn describe_lost(&self) -> Vec<String> {
+    pub fn describe_lost_overrides(&self) -> Vec<String> {
         let lost = self.collect_overrides(|it| it.is_lost).into_iter().map(|(name, key, known)| {
             let (item, values) = (Item::Instance(name, key), known.values);
             format!("{item}: the old server has deleted its override ({values}); set it again")
@@ -209,11 +209,11 @@ impl OverrideTracker {
         name: &ServiceName,
         list: &mut Vec<Instance>,
         records: &MirrorRecords,
-        now: Time,
+        now: Clocks,
     ) -> Vec<OverrideStep> {
         let mut entries = self.entries.remove(name).unwrap_or_default();
         // A client also gets `PROBE_MARK` if an operator has edited the probe in a console.
-        let is_recent = |it: &AddressState| it.is_probed_within(EXPIRED_MS, now);
+        let is_recent = |it: &OverrideState| it.is_probed_within(EXPIRED_MS, now);
         let is_probe = |it: &mut Instance| {
             it.metadata.contains_key(PROBE_MARK)
                 && (!it.healthy
@@ -236,7 +236,7 @@ impl OverrideTracker {
         let mut steps = Vec::new();
         for (key, listed) in addresses {
             let mut entry = entries.remove(&key).unwrap_or_default();
-            steps.extend(entry.plan(
+            steps.extend(entry.next_steps(
                 &listed,
                 records.get(&key).and_then(MirrorRecord::live_mirror),
                 now,
@@ -252,18 +252,18 @@ impl OverrideTracker {
     }
 
     /// Records the result of [`OverrideStep::execute`]. `was_sent` is `None` if the step failed.
-    pub fn record(&mut self, name: &ServiceName, step: &OverrideStep, was_sent: Option<bool>) {
+    pub fn on_result(&mut self, name: &ServiceName, step: &OverrideStep, was_sent: Option<bool>) {
         let entry = self.entries.get_mut(name).and_then(|it| it.get_mut(&step.key()));
         match (entry, step, was_sent) {
             // An HTTP client has replaced the mirror instance, so the override cannot expire.
-            (Some(entry), OverrideStep::Probe(_), Some(false)) => *entry = AddressState::default(),
+            (Some(entry), OverrideStep::Probe(_), Some(false)) => *entry = OverrideState::default(),
             (Some(entry), _, None) => entry.checked = None,
             _ => {}
         }
     }
 }
 
-fn probe(client: &Instance) -> Instance {
+fn probe_instance_for(client: &Instance) -> Instance {
     let (ip, port, cluster) = client.key();
     let bare = Instance {
         ip,
@@ -291,13 +291,13 @@ impl OverrideStep {
     /// Executes the step. Returns false if skipped because an HTTP client may own the address.
     pub fn execute(&self, target: &Server, service: &ServiceName) -> Result<bool, HttpError> {
         let key = self.key();
-        let interval = || target.heartbeat_interval(service, &key);
+        let interval = || target.query_heartbeat_interval(service, &key);
         match self {
             Self::Probe(client) => {
                 if target.send_heartbeat(service, &key)? && interval()? != Some(PROBE_INTERVAL_MS) {
                     return Ok(false);
                 }
-                target.register(service, &probe(client))?;
+                target.register(service, &probe_instance_for(client))?;
             }
             // The client has left, so simply remove the probe and let the override expire.
             Self::RemoveProbe { has_client: false, .. } => {
@@ -309,7 +309,7 @@ impl OverrideStep {
             Self::RemoveProbe { probe, .. } => {
                 let writer =
                     MirrorWriter { target, side_name: SIDE_NAMES[0], service, record: None };
-                writer.remove_duplicate(probe)?;
+                writer.remove_duplicate_mirror(probe)?;
             }
             Self::Restore(client, values) => {
                 target.set_override(service, client, *values)?;

@@ -5,23 +5,23 @@ mod plan;
 mod snapshot;
 
 use super::conflicts::{self, Conflict, ID_DIGITS};
-use super::discovery::{Changes, Detector};
+use super::discovery::{ChangeDetector, Changes};
 use super::journal::Digest;
 use super::options::{BridgeOptions, REPLICAS, SIDE_NAMES, SyncMode, index};
-use super::stored::StoredReport;
+use super::stored::PersistentDataReport;
 use crate::ai_layout::{self, ResourceId};
-use crate::ai_storage::is_unavailable;
+use crate::ai_storage::is_inaccessible;
 use crate::configs::Name;
 use crate::copy_ai::copy_config;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::side::Server;
-use crate::state::{ImportedItems, StateDirectory, StateError, format_record};
+use crate::state::{ImportedItems, StateDirectory, StateError, format_log_line};
 use nacre_reconcile::Replica;
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_shards::config::class::AI_RECORD_GROUP;
 use nacre_shards::config::md5::Md5;
-use plan::{Baseline, ClusterIds, ConfigDigests, ResourcePlan};
+use plan::{ClusterIds, ConfigDigests, ResourcePlan, SyncBaseline};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use snapshot::Snapshot;
@@ -34,8 +34,8 @@ const BASELINES_FILE: &str = "ai-resources.json";
 const POLL_INTERVAL_MS: u64 = 3_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Baselines {
-    namespaces: BTreeMap<String, BTreeMap<ResourceId, Baseline>>,
+struct ResourceBaselines {
+    namespaces: BTreeMap<String, BTreeMap<ResourceId, SyncBaseline>>,
 }
 
 #[derive(Debug, Clone)]
@@ -59,7 +59,7 @@ struct NamespaceState {
 
 impl NamespaceState {
     /// The error from listing the AI records, without which private resources are unrecognizable.
-    fn error(&self) -> Option<&String> {
+    fn listing_error(&self) -> Option<&String> {
         self.records.as_ref()?.as_ref().err()
     }
 }
@@ -68,7 +68,7 @@ pub struct ResourceReconciler<'a> {
     sides: [&'a Server; 2],
     options: &'a BridgeOptions,
     directory: &'a StateDirectory,
-    baselines: Baselines,
+    baselines: ResourceBaselines,
     clusters: ClusterIds,
     /// For each server, the configs in the AI registry's groups that an earlier import found there.
     imported: [BTreeSet<Name>; 2],
@@ -115,7 +115,7 @@ impl<'a> ResourceReconciler<'a> {
             .filter_map(|it| if let Problem::Conflict(it) = it { Some(it) } else { None })
     }
 
-    pub fn add_to_report(&self, report: &mut StoredReport) {
+    pub fn add_to_report(&self, report: &mut PersistentDataReport) {
         for at in 0..2 {
             report.copied[at] += self.copied[at];
             report.removed[at] += self.removed[at];
@@ -135,7 +135,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 
     /// Resets the cached state. Call it at startup, and after a server was restored or replaced.
-    pub fn reset(&mut self, clusters: ClusterIds, imported: &ImportedItems) {
+    pub fn reset_cached_state(&mut self, clusters: ClusterIds, imported: &ImportedItems) {
         let name = |item: &Item| match item {
             Item::Config(name) if ai_layout::is_registry_group(&name.group) => Some(name.clone()),
             _ => None,
@@ -146,7 +146,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 
     /// Reads namespaces with possibly changed AI resources, and takes their configs from `changes`.
-    pub fn scan(&mut self, discovery: &mut Detector<'_>, changes: &mut Changes, now_ms: u64) {
+    pub fn scan(&mut self, discovery: &mut ChangeDetector<'_>, changes: &mut Changes, now_ms: u64) {
         for items in [&mut changes.listed, &mut changes.notified] {
             items.retain(|item| match item {
                 Item::Config(name) if ai_layout::is_registry_group(&name.group) => {
@@ -175,7 +175,7 @@ impl<'a> ResourceReconciler<'a> {
             };
             for name in std::mem::take(&mut namespace.changed) {
                 // Without the AI records, a private resource's Nacos-format copy looks public.
-                if namespace.error().is_some() && ai_layout::is_projection(&name) {
+                if namespace.listing_error().is_some() && ai_layout::is_projection(&name) {
                     let exists = (0..2).any(|at| snapshot.config_row(at, &name).is_some());
                     namespace.changed.extend(exists.then_some(name));
                     continue;
@@ -197,7 +197,7 @@ impl<'a> ResourceReconciler<'a> {
         let namespace = self.namespaces.entry(id.to_owned()).or_default();
         let is_denied = |error: &String| error.starts_with(ai_layout::SCOPE_UNKNOWN_ERROR);
         // If listing was denied, retry only if the namespace has unresolved resource problems.
-        if namespace.error().is_some_and(is_denied) && namespace.problems.is_empty() {
+        if namespace.listing_error().is_some_and(is_denied) && namespace.problems.is_empty() {
             return;
         }
         let mut listed = String::new();
@@ -207,7 +207,7 @@ impl<'a> ResourceReconciler<'a> {
             Ok::<(), HttpError>(())
         });
         let records = result.map(|()| Md5::digest(&listed)).map_err(|cause| match &cause {
-            _ if is_unavailable(&cause) => format!("{}: {cause}", ai_layout::SCOPE_UNKNOWN_ERROR),
+            _ if is_inaccessible(&cause) => format!("{}: {cause}", ai_layout::SCOPE_UNKNOWN_ERROR),
             _ => cause.to_string(),
         });
         // On the first poll, a namespace without records counts as unchanged.
@@ -227,9 +227,10 @@ impl<'a> ResourceReconciler<'a> {
         let before = std::mem::replace(&mut self.requests, requests.clone());
         for (namespace, snapshot) in std::mem::take(&mut self.snapshots) {
             let state = self.namespaces.entry(namespace.clone()).or_default();
-            if let Some(reason) = state.error() {
+            if let Some(reason) = state.listing_error() {
                 let titles = snapshot.resources.keys().map(|id| snapshot.title(id));
-                let unowned = state.changed.iter().filter(|name| !snapshot.is_owned(name));
+                let unowned =
+                    state.changed.iter().filter(|name| !snapshot.belongs_to_resource(name));
                 let items =
                     titles.chain(unowned.map(|name| Item::Config(name.clone()).to_string()));
                 state.problems =
@@ -249,7 +250,7 @@ impl<'a> ResourceReconciler<'a> {
         Ok(())
     }
 
-    pub fn has_pending(&self) -> bool {
+    pub fn has_due_namespaces(&self) -> bool {
         self.namespaces.values().any(|namespace| namespace.is_due)
     }
 
@@ -260,15 +261,15 @@ impl<'a> ResourceReconciler<'a> {
         now_ms: u64,
     ) -> Result<Vec<Problem>, StateError> {
         let saved = self.baselines.namespaces.remove(namespace).unwrap_or_default();
-        let is_deleted = |(id, baseline): &(&ResourceId, &Baseline)| {
+        let is_deleted = |(id, baseline): &(&ResourceId, &SyncBaseline)| {
             let [old, new] = snapshot.config_digests(id);
             let is_valid = baseline.clusters == self.clusters;
             is_valid && !baseline.configs.is_empty() && old.is_empty() != new.is_empty()
         };
         let deletions = saved.iter().filter(is_deleted).count();
         let pauses_deletions =
-            !self.deletions.allows(deletions, self.options.deletions_max, now_ms);
-        let pass = NamespacePass { namespace, snapshot, pauses_deletions, now_ms };
+            !self.deletions.is_within_limit(deletions, self.options.deletions_max, now_ms);
+        let pass = ReconcileContext { namespace, snapshot, pauses_deletions, now_ms };
         let (mut baselines, mut problems) = (BTreeMap::new(), Vec::new());
         for id in snapshot.resources.keys().chain(saved.keys()).collect::<BTreeSet<_>>() {
             let mut baseline = saved.get(id).cloned();
@@ -290,18 +291,18 @@ impl<'a> ResourceReconciler<'a> {
         snapshot: &Snapshot<'_>,
         id: &ResourceId,
         parts: &ConfigDigests,
-    ) -> Result<Baseline, HttpError> {
+    ) -> Result<SyncBaseline, HttpError> {
         let nacos_revision = snapshot.nacos_revision(id)?;
-        Ok(Baseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
+        Ok(SyncBaseline { clusters: self.clusters, configs: parts.clone(), nacos_revision })
     }
 
     /// Calls [`plan::plan_sync`], detecting deletions and rollbacks from histories and earlier
     /// imports.
     fn plan_resource(
         &self,
-        NamespacePass { snapshot, pauses_deletions, .. }: &NamespacePass<'_>,
+        ReconcileContext { snapshot, pauses_deletions, .. }: &ReconcileContext<'_>,
         id: &ResourceId,
-        baseline: Option<&Baseline>,
+        baseline: Option<&SyncBaseline>,
         parts: &[ConfigDigests; 2],
     ) -> Result<ResourcePlan, HttpError> {
         let valid = baseline.filter(|it| it.clusters == self.clusters);
@@ -309,12 +310,13 @@ impl<'a> ResourceReconciler<'a> {
         for at in (0..2).filter(|at| parts[*at].is_empty() && !parts[1 - at].is_empty()) {
             let mut configs = snapshot.resources[id][1 - at].iter();
             let is_imported = configs.any(|row| self.imported[at].contains(&row.name));
-            was_deleted[at] = valid.is_none() && (is_imported || snapshot.has_deleted(at, id)?);
+            was_deleted[at] =
+                valid.is_none() && (is_imported || snapshot.has_recorded_deletion(at, id)?);
         }
         let plan = plan::plan_sync(baseline, self.clusters, parts, was_deleted);
         let (&ResourcePlan::CopyFrom(from), Some(valid)) = (&plan, valid) else { return Ok(plan) };
-        Ok(if snapshot.is_outdated(from, id, valid.nacos_revision)? {
-            ResourcePlan::Conflict(conflicts::rollback_reason(from))
+        Ok(if snapshot.is_older_than_baseline(from, id, valid.nacos_revision)? {
+            ResourcePlan::Conflict(conflicts::rollback_conflict_reason(from))
         } else if parts[from].is_empty() && *pauses_deletions {
             ResourcePlan::Conflict("too many deletions in a minute".to_owned())
         } else {
@@ -324,27 +326,25 @@ impl<'a> ResourceReconciler<'a> {
 
     fn reconcile_resource(
         &mut self,
-        pass: &NamespacePass<'_>,
+        pass: &ReconcileContext<'_>,
         id: &ResourceId,
-        baseline: &mut Option<Baseline>,
+        baseline: &mut Option<SyncBaseline>,
     ) -> Result<Option<Problem>, HttpError> {
-        let NamespacePass { namespace, snapshot, .. } = *pass;
+        let ReconcileContext { namespace, snapshot, .. } = *pass;
         let (parts, title) = (snapshot.config_digests(id), snapshot.title(id));
         let (from, reason) = match self.plan_resource(pass, id, baseline.as_ref(), &parts)? {
             ResourcePlan::InSync => {
                 let is_current =
-                    |it: &Baseline| it.clusters == self.clusters && it.configs == parts[0];
+                    |it: &SyncBaseline| it.clusters == self.clusters && it.configs == parts[0];
                 if !baseline.as_ref().is_some_and(is_current) {
                     *baseline = Some(self.new_baseline(snapshot, id, &parts[0])?);
                 }
-                return Ok(self
-                    .describe_omission(snapshot, id)
-                    .or(self.copy_reservation(snapshot, id)?));
+                return Ok(self.skip_problem(snapshot, id).or(self.copy_tombstone(snapshot, id)?));
             }
             ResourcePlan::Conflict(reason) => (None, reason),
             ResourcePlan::CopyFrom(from) => (Some(from), String::new()),
         };
-        let conflict = conflict(&title, &reason, &parts);
+        let conflict = build_conflict(&title, &reason, &parts);
         let overwrites =
             |winner: &Replica| self.options.overwrite && !parts[index(*winner)].is_empty();
         let winner = Some(self.options.mode.winner()).filter(overwrites);
@@ -369,14 +369,14 @@ impl<'a> ResourceReconciler<'a> {
             }));
         }
         if let Some(reason) = snapshot.omission_reason(to, id) {
-            return Err(HttpError::rejected(format!(
+            return Err(HttpError::permanent(format!(
                 "not replaced on the {} server: {reason}",
                 SIDE_NAMES[to]
             )));
         }
         let item = Item::Config(ai_layout::record_name(namespace, id));
         let record =
-            format_record(action, SIDE_NAMES[to], &item, &snapshot.replaced_configs(from, id)?);
+            format_log_line(action, SIDE_NAMES[to], &item, &snapshot.replaced_configs(from, id)?);
         self.directory
             .log_writes(&record)
             .map_err(|error| HttpError::no_response(error.to_string()))?;
@@ -384,24 +384,24 @@ impl<'a> ResourceReconciler<'a> {
         // A closed pipe must not stop the bridge.
         let _ = writeln!(io::stdout(), "{line}");
         (if is_deletion { &mut self.removed } else { &mut self.copied })[to] += 1;
-        self.deletions.record(usize::from(is_deletion), pass.now_ms);
+        self.deletions.record_deletions(usize::from(is_deletion), pass.now_ms);
         *baseline = Some(self.new_baseline(snapshot, id, &parts[from])?);
-        Ok(self.describe_omission(snapshot, id))
+        Ok(self.skip_problem(snapshot, id))
     }
 
-    fn copy_reservation(
+    fn copy_tombstone(
         &mut self,
         snapshot: &Snapshot<'_>,
         id: &ResourceId,
     ) -> Result<Option<Problem>, HttpError> {
-        let Some((from, row)) = snapshot.missing_reservation(id) else { return Ok(None) };
+        let Some((from, row)) = snapshot.find_unsynced_tombstone(id) else { return Ok(None) };
         let (to, item) = (1 - from, Item::Config(row.name.clone()));
         let line = format!("{}: reserve on the {} server", snapshot.title(id), SIDE_NAMES[to]);
         if self.options.dry_run || !self.options.mode.writes_to(REPLICAS[to]) {
             return Ok(Some(Problem::Skipped(line)));
         }
         self.directory
-            .log_writes(&format_record("create", SIDE_NAMES[to], &item, &json!(null)))
+            .log_writes(&format_log_line("create", SIDE_NAMES[to], &item, &json!(null)))
             .map_err(|error| HttpError::no_response(error.to_string()))?;
         let tombstone = self.sides[from].config(&row.name)?;
         copy_config(tombstone, self.sides[to], row, snapshot.config_row(to, &row.name), true)?;
@@ -411,7 +411,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 
     /// Reports a resource that is not copied because the other server cannot store it.
-    fn describe_omission(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
+    fn skip_problem(&self, snapshot: &Snapshot<'_>, id: &ResourceId) -> Option<Problem> {
         let (from, reason) = (0..2).find_map(|at| Some((at, snapshot.omission_reason(at, id)?)))?;
         let line = format!("{}: {reason}", snapshot.title(id));
         // A private resource may already be on both servers after an import from Nacos 3.3.
@@ -421,7 +421,7 @@ impl<'a> ResourceReconciler<'a> {
     }
 }
 
-struct NamespacePass<'a> {
+struct ReconcileContext<'a> {
     namespace: &'a str,
     snapshot: &'a Snapshot<'a>,
     pauses_deletions: bool,
@@ -429,7 +429,7 @@ struct NamespacePass<'a> {
 }
 
 /// Builds a conflict. Its ID hashes both servers' contents, so a later edit voids any resolution.
-fn conflict(title: &str, reason: &str, parts: &[ConfigDigests; 2]) -> Conflict {
+fn build_conflict(title: &str, reason: &str, parts: &[ConfigDigests; 2]) -> Conflict {
     let digest = |parts: &ConfigDigests| Digest::from(Md5::digest(&json!(parts).to_string()));
     let [old, new] = parts.each_ref().map(|parts| (!parts.is_empty()).then(|| digest(parts)));
     let id = Md5::digest(&json!([title, old, new]).to_string()).to_hex()[..ID_DIGITS].to_owned();

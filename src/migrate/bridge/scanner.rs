@@ -50,10 +50,10 @@ impl<'a> ConfigScanner<'a> {
     ///
     /// # Errors
     /// Fails if a request fails or the namespace has more than [`CONFIGS_MAX`] configs.
-    pub fn refresh(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, HttpError> {
+    pub fn rescan(&mut self, namespace: &str, is_due: bool) -> Result<Vec<Name>, HttpError> {
         let count = self.side.config_page(namespace, 1, 1)?.1;
         if count > CONFIGS_MAX {
-            return Err(HttpError::rejected(format!("more than {CONFIGS_MAX} configs")));
+            return Err(HttpError::permanent(format!("more than {CONFIGS_MAX} configs")));
         }
         let is_same = self.cache.get(namespace).is_some_and(|cache| cache.len() as u64 == count);
         let is_polled = self.polled.remove(namespace);
@@ -110,7 +110,7 @@ fn query_listener(side: &Server, cached: &[(&Name, &Md5)]) -> Result<Vec<Name>, 
     }
     let headers = [("Long-Pulling-Timeout", "30000"), ("Long-Pulling-Timeout-No-Hangup", "true")];
     let pairs = [("Listening-Configs", request.as_str())];
-    let response = side.http.bytes(Method::Post, "/v1/cs/configs/listener", &pairs, &headers)?;
+    let response = side.http.call_raw(Method::Post, "/v1/cs/configs/listener", &pairs, &headers)?;
     let response = nacre_transport::http1::form::decode(response.trim_ascii());
     let response =
         response.map_err(|_| HttpError::no_response("invalid response to a listening request"))?;

@@ -17,9 +17,9 @@ pub struct ServiceNames {
 
 impl ServiceNames {
     /// Lists the services again. A namespace whose listing fails keeps its previous service names.
-    pub fn refresh(&self, side: &Server, extra_namespaces: &[String]) -> Self {
+    pub fn relisted(&self, side: &Server, extra_namespaces: &[String]) -> Self {
         let failure =
-            |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base());
+            |what: &str, error: &HttpError| format!("{what} on {}: {error}", side.http.base_url());
         let listed = side.list_namespaces().and_then(|all| Ok((all, side.service_namespaces()?)));
         let (created, mut ids) = match listed {
             Ok(listed) => listed,
@@ -32,7 +32,8 @@ impl ServiceNames {
         for id in ids {
             let listed = side.list_services(&id).and_then(|names| {
                 let fits = fresh.names.len() + names.len() <= SERVICES_MAX;
-                let too_many = || HttpError::rejected(format!("more than {SERVICES_MAX} services"));
+                let too_many =
+                    || HttpError::permanent(format!("more than {SERVICES_MAX} services"));
                 fits.then_some(names).ok_or_else(too_many)
             });
             match listed {

@@ -2,7 +2,7 @@
 
 use super::instances::RoundReport;
 use super::options::{SIDE_NAMES, SyncMode};
-use super::stored::StoredReport;
+use super::stored::PersistentDataReport;
 use crate::side::Server;
 use serde_json::{Value, json};
 use std::fmt::Write;
@@ -15,7 +15,7 @@ pub struct BridgeStatus<'a> {
     pub sides: [&'a Server; 2],
     pub mode: SyncMode,
     pub round: &'a RoundReport,
-    pub stored: &'a StoredReport,
+    pub stored: &'a PersistentDataReport,
     pub lag_ms: u64,
     pub resolve_command: &'a str,
 }
@@ -26,7 +26,7 @@ impl BridgeStatus<'_> {
     }
 
     /// Differences that the bridge does not sync, and that an operator must resolve.
-    pub fn unsynced(&self) -> impl Iterator<Item = &String> {
+    pub fn differences(&self) -> impl Iterator<Item = &String> {
         self.stored.unsynced.iter().chain(&self.round.unsynced)
     }
 
@@ -55,7 +55,7 @@ impl BridgeStatus<'_> {
             (stored.paused_deletions, "DELETIONS PAUSED"),
             (self.failures().count(), "FAILURES"),
             (stored.skipped.len(), "not copied in this mode"),
-            (self.unsynced().count(), "differ and are not synchronized"),
+            (self.differences().count(), "differ and are not synchronized"),
             (round.held.len(), "held offline"),
             (stored.without_baseline, "not compared yet"),
         ] {
@@ -73,7 +73,7 @@ impl BridgeStatus<'_> {
         let Self { round, stored, .. } = self;
         let side = |at: usize| {
             json!({
-                "address": self.sides[at].http.base(),
+                "address": self.sides[at].http.base_url(),
                 "version": self.sides[at].version,
                 "answers": round.is_up[at],
                 "connections": round.connections[at],
@@ -100,8 +100,8 @@ impl BridgeStatus<'_> {
             "resolve_command": self.resolve_command,
             "failure_count": self.failures().count(),
             "failures": self.failures().take(LISTED_MAX).collect::<Vec<_>>(),
-            "unsynced_count": self.unsynced().count(),
-            "unsynced": self.unsynced().take(LISTED_MAX).collect::<Vec<_>>(),
+            "unsynced_count": self.differences().count(),
+            "unsynced": self.differences().take(LISTED_MAX).collect::<Vec<_>>(),
             "held_count": round.held.len(),
             "held": round.held.iter().take(LISTED_MAX).collect::<Vec<_>>(),
             "not_compared": super::NOT_COMPARED,
@@ -124,7 +124,7 @@ impl BridgeStatus<'_> {
             ("paused_deletions", "Deletions awaiting confirmation", stored.paused_deletions),
             ("failures", "Items and namespaces that fail to sync", self.failures().count()),
             ("differing", "Configs and persistent instances that differ", stored.differing),
-            ("unsynced", "Differences that are not synchronized", self.unsynced().count()),
+            ("unsynced", "Differences that are not synchronized", self.differences().count()),
             ("held", "Instances that are held offline on the new server", round.held.len()),
             ("stalled", "1 while configs are not compared", stored.stalled_by.is_some().into()),
         ] {

@@ -6,19 +6,19 @@ mod private;
 
 use super::access::{self, ItemState};
 use super::conflicts::{self, Conflict, ConflictList};
-use super::discovery::{Detector, PersistentInstances};
+use super::discovery::{ChangeDetector, PersistentInstances};
 use super::journal::{BaselineJournal, Digest, Entry};
 use super::options::{BridgeOptions, REPLICAS, SIDE_NAMES, SyncMode, index};
 use super::resources::ResourceReconciler;
-use super::sweep::Sweep;
+use super::sweep::RereadSweep;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::parallel;
 use crate::services::ServiceName;
 use crate::side::{Namespace, Server};
-use crate::state::{StateDirectory, StateError, format_record};
+use crate::state::{StateDirectory, StateError, format_log_line};
 use nacre_reconcile::deletions::DeletionWindow;
-use nacre_reconcile::instance::Registrations;
+use nacre_reconcile::instance::LastRegistrations;
 use nacre_reconcile::{Baseline, ClusterId, Replica};
 use observed::{ObservedItem, PlannedWrite};
 use plan::{ItemEvidence, ItemPlan, WriteReason};
@@ -68,7 +68,7 @@ impl From<StateError> for RoundError {
 
 /// The sync state of configs and persistent instances, as shown in the bridge's status.
 #[derive(Debug, Clone, Default)]
-pub struct StoredReport {
+pub struct PersistentDataReport {
     pub configs: usize,
     /// Number of items copied to the old and to the new server since the bridge started.
     pub copied: [u64; 2],
@@ -111,12 +111,12 @@ struct ItemProblem {
     due_ms: u64,
 }
 
-pub struct StoredReconciler<'a> {
+pub struct PersistentDataReconciler<'a> {
     sides: [&'a Server; 2],
     options: &'a BridgeOptions,
     directory: &'a StateDirectory,
     journal: BaselineJournal<'a>,
-    discovery: Detector<'a>,
+    discovery: ChangeDetector<'a>,
     resources: ResourceReconciler<'a>,
     /// The IDs of the clusters that the caches describe; `None` before the first scan.
     clusters: Option<[Option<ClusterId>; 2]>,
@@ -124,7 +124,7 @@ pub struct StoredReconciler<'a> {
     imported: BTreeSet<Item>,
     /// Read queues by priority: first items that differ, then items that appear equal in the lists.
     queues: [BTreeSet<Item>; 2],
-    sweep: Sweep,
+    sweep: RereadSweep,
     /// The services and clusters whose settings differ between the two servers.
     settings_mismatches: BTreeSet<(ServiceName, String)>,
     problems: BTreeMap<Item, ItemProblem>,
@@ -136,10 +136,10 @@ pub struct StoredReconciler<'a> {
     /// The conflicts and paused deletions as last saved to the state directory.
     saved: (Option<ConflictList>, BTreeSet<Item>),
     scan_due_ms: u64,
-    report: StoredReport,
+    report: PersistentDataReport,
 }
 
-impl<'a> StoredReconciler<'a> {
+impl<'a> PersistentDataReconciler<'a> {
     pub fn open(
         sides: [&'a Server; 2],
         options: &'a BridgeOptions,
@@ -151,12 +151,12 @@ impl<'a> StoredReconciler<'a> {
             options,
             directory,
             journal: BaselineJournal::open(directory)?,
-            discovery: Detector::new(sides, options),
+            discovery: ChangeDetector::new(sides, options),
             resources: ResourceReconciler::open(sides, options, directory)?,
             clusters: None,
             imported: BTreeSet::new(),
             queues: Default::default(),
-            sweep: Sweep::default(),
+            sweep: RereadSweep::default(),
             settings_mismatches: BTreeSet::new(),
             problems: BTreeMap::new(),
             matched_since_start: Default::default(),
@@ -165,7 +165,7 @@ impl<'a> StoredReconciler<'a> {
             deletions: DeletionWindow::default(),
             requests: HashMap::new(),
             scan_due_ms: 0,
-            report: StoredReport::default(),
+            report: PersistentDataReport::default(),
         })
     }
 
@@ -182,7 +182,7 @@ impl<'a> StoredReconciler<'a> {
         }
         let mut batch = BTreeSet::new();
         if now_ms >= self.scan_due_ms || self.clusters != Some(clusters) {
-            self.scan(clusters, instances, now_ms)?;
+            self.queue_changed_items(clusters, instances, now_ms)?;
             self.scan_due_ms = now_ms + SCAN_INTERVAL_MS;
             let swept =
                 self.sweep.next_batch(&self.journal, self.options.mode != SyncMode::InstancesOnly);
@@ -200,8 +200,8 @@ impl<'a> StoredReconciler<'a> {
     }
 
     /// Whether an item awaits a second read, or a user's conflict resolution is not applied yet.
-    pub fn has_pending(&self) -> bool {
-        self.resources.has_pending()
+    pub fn has_pending_items(&self) -> bool {
+        self.resources.has_due_namespaces()
             || self.problems.values().any(|problem| match &problem.cause {
                 ProblemCause::Unconfirmed => problem.delay_ms < RETRY_MS_MAX,
                 ProblemCause::Conflict(conflict) => self.requests.contains_key(&conflict.id),
@@ -209,7 +209,7 @@ impl<'a> StoredReconciler<'a> {
             })
     }
 
-    pub fn report(&self) -> StoredReport {
+    pub fn report(&self) -> PersistentDataReport {
         let mut report = self.report.clone();
         report.configs = self.discovery.scanners[1].config_count();
         let queued = self.queues[0].iter().filter(|item| !self.problems.contains_key(item));
@@ -219,7 +219,7 @@ impl<'a> StoredReconciler<'a> {
         report.failures.extend(self.discovery.failures.values().cloned());
         report.unsynced.extend(self.settings_mismatches.iter().map(|(name, cluster)| {
             let text = format!("settings of service {name} or its cluster {cluster}");
-            nacre_runtime::escape::line(&text).to_string()
+            nacre_runtime::escape::one_line(&text).to_string()
         }));
         for (item, problem) in &self.problems {
             match &problem.cause {
@@ -251,20 +251,20 @@ impl<'a> StoredReconciler<'a> {
     }
 
     fn set_baseline(&mut self, item: &Item, baseline: Baseline<Digest>) {
-        self.set_baseline_with(item, baseline, self.registrations(item));
+        self.set_baseline_and_registrations(item, baseline, self.registrations(item));
     }
 
-    fn set_baseline_with(
+    fn set_baseline_and_registrations(
         &mut self,
         item: &Item,
         baseline: Baseline<Digest>,
-        registrations: Registrations,
+        registrations: LastRegistrations,
     ) {
         self.journal
             .put(item, Entry { old_cluster: self.old_cluster_id(), baseline, registrations });
     }
 
-    fn registrations(&self, item: &Item) -> Registrations {
+    fn registrations(&self, item: &Item) -> LastRegistrations {
         let entry = self.valid_baseline(item).and(self.journal.get(item));
         entry.map(|it| it.registrations).unwrap_or_default()
     }
@@ -276,7 +276,7 @@ impl<'a> StoredReconciler<'a> {
     }
 
     /// Queues changed items, items due for a retry, and conflicts that a user has resolved.
-    fn scan(
+    fn queue_changed_items(
         &mut self,
         clusters: [Option<ClusterId>; 2],
         instances: Arc<PersistentInstances>,
@@ -284,11 +284,11 @@ impl<'a> StoredReconciler<'a> {
     ) -> Result<(), RoundError> {
         let is_new = self.clusters != Some(clusters);
         if is_new {
-            self.discovery = Detector::new(self.sides, self.options);
+            self.discovery = ChangeDetector::new(self.sides, self.options);
             let imported =
                 Some(self.directory.load_imported()?).filter(|it| it.clusters == clusters);
             let imported = imported.unwrap_or_default();
-            self.resources.reset(clusters, &imported);
+            self.resources.reset_cached_state(clusters, &imported);
             let items = imported.items.into_iter();
             self.imported =
                 items.filter(|it| matches!(it, Item::Instance(..) | Item::Namespace(_))).collect();
@@ -343,7 +343,7 @@ impl<'a> StoredReconciler<'a> {
 
     fn queue_due_retries(&mut self, now_ms: u64) -> Result<(), RoundError> {
         let before =
-            std::mem::replace(&mut self.requests, conflicts::pending_requests(self.directory)?);
+            std::mem::replace(&mut self.requests, conflicts::read_resolutions(self.directory)?);
         for (item, problem) in &self.problems {
             let is_new = |id: &String| self.requests.get(id) != before.get(id);
             if now_ms >= problem.due_ms
@@ -375,7 +375,7 @@ impl<'a> StoredReconciler<'a> {
                     }
                     let _ =
                         writeln!(io::stdout(), "{item}: create on the {} server", SIDE_NAMES[to]);
-                    self.directory.log_writes(&format_record(
+                    self.directory.log_writes(&format_log_line(
                         "create",
                         SIDE_NAMES[to],
                         &item,
@@ -436,7 +436,7 @@ impl<'a> StoredReconciler<'a> {
     }
 
     fn plan_write(&mut self, observed: ObservedItem, now_ms: u64) -> Option<PlannedWrite> {
-        self.update_caches(&observed);
+        self.cache_observed_item(&observed);
         let ObservedItem { item, id, states, observation: seen, lineage_conflict, .. } = &observed;
         let first_seen = self.problems.get(item).and_then(|problem| problem.first_seen.as_ref());
         let evidence = ItemEvidence {
@@ -456,7 +456,11 @@ impl<'a> StoredReconciler<'a> {
                 let pending = previous.and_then(|it| it.pending.as_ref()).map(|it| it.target);
                 let stamp = |side| states[index(side)].stamp;
                 let registrations = self.registrations(item).after_in_sync(pending, &stamp);
-                self.set_baseline_with(item, seen.synced_baseline(previous), registrations);
+                self.set_baseline_and_registrations(
+                    item,
+                    seen.synced_baseline(previous),
+                    registrations,
+                );
                 self.mark_in_sync(item);
                 return None;
             }
@@ -475,7 +479,7 @@ impl<'a> StoredReconciler<'a> {
         None
     }
 
-    fn update_caches(&mut self, observed: &ObservedItem) {
+    fn cache_observed_item(&mut self, observed: &ObservedItem) {
         let ObservedItem { item, states, baseline, .. } = observed;
         for (at, state) in states.iter().enumerate() {
             self.cache_digest(at, item, state);
@@ -577,9 +581,9 @@ impl<'a> StoredReconciler<'a> {
             let ObservedItem { item, id, states, observation: seen, .. } = observed;
             // Schedule a retry first, so that the item is not forgotten if saving the state fails.
             self.schedule_retry(item, ProblemCause::Unconfirmed, Some(id), now_ms);
-            let (at, action) = (index(*target), write.action());
-            records += &format_record(action, SIDE_NAMES[at], item, &json!(states[at].content));
-            if let Some(pending) = seen.before_write(self.valid_baseline(item), *target) {
+            let (at, action) = (index(*target), write.action_name());
+            records += &format_log_line(action, SIDE_NAMES[at], item, &json!(states[at].content));
+            if let Some(pending) = seen.baseline_before_write(self.valid_baseline(item), *target) {
                 self.set_baseline(item, pending);
             }
         }
@@ -600,7 +604,7 @@ impl<'a> StoredReconciler<'a> {
         for (write, result) in writes.iter().zip(results) {
             let ObservedItem { item, id, .. } = &write.observed;
             match result {
-                Ok(read_back) => self.record_write(write, read_back.as_ref()),
+                Ok(read_back) => self.record_acknowledged_write(write, read_back.as_ref()),
                 Err(error) => {
                     let cause = ProblemCause::Failure(format!("{}: {error}", write.describe()));
                     self.schedule_retry(item, cause, Some(id), now_ms);
@@ -610,7 +614,7 @@ impl<'a> StoredReconciler<'a> {
         Ok(())
     }
 
-    fn record_write(&mut self, write: &PlannedWrite, read_back: Option<&ItemState>) {
+    fn record_acknowledged_write(&mut self, write: &PlannedWrite, read_back: Option<&ItemState>) {
         let (ObservedItem { item, observation: seen, states, .. }, at) =
             (&write.observed, index(write.target));
         // A closed pipe must not stop the bridge.
@@ -629,9 +633,9 @@ impl<'a> StoredReconciler<'a> {
         if let Some(state) = read_back.filter(|it| it.version.digest == source.digest) {
             let (target, source) = (write.target, states[1 - at].stamp);
             let registrations = self.registrations(item).after_write(target, source, state.stamp);
-            self.set_baseline_with(
+            self.set_baseline_and_registrations(
                 item,
-                seen.after_write(target, state.version.revision),
+                seen.baseline_after_write(target, state.version.revision),
                 registrations,
             );
             self.cache_digest(at, item, state);
@@ -641,7 +645,7 @@ impl<'a> StoredReconciler<'a> {
         {
             // Record the replaced revision: a stale read still has it, a user's next change has a
             // higher one. Instances have no revision, so their writes stay pending.
-            self.set_baseline(item, seen.after_write(write.target, replaced));
+            self.set_baseline(item, seen.baseline_after_write(write.target, replaced));
         }
     }
 
@@ -668,7 +672,7 @@ impl<'a> StoredReconciler<'a> {
         let ids = unresolved.filter_map(|it| Some(&it.first_seen.as_ref()?.0));
         let ids: HashSet<_> = ids.chain(self.resources.conflicts().map(|it| &it.id)).collect();
         for (id, keep) in self.requests.extract_if(|id, _| !ids.contains(id)) {
-            conflicts::remove_request(self.directory, &id, keep)?;
+            conflicts::remove_resolution_request(self.directory, &id, keep)?;
         }
         Ok(())
     }

@@ -10,9 +10,9 @@ const ITEMS_PER_SCAN: usize = 8;
 
 /// The configs and the instances that the current pass has not read yet.
 #[derive(Default)]
-pub struct Sweep([Vec<Item>; 2]);
+pub struct RereadSweep([Vec<Item>; 2]);
 
-impl Sweep {
+impl RereadSweep {
     /// Returns the next items to re-read. Skips items whose last synced state is "deleted".
     pub fn next_batch(&mut self, journal: &BaselineJournal<'_>, with_configs: bool) -> Vec<Item> {
         let mut next = Vec::new();

@@ -18,7 +18,7 @@ pub type MirrorWriteResult = Result<Option<MirrorForm>, HttpError>;
 impl MirrorWriter<'_> {
     /// The existing mirror's form, if the server can tell that mirror from a client's registration.
     /// The bridge deregisters only such mirrors and duplicates.
-    pub fn conditional_form(&self) -> Option<MirrorForm> {
+    pub fn conditional_mirror_form(&self) -> Option<MirrorForm> {
         self.record.map(MirrorRecord::form).filter(|form| self.is_conditional(*form))
     }
 
@@ -27,17 +27,17 @@ impl MirrorWriter<'_> {
     }
 
     /// Registers a mirror in the first form that fits the metadata limit, unless a client is there.
-    pub fn register(&self, original: &Instance, occupant: Occupant) -> MirrorWriteResult {
-        let mut result = self.register_as(original, FORMS[0], occupant);
+    pub fn register_mirror(&self, original: &Instance, occupant: Occupant) -> MirrorWriteResult {
+        let mut result = self.register_mirror_as(original, FORMS[0], occupant);
         for form in &FORMS[1..] {
             if result.as_ref().is_err_and(|error| error.text.contains("Param 'Metadata'")) {
-                result = self.register_as(original, *form, occupant);
+                result = self.register_mirror_as(original, *form, occupant);
             }
         }
         result
     }
 
-    fn register_as(
+    fn register_mirror_as(
         &self,
         original: &Instance,
         form: MirrorForm,
@@ -66,15 +66,14 @@ impl MirrorWriter<'_> {
             // those. A gRPC client's instance would stay listed next to the mirror.
             return self.target.send_heartbeat(self.service, &mirror.key());
         }
-        let interval = self.target.heartbeat_interval(self.service, &mirror.key())?;
+        let interval = self.target.query_heartbeat_interval(self.service, &mirror.key())?;
         let expected = self.record.and_then(MirrorRecord::live_mirror).unwrap_or(mirror);
-        Ok(interval.is_none_or(|ms| {
-            occupant == Occupant::Mirror && mirrors::matches_interval(expected, ms)
-        }))
+        Ok(interval
+            .is_none_or(|ms| occupant == Occupant::Mirror && mirrors::has_interval(expected, ms)))
     }
 
     /// Removes a mirror that duplicates a gRPC client's instance. On nacre 0.1 it just expires.
-    pub fn remove_duplicate(&self, mirror: &Instance) -> Result<(), HttpError> {
+    pub fn remove_duplicate_mirror(&self, mirror: &Instance) -> Result<(), HttpError> {
         if self.target.has_conditional_mirrors() {
             return self.target.remove_mirror(self.service, &mirror.key());
         }
@@ -82,8 +81,8 @@ impl MirrorWriter<'_> {
             return Ok(());
         }
         // An HTTP client may have replaced the mirrored instance since the bridge listed it.
-        let interval = self.target.heartbeat_interval(self.service, &mirror.key())?;
-        if interval.is_some_and(|ms| !mirrors::matches_interval(mirror, ms)) {
+        let interval = self.target.query_heartbeat_interval(self.service, &mirror.key())?;
+        if interval.is_some_and(|ms| !mirrors::has_interval(mirror, ms)) {
             return Ok(());
         }
         let tombstone = mirrors::tombstone_instance(mirror, self.side_name);
@@ -92,12 +91,12 @@ impl MirrorWriter<'_> {
     }
 
     /// Keeps a mirrored instance from expiring while the instance that it copies is healthy.
-    pub fn renew(&self, original: &Instance) -> MirrorWriteResult {
-        match self.conditional_form() {
+    pub fn renew_mirror(&self, original: &Instance) -> MirrorWriteResult {
+        match self.conditional_mirror_form() {
             // Renew by re-registering, because this server would take a heartbeat for a client's.
-            Some(form) => self.register_as(original, form, Occupant::Mirror).map(|_| None),
+            Some(form) => self.register_mirror_as(original, form, Occupant::Mirror).map(|_| None),
             None if self.target.send_heartbeat(self.service, &original.key())? => Ok(None),
-            None => self.register(original, Occupant::Vacant),
+            None => self.register_mirror(original, Occupant::Vacant),
         }
     }
 }

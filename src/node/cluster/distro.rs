@@ -74,7 +74,7 @@ impl Distro {
         let distro = self.clone();
         spawn(async move {
             // An error means that the executor is shutting down, so stop in that case too.
-            let _ = stop.wait(distro.core).await;
+            let _ = stop.wait_for_request(distro.core).await;
             distro.peers.borrow_mut().begin_shutdown();
             distro.run_actions();
         });

@@ -68,7 +68,7 @@ fn describe_request(
             (
                 *kind,
                 parsed.as_ref(),
-                authenticator.denied_user(&credentials, *denial),
+                authenticator.denied_user_name(&credentials, *denial),
                 Some(*denial),
             )
         }

@@ -110,7 +110,7 @@ impl CoreState {
         metrics: metrics::CoreMetricsHandle,
         node: Arc<NodeState>,
     ) -> Self {
-        let now = clock.tick().now;
+        let now = clock.start_iteration().now;
         Self {
             home,
             conns: GrpcConnections::default(),
@@ -147,7 +147,7 @@ impl CoreState {
 
     /// Resumes deferred calls whose authentication or read has finished. Returns their number.
     pub fn resume_deferred(&mut self, sends: &mut SendQueues) -> usize {
-        let mut resumed = self.authenticator.wake_tasks();
+        let mut resumed = self.authenticator.wake_waiting_tasks();
         while let Some((call, decision)) = self.deferred.pop_ready() {
             resumed += 1;
             let gate = match &decision {
@@ -418,7 +418,7 @@ impl Handler for CoreState {
         self.dispatch(sends, Message::Connected { conn, peer, id_ms });
     }
 
-    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
+    fn on_data(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         match self.node.tls {
             None => self.receive(sends, socket, bytes),
             Some(_) => self.receive_on_tls_port(sends, socket, bytes),

@@ -2,7 +2,7 @@
 
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::clock::Epoch;
-use nacre_runtime::engine::{Engine, Progress};
+use nacre_runtime::engine::{Engine, TurnProgress};
 use nacre_runtime::executor;
 use std::io;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ pub struct Parker {
 impl Parker {
     /// Must be called on the core's executor, whose I/O events then also wake `engine`.
     pub fn new(core_waker: Arc<CoreWaker>, epoch: Epoch, engine: &mut Engine) -> io::Result<Self> {
-        engine.watch_executor(executor::event_descriptor()?)?;
+        engine.watch_executor_fd(executor::event_descriptor()?)?;
         Ok(Self { core_waker, epoch })
     }
 
@@ -30,16 +30,16 @@ impl Parker {
     pub async fn park(
         &self,
         engine: &mut Engine,
-        progress: Progress,
+        progress: TurnProgress,
         now_ms: u64,
         wake_at_ms: Option<u64>,
         is_idle: impl FnOnce() -> bool,
     ) -> bool {
-        executor::fire_timers();
+        executor::fire_due_timers();
         if progress.has_task_events {
             executor::poll_events();
         }
-        if executor::has_ready() {
+        if executor::has_ready_task() {
             executor::yield_now().await;
             return false;
         }
@@ -52,7 +52,7 @@ impl Parker {
             let due = wake_at_ms.map(|at_ms| {
                 Duration::from_micros((at_ms.saturating_mul(1_000)).saturating_sub(self.now_us()))
             });
-            let timeout = [due, executor::next_timer()].into_iter().flatten().min();
+            let timeout = [due, executor::time_to_next_timer()].into_iter().flatten().min();
             engine.wait(now_ms, timeout);
         }
         self.core_waker.end_sleep();

@@ -61,7 +61,7 @@ impl MetricsReporter {
             database: database.as_deref(),
         };
         copy_component_counters(metrics, sources);
-        metrics.set_gauge(Gauge::SendBacklogBytes, sends.outstanding_bytes() as u64);
+        metrics.set_gauge(Gauge::SendBacklogBytes, sends.unsent_bytes() as u64);
         metrics.set_gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
         let dropped = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
         metrics.set_counter(Counter::DatagramsRefused, dropped);
@@ -73,13 +73,14 @@ impl MetricsReporter {
                 u64::from(!core_state.authenticator.policy().clients),
             );
             let all = core_state.authenticator.identities().load();
-            let users = core_state.authenticator.policy().known_passwords.users(&all);
+            let users = core_state.authenticator.policy().known_passwords.affected_users(&all);
             metrics.set_gauge(Gauge::KnownPasswords, users.len() as u64);
             metrics.set_gauge(
                 Gauge::ClockBehind,
                 core_state.clock.epoch().behind_ms().div_ceil(1_000),
             );
-            let (loaded, rejected) = core_state.authenticator.policy().keys.change_counts();
+            let (loaded, rejected) =
+                core_state.authenticator.policy().keys.accepted_and_rejected_changes();
             metrics.set_counter(Counter::TokenKeysTaken, loaded);
             metrics.set_counter(Counter::TokenKeysRefused, rejected);
         }

@@ -13,7 +13,7 @@ use super::report::MetricsReporter;
 use super::turn_timer::TurnTimer;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::channels::{CoreWaker, MeshMessage, Port};
-use nacre_runtime::engine::{AcceptRate, Engine, EngineError, Progress};
+use nacre_runtime::engine::{AcceptRate, Engine, EngineError, TurnProgress};
 use nacre_runtime::executor::{self, Task};
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Stop, StopPhase};
@@ -92,7 +92,7 @@ impl Reactor {
             let replica = &self.replica;
             let is_idle = || {
                 let keeps_running = stopping || stop.phase() == StopPhase::Running;
-                let calls_idle = authenticator.is_idle()
+                let calls_idle = authenticator.has_no_worker_jobs()
                     && deferred.has_no_ready_calls()
                     && prober.has_no_results();
                 let calls_idle = calls_idle && tasks.is_idle();
@@ -107,12 +107,12 @@ impl Reactor {
         }
     }
 
-    fn run_iteration(&mut self) -> Progress {
+    fn run_iteration(&mut self) -> TurnProgress {
         self.read_clock();
         self.start_if_ready();
         self.core_state.metrics.inc(Counter::Turns);
         let now_ms = self.core_state.now.tick_ms;
-        self.core_state.codec.http2.set_total_backlog(self.engine.sends().outstanding_bytes());
+        self.core_state.codec.http2.set_total_backlog(self.engine.sends().unsent_bytes());
         let mut progress = self.engine.run_turn(now_ms, &mut self.core_state);
         let messages = self.handle_core_messages() + self.handle_raft_messages();
         self.core_state.advance_handshakes(self.engine.sends());
@@ -147,7 +147,7 @@ impl Reactor {
     }
 
     fn read_clock(&mut self) {
-        let tick = self.core_state.clock.tick();
+        let tick = self.core_state.clock.start_iteration();
         self.core_state.now = tick.now;
         self.core_state.codec.set_now(tick.now.tick_ms);
         if tick.stall_ms > 0 {
@@ -226,7 +226,7 @@ impl Reactor {
     ///
     /// Pushes are submitted in batches, so the first is in flight while the last is written.
     fn send_pending_pushes(&mut self, all_input_seen: bool) {
-        let is_backlogged = self.engine.sends().outstanding_bytes() > OUTSTANDING_BYTES_MAX;
+        let is_backlogged = self.engine.sends().unsent_bytes() > OUTSTANDING_BYTES_MAX;
         let mut pushes = match all_input_seen {
             _ if is_backlogged => BACKLOGGED_PUSHES_PER_TURN,
             false => PUSHES_WITH_PENDING_INPUT,
@@ -308,7 +308,7 @@ impl Reactor {
         if over {
             self.core_state.close_all_connections(self.engine.sends());
         }
-        if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_delayed() {
+        if !over && waited_ms < STOP_HOLD_MS_MAX && self.stop.is_shutdown_delayed() {
             return false;
         }
         // Allow an extra second to flush the last bytes to closed connections.

@@ -13,7 +13,7 @@ impl<'writer> FormatFields<'writer> for EscapedTextFields {
     fn format_fields<R: RecordFields>(&self, mut out: Writer<'writer>, fields: R) -> fmt::Result {
         let mut text = String::new();
         DefaultFields::new().format_fields(Writer::new(&mut text), fields)?;
-        out.write_str(&escape::line(&text))
+        out.write_str(&escape::one_line(&text))
     }
 }
 
@@ -23,7 +23,7 @@ pub struct JsonStderr;
 
 impl Write for JsonStderr {
     fn write(&mut self, event: &[u8]) -> io::Result<usize> {
-        io::stderr().write_all(escape::output(&String::from_utf8_lossy(event)).as_bytes())?;
+        io::stderr().write_all(escape::multiline(&String::from_utf8_lossy(event)).as_bytes())?;
         Ok(event.len())
     }
 

@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 
 /// What produced an instance's state. The reconciler under test cannot see this.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum Origin {
+enum Cause {
     #[default]
     Reconciler,
     Client,
@@ -23,7 +23,7 @@ enum Origin {
 struct InstanceState {
     content: Option<u32>,
     stamp: u64,
-    origin: Origin,
+    origin: Cause,
     /// A client has registered the instance since the last stored baseline.
     is_unsynced: bool,
     /// A client has re-registered the instance since it was recorded in a stored baseline.
@@ -31,7 +31,7 @@ struct InstanceState {
 }
 
 #[derive(Default)]
-struct Server {
+struct SimServer {
     state: InstanceState,
     snapshots: Vec<InstanceState>,
     is_exact: bool,
@@ -42,10 +42,10 @@ struct Server {
 
 struct Simulation {
     random: StdRng,
-    servers: [Server; 2],
+    servers: [SimServer; 2],
     cluster: u128,
     baseline: Option<Baseline<u32>>,
-    registrations: Registrations,
+    registrations: LastRegistrations,
     stamps: u64,
     has_faults: bool,
     /// Counts per outcome: in sync, copy, delete, conflict, unwatched, registered.
@@ -62,10 +62,10 @@ impl Simulation {
             random: StdRng::seed_from_u64(seed),
             // The remote server simulates Nacos for odd seeds.
             servers: [true, seed.is_multiple_of(2)]
-                .map(|is_exact| Server { is_exact, ..Server::default() }),
+                .map(|is_exact| SimServer { is_exact, ..SimServer::default() }),
             cluster: 1,
             baseline: None,
-            registrations: Registrations::default(),
+            registrations: LastRegistrations::default(),
             stamps: 0,
             has_faults: true,
             results: [0; 6],
@@ -78,12 +78,12 @@ impl Simulation {
         crashes
     }
 
-    fn write(&mut self, at: usize, content: Option<u32>, origin: Origin) {
+    fn write(&mut self, at: usize, content: Option<u32>, origin: Cause) {
         self.stamps += 1;
         let server = &mut self.servers[at];
         server.snapshots.push(server.state);
         server.is_in_baseline &= content.is_some();
-        let is_unsynced = origin == Origin::Client && content.is_some();
+        let is_unsynced = origin == Cause::Client && content.is_some();
         let is_claimed = server.is_in_baseline && (server.state.is_claimed || is_unsynced);
         server.state =
             InstanceState { content, stamp: self.stamps, origin, is_unsynced, is_claimed };
@@ -105,18 +105,18 @@ impl Simulation {
         let InstanceState { content, stamp, .. } =
             server.snapshots.get(chosen).copied().unwrap_or_default();
         server.state =
-            InstanceState { content, stamp, origin: Origin::Restore, ..InstanceState::default() };
+            InstanceState { content, stamp, origin: Cause::Restore, ..InstanceState::default() };
         server.is_in_baseline = false;
         self.cluster += u128::from(at == 0 && self.random.random_bool(0.5));
         self.restart(at);
     }
 
     fn stamp(&self, side: Replica) -> Option<RegistrationStamp> {
-        let Server { state, is_exact, .. } = &self.servers[side_index(side)];
+        let SimServer { state, is_exact, .. } = &self.servers[side_index(side)];
         state.content.map(|_| RegistrationStamp { value: state.stamp, is_exact: *is_exact })
     }
 
-    fn store_baseline(&mut self, baseline: Baseline<u32>, registrations: Registrations) {
+    fn store_baseline(&mut self, baseline: Baseline<u32>, registrations: LastRegistrations) {
         (self.baseline, self.registrations) = (Some(baseline), registrations);
         for server in &mut self.servers {
             (server.is_watched, server.state.is_unsynced) = (true, false);
@@ -139,7 +139,7 @@ impl Simulation {
             is_watched: self.servers[side_index(side)].is_watched,
         };
         let result = match winner {
-            Some(winner) => Ok(seen.overwrite(winner)),
+            Some(winner) => Ok(seen.resolve_to(winner)),
             None => decide(self.baseline.as_ref(), &self.registrations, &seen, &evidence),
         };
         let (kind, target) = match result {
@@ -147,8 +147,8 @@ impl Simulation {
             Ok(Decision::Copy { to }) => (1, Some(to)),
             Ok(Decision::Delete { from }) => (2, Some(from)),
             Ok(Decision::Conflict(_)) => (3, None),
-            Err(Ambiguity::Unwatched(_)) => (4, None),
-            Err(Ambiguity::Registered(_) | Ambiguity::Unreported(_)) => (5, None),
+            Err(WriteAmbiguity::Unwatched(_)) => (4, None),
+            Err(WriteAmbiguity::Registered(_) | WriteAmbiguity::Unreported(_)) => (5, None),
         };
         self.results[kind] += 1;
         if kind == 0 && !self.maybe_crash() {
@@ -172,25 +172,26 @@ impl Simulation {
             (&self.servers[side_index(target)], &self.servers[side_index(target.other())]);
         let (replaced, source) = (server.state, source.state);
         assert!(has_baseline || replaced.content.is_none(), "replaced without a baseline");
-        assert!(!has_baseline || source.origin != Origin::Restore, "copied a restored {source:?}");
+        assert!(!has_baseline || source.origin != Cause::Restore, "copied a restored {source:?}");
         assert!(!replaced.is_unsynced, "lost the registration {replaced:?}");
         let is_client_deleted = source.content.is_none() && server.is_exact && replaced.is_claimed;
         assert!(!is_client_deleted, "deleted {replaced:?}, whose client has moved there");
     }
 
     fn copy_instance(&mut self, seen: &Observation<u32>, target: Replica) {
-        self.baseline = seen.before_write(self.baseline.as_ref(), target).or(self.baseline.take());
+        self.baseline =
+            seen.baseline_before_write(self.baseline.as_ref(), target).or(self.baseline.take());
         if self.maybe_crash() {
             return;
         }
-        self.write(side_index(target), seen.version(target.other()).digest, Origin::Reconciler);
+        self.write(side_index(target), seen.version(target.other()).digest, Cause::Reconciler);
         // Once a user has overwritten a client's registration, the invariants no longer protect it.
         self.servers[side_index(target)].state.is_claimed &=
             self.registrations.for_side(target).is_claimed;
         if !self.maybe_crash() {
             let (source, written) = (self.stamp(target.other()), self.stamp(target));
             let registrations = self.registrations.after_write(target, source, written);
-            self.store_baseline(seen.after_write(target, None), registrations);
+            self.store_baseline(seen.baseline_after_write(target, None), registrations);
         }
     }
 
@@ -200,12 +201,12 @@ impl Simulation {
             // Use only two contents, so that re-registrations with equal content are frequent.
             let content = Some(self.random.random_range(0..2));
             match self.random.random_range(0..40) {
-                0..6 => self.write(at, content, Origin::Client),
-                6..9 => self.write(at, None, Origin::Client),
+                0..6 => self.write(at, content, Cause::Client),
+                6..9 => self.write(at, None, Cause::Client),
                 9..11 => {
                     let moved = self.servers[at].state.content;
-                    self.write(at, None, Origin::Client);
-                    self.write(1 - at, moved.or(content), Origin::Client);
+                    self.write(at, None, Cause::Client);
+                    self.write(1 - at, moved.or(content), Cause::Client);
                 }
                 11 => self.restart(at),
                 12 => self.restore(at),
@@ -244,7 +245,7 @@ fn deregistering_before_switching_servers_never_conflicts() {
         let mut at = 0;
         for _ in 0..EVENTS {
             let content = Some(simulation.random.random_range(0..3)).filter(|it| *it > 0);
-            simulation.write(at, content, Origin::Client);
+            simulation.write(at, content, Cause::Client);
             assert!(simulation.reconcile(None), "seed {seed}");
             assert_eq!(simulation.servers[1 - at].state.content, content, "seed {seed}");
             if content.is_none() {
@@ -255,14 +256,14 @@ fn deregistering_before_switching_servers_never_conflicts() {
 }
 
 #[test]
-fn server_without_registration_stamps_gets_updates_but_no_deletions() {
+fn server_without_registration_stamps_propagates_updates_but_not_deletions() {
     let version = |digest| Version { digest, revision: None };
     let seen = |remote| Observation { cluster: ClusterId(1), local: version(Some(1)), remote };
     let baseline = seen(version(Some(1))).synced_baseline(None);
     let evidence = |_| InstanceEvidence { stamp: None, is_watched: true };
     let decided = |digest| {
-        decide(Some(&baseline), &Registrations::default(), &seen(version(digest)), &evidence)
+        decide(Some(&baseline), &LastRegistrations::default(), &seen(version(digest)), &evidence)
     };
     assert_eq!(decided(Some(2)), Ok(Decision::Copy { to: Replica::Local }));
-    assert_eq!(decided(None), Err(Ambiguity::Unreported(Replica::Local)));
+    assert_eq!(decided(None), Err(WriteAmbiguity::Unreported(Replica::Local)));
 }

@@ -27,7 +27,7 @@ pub enum SharingCommand {
         force: bool,
     },
     /// Use services or configs of other namespaces. Replaces the link of this name
-    Link(Link),
+    Link(LinkArgs),
     /// Delete a link
     Unlink {
         /// Name of the link
@@ -62,7 +62,7 @@ pub struct SharingRecordArgs {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Args)]
-pub struct Link {
+pub struct LinkArgs {
     #[command(flatten)]
     pub record: SharingRecordArgs,
     /// Up to four sources in order, separated by commas

@@ -76,7 +76,7 @@ pub struct ProposalArgs {
 }
 
 impl ProposalArgs {
-    pub fn is_requested(&self) -> bool {
+    pub fn is_proposal_requested(&self) -> bool {
         self.propose || self.rollout.is_some()
     }
 }
@@ -130,7 +130,7 @@ pub enum TokenCommand {
         #[arg(long)]
         role: String,
         /// Lifetime, such as 12h or 90d
-        #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = parse_seconds)]
+        #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = parse_duration_seconds)]
         ttl: u32,
     },
     /// Revoke an API token
@@ -140,7 +140,7 @@ pub enum TokenCommand {
     },
 }
 
-fn parse_seconds(text: &str) -> Result<u32, String> {
+fn parse_duration_seconds(text: &str) -> Result<u32, String> {
     let units = [('s', 1), ('m', 60), ('h', 3_600), ('d', 86_400)];
     let parse = |(unit, factor)| text.strip_suffix(unit)?.parse::<u32>().ok()?.checked_mul(factor);
     let seconds = units.into_iter().find_map(parse);
@@ -153,8 +153,8 @@ fn parse_plan(text: &str) -> Result<Plan, String> {
         let (size, bake) = text.split_once(':').ok_or_else(invalid)?;
         let number = |text: &str| text.trim().parse().map_err(|_| invalid());
         match size.trim().strip_suffix('%') {
-            Some(percent) => Stage::new(0, number(percent)?, parse_seconds(bake.trim())?),
-            None => Stage::new(number(size)?, 0, parse_seconds(bake.trim())?),
+            Some(percent) => Stage::new(0, number(percent)?, parse_duration_seconds(bake.trim())?),
+            None => Stage::new(number(size)?, 0, parse_duration_seconds(bake.trim())?),
         }
     };
     let stages = text.split(',').map(stage).collect::<Result<_, _>>()?;

@@ -41,7 +41,7 @@ impl From<&ConfigName> for Key {
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let name = format!("{}/{}", self.group, self.data_id);
-        f.write_str(&nacre_runtime::escape::line(&name))
+        f.write_str(&nacre_runtime::escape::one_line(&name))
     }
 }
 
@@ -90,12 +90,12 @@ pub struct Config {
 
 impl Config {
     /// Warns that a publish or a deletion does not reach the clients of gray releases.
-    pub fn warn_about_grays(&self) {
-        warn_about_grays(&self.key, &self.gray_names);
+    pub fn warn_about_gray_releases(&self) {
+        warn_about_gray_releases(&self.key, &self.gray_names);
     }
 }
 
-fn warn_about_grays(key: &Key, names: &[String]) {
+fn warn_about_gray_releases(key: &Key, names: &[String]) {
     if !names.is_empty() {
         let names = names.join(", ");
         note(&format!("warning: {key} has gray releases, which are still served: {names}"));
@@ -110,11 +110,11 @@ pub fn warn_about_orphaned_gray_releases(session: &Session, key: &Key) {
     let page: Value =
         session.client.get(&format!("{CONFIG_PATH}/list"), &pairs).unwrap_or_default();
     let names = Vec::<String>::deserialize(&page["pageItems"][0]["grayNames"]);
-    warn_about_grays(key, &names.unwrap_or_default());
+    warn_about_gray_releases(key, &names.unwrap_or_default());
 }
 
 /// Warns if deleting a config affects links between namespaces. Silent if the server is too old.
-pub fn warn_about_links(session: &Session, key: &Key) {
+pub fn warn_about_sharing_links(session: &Session, key: &Key) {
     let path = format!("{CONFIG_PATH}/sources");
     let links: Value = match session.client.get_if_supported(&path, &key.query_params(session)) {
         Ok(links) => links.unwrap_or_default(),
@@ -142,7 +142,7 @@ pub fn batch_item(
         "baseMd5": base_md5.unwrap_or_default(),
     });
     if let Some((content, metadata)) = new {
-        for (name, value) in publish_fields(content, metadata) {
+        for (name, value) in publish_form_fields(content, metadata) {
             item[name] = value.into();
         }
     }
@@ -213,7 +213,7 @@ pub fn list_configs(session: &Session, group: Option<&str>) -> Result<Vec<Config
     let all = session.client.get("/v3/console/cs/history/configs", &pairs);
     let mut all: Vec<ConfigSummary> =
         all.map_err(|error| error.context(format_args!("failed to list namespace {namespace}")))?;
-    if all.is_empty() && !session.has_namespace()? {
+    if all.is_empty() && !session.namespace_exists()? {
         return Err(Error::Input(crate::namespace::unknown_namespace_message(session)));
     }
     all.retain(|config| group.is_none_or(|group| group == config.key.group));
@@ -221,7 +221,7 @@ pub fn list_configs(session: &Session, group: Option<&str>) -> Result<Vec<Config
     Ok(all)
 }
 
-pub fn publish_fields<'a>(content: &'a str, metadata: &'a Metadata) -> [Pair<'a>; 8] {
+pub fn publish_form_fields<'a>(content: &'a str, metadata: &'a Metadata) -> [Pair<'a>; 8] {
     [
         ("content", content),
         ("type", &metadata.config_type),
@@ -243,7 +243,7 @@ pub fn publish(
     expected_md5: Option<&str>,
     comment: Option<&str>,
 ) -> Result<(), Error> {
-    let fields = publish_fields(content, metadata);
+    let fields = publish_form_fields(content, metadata);
     let mut pairs = [&key.query_params(session)[..], &fields].concat();
     pairs.extend(comment.map(|comment| ("comment", comment)));
     let headers = [("casMd5", expected_md5.unwrap_or(NO_CONTENT_MD5))];
@@ -253,16 +253,16 @@ pub fn publish(
             Some(config) if config.content == content && config.metadata == *metadata => Ok(()),
             _ => Err(concurrent_change_error(key)),
         },
-        result => check_write(result, "publish", key),
+        result => check_write_result(result, "publish", key),
     }?;
     if let Some(comment) = comment {
-        verify_comment(session, key, comment);
+        warn_if_comment_not_stored(session, key, comment);
     }
     Ok(())
 }
 
 /// Warns if a publish comment was not stored, because older servers ignore the parameter.
-fn verify_comment(session: &Session, key: &Key, comment: &str) {
+fn warn_if_comment_not_stored(session: &Session, key: &Key, comment: &str) {
     /// How many history entries to search, since other publishes may have followed this one.
     const ENTRIES: usize = 20;
     match get_history(session, key, ENTRIES) {
@@ -277,14 +277,14 @@ fn verify_comment(session: &Session, key: &Key, comment: &str) {
 
 pub fn delete_config(session: &Session, key: &Key) -> Result<(), Error> {
     let pairs = key.query_params(session);
-    check_write(
+    check_write_result(
         session.client.call(|http| http.json(Method::Delete, CONFIG_PATH, &pairs, &[])),
         "delete",
         key,
     )
 }
 
-fn check_write(result: Result<Value, Error>, verb: &str, key: &Key) -> Result<(), Error> {
+fn check_write_result(result: Result<Value, Error>, verb: &str, key: &Key) -> Result<(), Error> {
     match result {
         Ok(Value::Bool(true)) => Ok(()),
         Ok(other) => Err(Error::Request(format!("failed to {verb} {key}: response {other}"))),

@@ -19,7 +19,7 @@ pub fn md5_hex(content: &str) -> String {
 }
 
 /// Reads a config's UTF-8 content verbatim, up to `FILE_BYTES_MAX` bytes.
-pub fn read(source: impl Read) -> Result<String, String> {
+pub fn read_content(source: impl Read) -> Result<String, String> {
     let mut bytes = Vec::new();
     source.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(|error| error.to_string())?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
@@ -71,7 +71,7 @@ impl ContentValidator {
         let rules = ConfigSettings::default();
         let name = [Some(&*key.data_id), Some(&*key.group), None];
         if is_new && let Err(error) = validate::config::check_name(name, &rules) {
-            report(&crate::explain::explain_invalid(&error.text));
+            report(&crate::explain::explain_invalid_param(&error.text));
         }
         if is_longer_than(content, rules.content_units_max) {
             return report(&format!("longer than {} characters", rules.content_units_max));

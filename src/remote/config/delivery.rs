@@ -40,15 +40,15 @@ struct DeliveryReport {
     have_newest: usize,
     long_polls: u64,
     /// Up to 100 listeners, outdated ones first.
-    rows: Vec<Listener>,
+    rows: Vec<ConfigListenerRow>,
     silent: Vec<String>,
     versions: Option<Vec<NodeVersion>>,
     /// Clients still polling with the old content; `None` if a node is too old to report them.
-    outdated_polls: Option<OutdatedPolls>,
+    outdated_polls: Option<OutdatedLongPolls>,
 }
 
 #[derive(Deserialize)]
-struct OutdatedPolls {
+struct OutdatedLongPolls {
     count: usize,
     addresses: Vec<String>,
     /// The number of clients polling with the new content, including those that reconnected after
@@ -58,7 +58,7 @@ struct OutdatedPolls {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Listener {
+struct ConfigListenerRow {
     client_id: String,
     ip: String,
     app_name: String,
@@ -75,7 +75,7 @@ struct NodeVersion {
 impl LongPollSnapshot {
     /// Counts the long polls on a config. Call this before its content (`replaced_md5`) is changed.
     pub fn read(session: &Session, key: &Key, replaced_md5: Option<&str>) -> Result<Self, Error> {
-        let report = fetch_report(session, key)?;
+        let report = fetch_delivery_report(session, key)?;
         if report.versions.is_none() {
             return Err(Error::Request("--wait requires a newer server".to_owned()));
         }
@@ -92,7 +92,7 @@ impl LongPollSnapshot {
     }
 }
 
-fn fetch_report(session: &Session, key: &Key) -> Result<DeliveryReport, Error> {
+fn fetch_delivery_report(session: &Session, key: &Key) -> Result<DeliveryReport, Error> {
     let pairs = [&key.query_params(session)[..], &[("outdatedPolls", "true")]].concat();
     session.client.get("/v3/console/cs/config/delivery", &pairs)
 }
@@ -100,11 +100,11 @@ fn fetch_report(session: &Session, key: &Key) -> Result<DeliveryReport, Error> {
 fn fetch_listener_md5s(session: &Session, key: &Key) -> Result<BTreeMap<String, String>, Error> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
-    struct Response {
+    struct ListenersResponse {
         listeners_status: BTreeMap<String, String>,
     }
     let path = "/v3/console/cs/config/listener";
-    Ok(session.client.get::<Response>(path, &key.query_params(session))?.listeners_status)
+    Ok(session.client.get::<ListenersResponse>(path, &key.query_params(session))?.listeners_status)
 }
 
 fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
@@ -126,7 +126,7 @@ fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
         }
     }
     let listeners: Vec<_> = report.rows.iter().filter(|row| !row.has_newest).collect();
-    for Listener { client_id, ip, app_name, .. } in &listeners {
+    for ConfigListenerRow { client_id, ip, app_name, .. } in &listeners {
         let app = if app_name.is_empty() { "unknown" } else { app_name };
         lagging.push(format!("listener {ip} (application {app}, connection {client_id})"));
     }
@@ -134,7 +134,7 @@ fn find_outdated(report: &DeliveryReport, md5: &str) -> Vec<String> {
     if unnamed > 0 {
         lagging.push(crate::output::pluralize(unnamed, "more listener"));
     }
-    if let Some(OutdatedPolls { count, addresses, .. }) = &report.outdated_polls {
+    if let Some(OutdatedLongPolls { count, addresses, .. }) = &report.outdated_polls {
         lagging
             .extend(addresses.iter().map(|address| format!("listener {address} (long polling)")));
         let unnamed = count.saturating_sub(addresses.len());
@@ -151,7 +151,7 @@ fn find_undelivered(
     expected: &ExpectedVersion,
 ) -> Result<(Vec<String>, u64), Error> {
     let ExpectedVersion { key, md5, pollers } = expected;
-    let report = fetch_report(session, key)?;
+    let report = fetch_delivery_report(session, key)?;
     let mut lagging = find_outdated(&report, md5);
     let returned = report.outdated_polls.as_ref().map_or(0, |polls| polls.current);
     let listeners = report.clients as u64 + report.long_polls.max(returned);
@@ -218,7 +218,7 @@ pub fn wait_for_delivery(
     lines
 }
 
-pub fn check_delivered(pending: &[String]) -> Result<(), Error> {
+pub fn fail_if_undelivered(pending: &[String]) -> Result<(), Error> {
     let heading = "the change is stored, but --wait timed out for";
     if pending.is_empty() { Ok(()) } else { Err(Error::Undelivered(format_list(heading, pending))) }
 }

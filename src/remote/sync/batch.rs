@@ -18,7 +18,7 @@ const ITEM_OVERHEAD_BYTES: usize = 1_024;
 
 /// A config's MD5 when it was last in sync with a source, such as a directory of files.
 #[derive(Debug, Deserialize)]
-pub struct Baseline {
+pub struct SyncBaseline {
     #[serde(flatten)]
     pub key: Key,
     pub source: String,
@@ -40,7 +40,7 @@ pub enum NoBaselinesReason {
 }
 
 impl NoBaselinesReason {
-    pub fn reason(self) -> &'static str {
+    pub fn message(self) -> &'static str {
         match self {
             Self::Database => "the server stores configs in an external database",
             Self::ClusterVersion => "the cluster version is below 4",
@@ -52,12 +52,16 @@ impl NoBaselinesReason {
 #[derive(Debug, Default, Deserialize)]
 pub struct Baselines {
     pub unsupported: Option<NoBaselinesReason>,
-    pub items: Vec<Baseline>,
+    pub items: Vec<SyncBaseline>,
     pub applies: Vec<ApplyLogEntry>,
 }
 
 /// Fetches all baselines, and the entries of `source`'s apply log that overlap `group`.
-pub fn baselines(session: &Session, group: Option<&str>, source: &str) -> Result<Baselines, Error> {
+pub fn fetch_baselines(
+    session: &Session,
+    group: Option<&str>,
+    source: &str,
+) -> Result<Baselines, Error> {
     let group = group.unwrap_or_default();
     let pairs = [("namespaceId", &*session.namespace), ("groupName", group), ("source", source)];
     let all = session.client.get_if_supported(BASELINES_PATH, &pairs);
@@ -78,7 +82,7 @@ pub fn encode(item: &Item, action: &str, publish: Option<(&Metadata, Option<&str
     json.to_string()
 }
 
-pub fn split(mut items: &[String]) -> Vec<&[String]> {
+pub fn batches(mut items: &[String]) -> Vec<&[String]> {
     let mut batches = Vec::new();
     while !items.is_empty() {
         let mut bytes = 0;
@@ -118,7 +122,7 @@ pub fn send(
     }
 }
 
-pub fn is_applied(session: &Session, group: Option<&str>, items: &[&mut Item]) -> bool {
+pub fn all_applied(session: &Session, group: Option<&str>, items: &[&mut Item]) -> bool {
     api::list_configs(session, group).is_ok_and(|all| {
         let all: BTreeMap<_, _> = all.into_iter().map(|config| (config.key, config.md5)).collect();
         items.iter().all(|item| all.get(&item.key) == item.versions.file.as_ref())
@@ -131,7 +135,7 @@ mod tests {
 
     #[test]
     fn batches_stay_within_item_and_byte_limits() {
-        let sizes = |items: &[String]| split(items).iter().map(|it| it.len()).collect::<Vec<_>>();
+        let sizes = |items: &[String]| batches(items).iter().map(|it| it.len()).collect::<Vec<_>>();
         assert_eq!(sizes(&vec![String::new(); BATCH_ITEMS_MAX + 1]), [BATCH_ITEMS_MAX, 1]);
         assert_eq!(sizes(&[5, 5, 5, 13, 1].map(|mib| "x".repeat(mib << 20))), [2, 1, 1, 1]);
     }

@@ -30,7 +30,7 @@ impl ConfigDirectory {
         match at::open(path, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty()) {
             Ok(file) => Ok(Some(Self { file: file.into(), path: path.to_owned() })),
             Err(Errno::NOENT) => Ok(None),
-            Err(error) => Err(Error::file(path, error)),
+            Err(error) => Err(Error::for_file(path, error)),
         }
     }
 
@@ -38,14 +38,14 @@ impl ConfigDirectory {
     pub fn lock(&self) -> Result<(), Error> {
         self.file.try_lock().map_err(|error| match error {
             std::fs::TryLockError::WouldBlock => {
-                Error::file(&self.path, "in use by another command")
+                Error::for_file(&self.path, "in use by another command")
             }
-            std::fs::TryLockError::Error(error) => Error::file(&self.path, error),
+            std::fs::TryLockError::Error(error) => Error::for_file(&self.path, error),
         })
     }
 
     pub fn error(&self, name: &str, reason: impl std::fmt::Display) -> Error {
-        Error::file(&self.path.join(name), reason)
+        Error::for_file(&self.path.join(name), reason)
     }
 
     fn file_type(&self, name: &str) -> Result<Option<FileType>, Error> {
@@ -89,7 +89,7 @@ impl ConfigDirectory {
     }
 
     fn read(&self, name: &str) -> Result<Option<String>, Error> {
-        let content = self.open_file(name)?.map(content::read).transpose();
+        let content = self.open_file(name)?.map(content::read_content).transpose();
         content.map_err(|reason| self.error(name, reason))
     }
 
@@ -113,7 +113,7 @@ impl ConfigDirectory {
     }
 
     fn visible_entries(&self) -> Result<Vec<String>, Error> {
-        let failed = |error| Error::file(&self.path, error);
+        let failed = |error| Error::for_file(&self.path, error);
         let mut names = Vec::new();
         for entry in Dir::read_from(&self.file).map_err(failed)? {
             names.push(entry.map_err(failed)?.file_name().to_string_lossy().into_owned());
@@ -123,15 +123,15 @@ impl ConfigDirectory {
         Ok(names)
     }
 
-    fn decode_name(&self, name: &str) -> Result<String, Error> {
+    fn decode_file_name(&self, name: &str) -> Result<String, Error> {
         let reason = "invalid name: expected ASCII letters, digits and _ - . :";
-        names::decode(name).ok_or_else(|| self.error(name, reason))
+        names::decode_file_name(name).ok_or_else(|| self.error(name, reason))
     }
 
     /// Reads the config files of `only_group`, or of all groups if it is `None`.
     pub fn scan(&self, only_group: Option<&str>) -> Result<BTreeMap<Key, String>, Error> {
         let (mut files, mut problems, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
-        let filter = only_group.map(names::encode);
+        let filter = only_group.map(names::encode_file_name);
         for name in self.visible_entries()? {
             match &filter {
                 Some(filter) if !filter.eq_ignore_ascii_case(&name) => continue,
@@ -146,7 +146,7 @@ impl ConfigDirectory {
                 note(&format!("ignoring {name}: it is not in a group directory"));
                 continue;
             }
-            let group = self.decode_name(&name)?;
+            let group = self.decode_file_name(&name)?;
             let Some(child) = self.open_subdirectory(&name)? else { continue };
             for name in child.visible_entries()? {
                 match child.read_config(&group, &name) {
@@ -157,7 +157,7 @@ impl ConfigDirectory {
                     Err(error) => problems.push(error.to_string()),
                 }
                 if bytes > TOTAL_BYTES_MAX {
-                    return Err(Error::file(&self.path, "the files exceed 1 GiB; use --group"));
+                    return Err(Error::for_file(&self.path, "the files exceed 1 GiB; use --group"));
                 }
             }
         }
@@ -168,7 +168,7 @@ impl ConfigDirectory {
     }
 
     fn read_config(&self, group: &str, name: &str) -> Result<(Key, String), Error> {
-        let key = Key { group: group.to_owned(), data_id: self.decode_name(name)? };
+        let key = Key { group: group.to_owned(), data_id: self.decode_file_name(name)? };
         if key.is_encrypted() {
             return Err(self.error(name, "encrypted configs are not kept in files; use config put"));
         }
@@ -182,12 +182,12 @@ impl ConfigDirectory {
         old: Option<&str>,
         new: Option<&str>,
     ) -> Result<(), Error> {
-        let group = self.create_subdirectory(&names::encode(&key.group))?;
-        let name = names::encode(&key.data_id);
+        let group = self.create_subdirectory(&names::encode_file_name(&key.group))?;
+        let name = names::encode_file_name(&key.data_id);
         if group.read(&name)?.as_deref() != old {
             return Err(Error::Conflict(format!(
                 "{} was edited during the pull",
-                names::path(key)
+                names::path_of(key)
             )));
         }
         match new {

@@ -1,6 +1,6 @@
 //! Decides whether a directory is older than the version that its source last applied. No I/O.
 
-use super::revision::{Checkout, Revision};
+use super::revision::{GitCheckout, Revision};
 use serde::Deserialize;
 use std::cmp::Ordering;
 
@@ -23,7 +23,7 @@ pub enum OutdatedReason {
 }
 
 impl OutdatedReason {
-    pub fn reason(self) -> &'static str {
+    pub fn message(self) -> &'static str {
         match self {
             Self::OlderCommit => "this source has applied a newer commit",
             Self::OtherBranch => "this source has applied a commit that the checkout lacks",
@@ -37,7 +37,7 @@ pub struct ApplyCandidate {
     /// The config group that is being applied; empty for all groups.
     pub group: String,
     pub digest: String,
-    pub checkout: Checkout,
+    pub checkout: GitCheckout,
 }
 
 impl ApplyCandidate {
@@ -53,7 +53,7 @@ impl ApplyCandidate {
         for (index, last) in log.iter().enumerate().rev() {
             if !groups.contains(&&last.group) {
                 groups.push(&last.group);
-                let outdated = self.compare(last, &log[..index]);
+                let outdated = self.check_against_last_apply(last, &log[..index]);
                 if outdated.is_some_and(|it| it != OutdatedReason::RepeatedFiles || !has_seen(last))
                 {
                     return outdated;
@@ -66,8 +66,12 @@ impl ApplyCandidate {
         None
     }
 
-    fn compare(&self, last: &ApplyLogEntry, earlier: &[ApplyLogEntry]) -> Option<OutdatedReason> {
-        let Checkout { revision: current, ancestors, is_complete } = &self.checkout;
+    fn check_against_last_apply(
+        &self,
+        last: &ApplyLogEntry,
+        earlier: &[ApplyLogEntry],
+    ) -> Option<OutdatedReason> {
+        let GitCheckout { revision: current, ancestors, is_complete } = &self.checkout;
         let applied = Revision::parse(&last.revision);
         if !current.id.is_empty() && current.id != applied.id {
             if ancestors.contains(&applied.id) {
@@ -99,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn outdated_check_uses_ancestry_then_commit_time_then_digest() {
+    fn outdated_directory_is_detected_by_ancestry_then_commit_time_then_digest() {
         let applied = |(group, digest, revision): (&str, &str, &str)| ApplyLogEntry {
             number: 0,
             group: group.into(),
@@ -120,7 +124,8 @@ mod tests {
             ("other", "x 50 c", "a b c", true, Some(OtherBranch)),
         ] {
             let ancestors = ancestors.split_whitespace().map(Into::into).collect();
-            let checkout = Checkout { revision: Revision::parse(revision), ancestors, is_complete };
+            let checkout =
+                GitCheckout { revision: Revision::parse(revision), ancestors, is_complete };
             let candidate =
                 ApplyCandidate { group: String::new(), digest: digest.into(), checkout };
             assert_eq!(

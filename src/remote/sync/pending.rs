@@ -14,11 +14,11 @@ pub struct OpenChange {
     state: String,
     digest: String,
     source: String,
-    items: Vec<OpenItem>,
+    items: Vec<OpenChangeItem>,
 }
 
 #[derive(Deserialize)]
-struct OpenItem {
+struct OpenChangeItem {
     #[serde(flatten)]
     key: Key,
     /// The MD5 of the proposed content; empty if the change deletes the config.
@@ -43,7 +43,7 @@ pub fn superseded_changes(
             all.map_err(|error| error.context("failed to list the changes"))?.unwrap_or_default()
         }
     };
-    let differs = |open: &OpenItem| {
+    let differs = |open: &OpenChangeItem| {
         let item = workspace.items.iter().find(|item| item.key == open.key);
         let file = item.and_then(|item| item.versions.file.as_deref());
         group.is_none_or(|group| group == open.key.group) && file.unwrap_or_default() != open.md5
@@ -54,7 +54,7 @@ pub fn superseded_changes(
         Some((outdated, change)) => Err(Error::Conflict(format!(
             "the files differ from open change {}, and {}",
             change.id,
-            outdated.reason()
+            outdated.message()
         ))),
         None => Ok(all),
     }

@@ -107,7 +107,7 @@ impl Action {
         }
     }
 
-    fn for_copy(from: &Option<String>, to: &Option<String>) -> Self {
+    fn for_copy_between(from: &Option<String>, to: &Option<String>) -> Self {
         match (from, to) {
             (None, _) => Self::Delete,
             (_, None) => Self::Create,
@@ -146,9 +146,9 @@ pub fn decide_pull(versions: &ConfigVersions, prune: bool, force: bool) -> Actio
         _ if server.is_none() && !prune => {
             Action::Keep("deleted on the server; --prune deletes the file")
         }
-        _ if force => Action::for_copy(server, file),
+        _ if force => Action::for_copy_between(server, file),
         Decision::Copy { to: Remote } | Decision::Delete { from: Remote } => {
-            Action::for_copy(server, file)
+            Action::for_copy_between(server, file)
         }
         Decision::Copy { to: Local } => Action::Keep("edited locally"),
         Decision::Delete { from: Local } => Action::Keep("deleted locally"),
@@ -168,9 +168,9 @@ pub fn decide_apply(versions: &ConfigVersions, prune: bool, force: bool) -> Acti
             Action::Keep("belongs to another source")
         }
         _ if file.is_none() && !prune => Action::Keep(REASON_NO_FILE),
-        _ if force => Action::for_copy(file, server),
+        _ if force => Action::for_copy_between(file, server),
         Decision::Copy { to: Local } | Decision::Delete { from: Local } => {
-            Action::for_copy(file, server)
+            Action::for_copy_between(file, server)
         }
         Decision::Conflict(Conflict::NoBaseline) => {
             Action::Conflict(match versions.has_baselines {
@@ -191,7 +191,7 @@ pub fn decide_apply(versions: &ConfigVersions, prune: bool, force: bool) -> Acti
 mod tests {
     use super::*;
 
-    fn all_versions() -> impl Iterator<Item = ConfigVersions> {
+    fn all_version_combinations() -> impl Iterator<Item = ConfigVersions> {
         let md5 = |number: u32| ["a", "b", "c"].get(number as usize % 4).map(|it| it.to_string());
         (0..4_096).map(move |number| ConfigVersions {
             file: md5(number),
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn unrecorded_version_is_not_overwritten_without_force() {
-        for it in all_versions() {
+        for it in all_version_combinations() {
             let is_recorded = |md5| md5 == &it.record.base || md5 == &it.baseline;
             assert!(!decide_pull(&it, true, false).is_write() || is_recorded(&it.file), "{it:?}");
             if decide_apply(&it, true, false).is_write() && it.has_baselines {
@@ -222,8 +222,8 @@ mod tests {
     }
 
     #[test]
-    fn only_prune_deletes_and_only_managed_configs() {
-        for it in all_versions() {
+    fn only_prune_deletes_configs_and_only_those_that_the_source_manages() {
+        for it in all_version_combinations() {
             assert_ne!(decide_pull(&it, false, true), Action::Delete);
             assert_ne!(decide_apply(&it, false, true), Action::Delete);
             if decide_apply(&it, true, true) == Action::Delete {

@@ -58,7 +58,7 @@ impl SyncReport {
         }
         report.changes = conflicts.map(change_json).collect();
         let text = format!("{}\n{remedy}", format_list("conflicts; nothing was changed", &lines));
-        report.finish(Err(Error::Conflict(text)), &[]).map(|()| report)
+        report.summarize(Err(Error::Conflict(text)), &[]).map(|()| report)
     }
 
     /// Records an item. Text is printed immediately, so that an interrupted run shows its progress.
@@ -71,7 +71,11 @@ impl SyncReport {
         }
     }
 
-    pub fn finish(&mut self, result: Result<(), Error>, pending: &[String]) -> Result<(), Error> {
+    pub fn summarize(
+        &mut self,
+        result: Result<(), Error>,
+        pending: &[String],
+    ) -> Result<(), Error> {
         let Self { changes, unchanged, dry_run, .. } = &*self;
         let json = json!({
             "changes": changes,

@@ -34,14 +34,14 @@ impl fmt::Display for Revision {
 }
 
 #[derive(Debug, Default)]
-pub struct Checkout {
+pub struct GitCheckout {
     pub revision: Revision,
     pub ancestors: HashSet<String>,
     /// Whether `ancestors` contains the whole history.
     pub is_complete: bool,
 }
 
-impl Checkout {
+impl GitCheckout {
     /// Reads the checkout's revision; `named` is the value of `--revision`. If `git` is missing, or
     /// distrusts the directory's owner, only the commit's ID is known.
     pub fn read(directory: &Path, named: Option<&str>) -> Self {

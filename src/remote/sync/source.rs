@@ -7,8 +7,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Returns `HOST/REPOSITORY/PATH` in a Git checkout with a remote, otherwise the absolute path.
-pub fn name(directory: &Path) -> Result<String, Error> {
-    let path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;
+pub fn source_name(directory: &Path) -> Result<String, Error> {
+    let path = fs::canonicalize(directory).map_err(|error| Error::for_file(directory, error))?;
     let in_repository = checkout_root(&path).and_then(|root| {
         let (_, common) = git_directories(root);
         let config = fs::read_to_string(common.join("config")).ok()?;
@@ -35,23 +35,24 @@ pub fn head_commit(directory: &Path) -> Option<String> {
 }
 
 pub fn reject_sparse_checkout(directory: &Path, group: Option<&str>) -> Result<(), Error> {
-    let mut path = fs::canonicalize(directory).map_err(|error| Error::file(directory, error))?;
+    let mut path =
+        fs::canonicalize(directory).map_err(|error| Error::for_file(directory, error))?;
     let Some(root) = checkout_root(&path).map(Path::to_owned) else { return Ok(()) };
-    path.extend(group.map(names::encode));
+    path.extend(group.map(names::encode_file_name));
     let (worktree, common) = git_directories(&root);
     let read = |path: PathBuf| fs::read_to_string(path).unwrap_or_default();
     let config = [common.join("config"), worktree.join("config.worktree")].map(read).join("\n");
-    if !is_sparse(&config)
-        || is_included(&read(worktree.join("info/sparse-checkout")), &root, &path)
+    if !is_sparse_checkout(&config)
+        || is_in_sparse_checkout(&read(worktree.join("info/sparse-checkout")), &root, &path)
     {
         return Ok(());
     }
     let reason = "the sparse checkout may omit files, whose configs --prune would delete; check out \
                   the whole directory, or select a complete group with --group";
-    Err(Error::file(directory, reason))
+    Err(Error::for_file(directory, reason))
 }
 
-fn is_sparse(config: &str) -> bool {
+fn is_sparse_checkout(config: &str) -> bool {
     let config = config.to_lowercase();
     let mut entries = config.lines().map(|line| line.split_once('=').unwrap_or((line, "true")));
     let last = entries.rfind(|(key, _)| key.trim() == "sparsecheckout");
@@ -59,7 +60,7 @@ fn is_sparse(config: &str) -> bool {
 }
 
 /// Whether a sparse-checkout pattern matches `path` or a parent, with no later exclusion pattern.
-fn is_included(patterns: &str, root: &Path, path: &Path) -> bool {
+fn is_in_sparse_checkout(patterns: &str, root: &Path, path: &Path) -> bool {
     let last = patterns.lines().rev().take_while(|line| !line.starts_with('!'));
     last.filter(|line| !line.is_empty())
         .any(|line| path.starts_with(root.join(line.trim_end_matches('*').trim_matches('/'))))

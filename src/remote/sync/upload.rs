@@ -4,11 +4,11 @@ use super::batch::{self, BatchPurpose, NoBaselinesReason};
 use super::plan::{Action, Owner};
 use super::report::SyncReport;
 use super::workspace::{Item, Workspace};
-use super::{download_each, read_planned_version};
-use crate::args::Apply;
+use super::{download_configs, read_planned_version};
+use crate::args::ApplyArgs;
 use crate::change;
 use crate::client::{JOBS, Session};
-use crate::config::{api, new_metadata};
+use crate::config::{api, default_metadata};
 use crate::error::Error;
 use crate::output::{note, pluralize};
 use crate::parallel;
@@ -19,17 +19,17 @@ use serde_json::{Value, json};
 pub fn write_changes(
     session: &Session,
     workspace: &mut Workspace,
-    apply: &Apply,
+    apply: &ApplyArgs,
     report: &mut SyncReport,
 ) -> Result<(), Error> {
     let (unsupported, comment) = (workspace.unsupported, apply.comment.as_deref());
-    let mut entry = workspace.log_entry();
+    let mut entry = workspace.apply_log_entry();
     let source = if unsupported.is_none() { &*workspace.source } else { "" };
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
     // Sort deletions last, so that a rename split across batches creates the new config first.
     items.sort_by_key(|item| item.action == Action::Delete);
-    let encoded = encode(session, &mut items, comment)?;
-    let batches = batch::split(&encoded);
+    let encoded = encode_batch_items(session, &mut items, comment)?;
+    let batches = batch::batches(&encoded);
     let no_batches = unsupported.filter(|it| *it != NoBaselinesReason::Database);
     warn_if_not_atomic(items.len(), batches.len(), no_batches);
     let is_atomic = no_batches.is_none() && batches.len() == 1;
@@ -57,7 +57,7 @@ pub fn write_changes(
         (items, rest) = rest.split_at_mut(encoded.len());
         match batch::send(session, source, encoded, BatchPurpose::Write(entry.take().as_ref())) {
             // The conflict may come from an earlier attempt that succeeded but lost its response.
-            Err(Error::Conflict(_)) if batch::is_applied(session, group, items) => {}
+            Err(Error::Conflict(_)) if batch::all_applied(session, group, items) => {}
             Err(error @ Error::Unavailable(_)) => {
                 return Err(error.context("the batch was applied either completely or not at all"));
             }
@@ -69,23 +69,26 @@ pub fn write_changes(
 }
 
 /// Submits the planned writes as one change. The server records their baselines on completion.
-pub fn propose(
+pub fn propose_change(
     session: &Session,
     workspace: &mut Workspace,
-    apply: &Apply,
+    apply: &ApplyArgs,
     report: &mut SyncReport,
 ) -> Result<(), Error> {
     if let Some(cause) = workspace.unsupported {
-        return Err(Error::Request(format!("changes are unavailable, because {}", cause.reason())));
+        return Err(Error::Request(format!(
+            "changes are unavailable, because {}",
+            cause.message()
+        )));
     }
-    let mut draft = json!({ "comment": apply.comment, "apply": workspace.log_entry() });
+    let mut draft = json!({ "comment": apply.comment, "apply": workspace.apply_log_entry() });
     let mut items: Vec<_> = workspace.items.iter_mut().filter(|it| it.action.is_write()).collect();
     let parse = |item: &String| item.parse::<Value>().expect("an encoded item is JSON");
-    draft["items"] = encode(session, &mut items, None)?.iter().map(parse).collect();
+    draft["items"] = encode_batch_items(session, &mut items, None)?.iter().map(parse).collect();
     for Item { versions, .. } in items {
         versions.record.proposed = Some(versions.file.clone().unwrap_or_default());
     }
-    workspace.set_applied();
+    workspace.record_applied_digest();
     workspace.save()?;
     let submitted = change::submit_change(session, &workspace.source, draft, &apply.proposal)?;
     workspace.items.iter().filter(|it| it.action.is_write()).for_each(|item| report.add(item));
@@ -94,7 +97,7 @@ pub fn propose(
 }
 
 /// Encodes the batch items, adding each config's current metadata so that the publish keeps it.
-fn encode(
+fn encode_batch_items(
     session: &Session,
     items: &mut [&mut Item],
     comment: Option<&str>,
@@ -104,9 +107,10 @@ fn encode(
         api::warn_about_orphaned_gray_releases(session, &item.key)
     });
     let mut encoded = Vec::new();
-    download_each(session, items, |item, current| {
-        current.inspect(|config| config.warn_about_grays());
-        let metadata = current.map_or_else(|| new_metadata(&item.key), |it| it.metadata.clone());
+    download_configs(session, items, |item, current| {
+        current.inspect(|config| config.warn_about_gray_releases());
+        let metadata =
+            current.map_or_else(|| default_metadata(&item.key), |it| it.metadata.clone());
         encoded.push(match item.content {
             Some(_) => batch::encode(item, "publish", Some((&metadata, comment))),
             None => batch::encode(item, "delete", None),
@@ -124,7 +128,7 @@ fn warn_if_not_atomic(changes: usize, batches: usize, no_batches: Option<NoBasel
         ),
         Some(cause) if changes > 1 => note(&format!(
             "warning: {}, so configs are published one at a time, not atomically",
-            cause.reason()
+            cause.message()
         )),
         None if batches > 1 => note(&format!(
             "warning: {changes} changes are too large for one atomic batch ({BATCH_ITEMS_MAX} \
@@ -139,7 +143,7 @@ fn write_single(session: &Session, item: &Item, comment: Option<&str>) -> Result
     // Deletions have no compare-and-set, so this read is their only conflict check.
     let current = read_planned_version(session, item)?;
     let Some(content) = &item.content else { return api::delete_config(session, &item.key) };
-    let metadata = current.map_or_else(|| new_metadata(&item.key), |config| config.metadata);
+    let metadata = current.map_or_else(|| default_metadata(&item.key), |config| config.metadata);
     api::publish(session, &item.key, content, &metadata, item.versions.server.as_deref(), comment)
 }
 
@@ -152,7 +156,7 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
     }
     let unchanged = items.iter().filter(|item| item.action == Action::Unchanged);
     let encoded: Vec<_> = unchanged.map(|item| batch::encode(item, "keep", None)).collect();
-    for encoded in batch::split(&encoded) {
+    for encoded in batch::batches(&encoded) {
         match batch::send(session, "", encoded, BatchPurpose::Write(None)) {
             Err(error @ Error::Denied(_)) => {
                 note(&format!("warning: no quorum has confirmed the comparison: {error}"));
@@ -167,7 +171,7 @@ pub fn confirm_unchanged(session: &Session, workspace: &Workspace) -> Result<(),
 /// Records an apply that wrote nothing in the source's apply log. The log entry is attached to the
 /// first config that the user may write.
 pub fn log_no_op_apply(session: &Session, workspace: &Workspace) -> Result<(), Error> {
-    let Some(entry) = workspace.log_entry() else { return Ok(()) };
+    let Some(entry) = workspace.apply_log_entry() else { return Ok(()) };
     // Log no apply if files were pulled, because other checkouts do not have those files yet.
     if workspace.items.iter().any(|item| item.action.is_write() || item.versions.record.pulled) {
         return Ok(());
@@ -223,7 +227,7 @@ pub fn record_baselines(session: &Session, workspace: &Workspace, items: &[(&Ite
         let encode = |(item, claims): &(&Item, bool)| {
             batch::encode(item, if *claims { "claim" } else { "keep" }, None)
         };
-        for encoded in batch::split(&group.iter().map(encode).collect::<Vec<_>>()) {
+        for encoded in batch::batches(&group.iter().map(encode).collect::<Vec<_>>()) {
             // Stop sending once the server is unavailable: every further request would time out.
             let is_sent = !matches!(first_error, Some(Error::Unavailable(_)))
                 && batch::send(session, &workspace.source, encoded, BatchPurpose::Write(None))

@@ -1,13 +1,13 @@
 //! Matches up a directory's config files, its recorded sync state and the server's configs.
 
-use super::batch::{self, Baseline, Baselines, NoBaselinesReason};
+use super::batch::{self, Baselines, NoBaselinesReason, SyncBaseline};
 use super::directory::ConfigDirectory;
 use super::order::{ApplyCandidate, ApplyLogEntry, OutdatedReason};
 use super::plan::{Action, ConfigVersions, Owner, REASON_NO_FILE};
-use super::revision::Checkout;
+use super::revision::GitCheckout;
 use super::state::{Record, SyncState};
 use super::{names, source};
-use crate::args::{Diff, DirectoryScope};
+use crate::args::{DiffArgs, DirectoryScope};
 use crate::client::{NO_API, NOT_NACRE, Session};
 use crate::config::api::{self, Key};
 use crate::config::content;
@@ -77,29 +77,29 @@ impl Workspace {
             None => Default::default(),
         };
         let target = format!("{}/{}", cluster_id(session)?, session.namespace);
-        let mut items_by_key = pair_with_server(session, group, files)?;
+        let mut items_by_key = pair_files_with_configs(session, group, files)?;
         let source = match (&scope.source, &directory) {
             (Some(source), _) => source.clone(),
-            (None, Some(_)) => default_source(scope, &state)?,
+            (None, Some(_)) => default_source_name(scope, &state)?,
             (None, None) => String::new(),
         };
         // Read baselines last, so that the apply log covers every write seen in the configs.
         let Baselines { unsupported, items: mut baselines, applies } =
-            batch::baselines(session, group, &source)?;
+            batch::fetch_baselines(session, group, &source)?;
         let sources = baselines.iter().map(|baseline| baseline.source.clone()).collect();
         baselines.retain(|baseline| group.is_none_or(|group| group == baseline.key.group));
         for baseline in baselines.iter().filter(|baseline| baseline.source == source) {
             let item = items_by_key.entry(baseline.key.clone()).or_insert_with_key(Item::new);
             item.versions.baseline = Some(baseline.md5.clone());
         }
-        for Baseline { key, source: owner, .. } in baselines.into_iter().filter(|it| it.owner) {
+        for SyncBaseline { key, source: owner, .. } in baselines.into_iter().filter(|it| it.owner) {
             let owner = if owner == source { Owner::ThisSource } else { Owner::Other(owner) };
             items_by_key.entry(key).and_modify(|item| item.versions.owner = owner);
         }
         let mut records = state.targets.get(&target).cloned().unwrap_or_default();
         let mut items: Vec<_> = items_by_key.into_values().collect();
         for item in &mut items {
-            item.versions.record = records.remove(&names::path(&item.key)).unwrap_or_default();
+            item.versions.record = records.remove(&names::path_of(&item.key)).unwrap_or_default();
             let ConfigVersions { record, server, .. } = &item.versions;
             if record.proposed.as_deref() == Some(server.as_deref().unwrap_or_default()) {
                 item.set_synchronized(server.clone());
@@ -113,7 +113,7 @@ impl Workspace {
                 item.versions.record.pulled = pulled;
             }
         }
-        let prefix = group.map_or_else(String::new, |group| names::encode(group) + "/");
+        let prefix = group.map_or_else(String::new, |group| names::encode_file_name(group) + "/");
         records.retain(|path, _| !path.starts_with(&prefix));
         let other_records = records;
         let (outdated, candidate) = Default::default();
@@ -133,17 +133,17 @@ impl Workspace {
     }
 
     /// Turns all writes into conflicts if the source has applied a later version of the directory.
-    pub fn detect_outdated_checkout(&mut self, options: &Diff, force: bool) {
+    pub fn detect_outdated_checkout(&mut self, options: &DiffArgs, force: bool) {
         if self.unsupported.is_some() {
             return;
         }
         let line = |item: &Item| {
-            item.versions.file.as_ref().map(|md5| format!("{} {md5}\n", names::path(&item.key)))
+            item.versions.file.as_ref().map(|md5| format!("{} {md5}\n", names::path_of(&item.key)))
         };
         self.candidate = ApplyCandidate {
             group: options.scope.group.clone().unwrap_or_default(),
             digest: content::md5_hex(&self.items.iter().filter_map(line).collect::<String>()),
-            checkout: Checkout::read(&options.scope.directory, options.revision.as_deref()),
+            checkout: GitCheckout::read(&options.scope.directory, options.revision.as_deref()),
         };
         let mut writes: Vec<_> = self.items.iter_mut().filter(|it| it.action.is_write()).collect();
         let had_all = !writes.is_empty()
@@ -163,13 +163,13 @@ impl Workspace {
         };
         self.outdated = self.candidate.outdated_reason(&self.applies, &has_seen).filter(|_| !force);
         if let Some(outdated) = self.outdated {
-            writes.iter_mut().for_each(|item| item.action = Action::Conflict(outdated.reason()));
+            writes.iter_mut().for_each(|item| item.action = Action::Conflict(outdated.message()));
         }
     }
 
     /// The entry to add to the server's apply log, if any. An outdated directory whose contents
     /// match the server (as after a squash merge) counts as current, unless its commit is older.
-    pub fn log_entry(&self) -> Option<Value> {
+    pub fn apply_log_entry(&self) -> Option<Value> {
         let ApplyCandidate { group, digest, checkout } = &self.candidate;
         let (last, revision) = (self.applies.last(), checkout.revision.to_string());
         let is_known = last
@@ -183,12 +183,12 @@ impl Workspace {
         )
     }
 
-    pub fn set_applied(&mut self) {
+    pub fn record_applied_digest(&mut self) {
         self.state.applied = Some(self.candidate.digest.clone()).filter(|it| !it.is_empty());
     }
 
     /// Rejects a directory that was so far synced only with other clusters or namespaces.
-    pub fn check_target(&self, remedy: &str) -> Result<(), Error> {
+    pub fn check_sync_target(&self, remedy: &str) -> Result<(), Error> {
         if self.state.targets.is_empty() || self.state.targets.contains_key(&self.target) {
             return Ok(());
         }
@@ -204,7 +204,8 @@ impl Workspace {
     pub fn save(&mut self) -> Result<(), Error> {
         let recorded = self.items.iter().filter(|item| item.versions.record != Record::default());
         let mut records = self.other_records.clone();
-        records.extend(recorded.map(|item| (names::path(&item.key), item.versions.record.clone())));
+        records
+            .extend(recorded.map(|item| (names::path_of(&item.key), item.versions.record.clone())));
         self.state.source = Some(self.source.clone());
         self.state.targets.insert(self.target.clone(), records);
         self.directory.as_ref().map_or(Ok(()), |directory| self.state.save(directory))
@@ -212,7 +213,7 @@ impl Workspace {
 }
 
 fn cluster_id(session: &Session) -> Result<String, Error> {
-    session.client.cluster_id().map_err(|error| match error.to_string() {
+    session.client.fetch_cluster_id().map_err(|error| match error.to_string() {
         text if text.contains(NO_API) || text.contains(NOT_NACRE) => Error::Input(format!(
             "{text}\nNacos is not supported: it keeps no baselines, so drift cannot be detected"
         )),
@@ -221,7 +222,7 @@ fn cluster_id(session: &Session) -> Result<String, Error> {
 }
 
 /// Pairs the files with the server's configs. Skips encrypted configs and those of the AI registry.
-fn pair_with_server(
+fn pair_files_with_configs(
     session: &Session,
     group: Option<&str>,
     files: BTreeMap<Key, String>,
@@ -263,8 +264,8 @@ fn is_user_config(session: &Session, key: &Key) -> Result<bool, Error> {
     Ok(api::get_config(session, key)?.is_none_or(|config| is_user(&config.metadata.tags)))
 }
 
-fn default_source(scope: &DirectoryScope, state: &SyncState) -> Result<String, Error> {
-    let name = source::name(&scope.directory)?;
+fn default_source_name(scope: &DirectoryScope, state: &SyncState) -> Result<String, Error> {
+    let name = source::source_name(&scope.directory)?;
     let recorded = state.source.clone().filter(|it| it.starts_with('/') && name.starts_with('/'));
     Ok(recorded.unwrap_or(name))
 }

@@ -12,7 +12,7 @@ pub(super) struct SendWindow {
 
 impl SendWindow {
     /// The number of messages that the receiver has not consumed yet.
-    pub fn queued(&mut self, received: &AtomicU32) -> usize {
+    pub fn queued_count(&mut self, received: &AtomicU32) -> usize {
         self.received = received.load(Ordering::Acquire);
         self.sent.wrapping_sub(self.received) as usize
     }
@@ -20,13 +20,13 @@ impl SendWindow {
     /// Reserves capacity for one message. Returns false if `capacity` messages are already queued.
     pub fn reserve(&mut self, capacity: usize, received: &AtomicU32) -> bool {
         let fits = (self.sent.wrapping_sub(self.received) as usize) < capacity
-            || self.queued(received) < capacity;
+            || self.queued_count(received) < capacity;
         self.sent = self.sent.wrapping_add(u32::from(fits));
         fits
     }
 }
 
 /// Counts a consumed message. Only the receiver writes the count.
-pub(super) fn release(received: &AtomicU32) {
+pub(super) fn count_received(received: &AtomicU32) {
     received.store(received.load(Ordering::Relaxed).wrapping_add(1), Ordering::Release);
 }

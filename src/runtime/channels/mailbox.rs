@@ -83,7 +83,7 @@ impl<A, T> Port<A, T> {
         self.core
     }
 
-    pub fn cores(&self) -> usize {
+    pub fn core_count(&self) -> usize {
         self.peers.len()
     }
 
@@ -130,7 +130,7 @@ impl<A, T> Port<A, T> {
         pending.retain(|to| {
             let peer = &mut peers[usize::from(to.0)];
             let received = &inboxes[usize::from(to.0)].received[usize::from(core.0)];
-            let queued = peer.replies.queued(&received.replies);
+            let queued = peer.replies.queued_count(&received.replies);
             report(*to, sizes.replies_max - queued);
             peer.needs_report = queued > 0;
             peer.needs_report
@@ -149,7 +149,7 @@ impl<A, T> Port<A, T> {
         {
             // Release the capacity first: handling the message may make the sender send another.
             let received = &inbox.received[usize::from(from.0)];
-            capacity::release(match message {
+            capacity::count_received(match message {
                 MeshMessage::CoreRequest(_) => &received.requests,
                 MeshMessage::CoreReply(_) => &received.replies,
             });

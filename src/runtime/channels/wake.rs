@@ -31,7 +31,7 @@ impl CoreWaker {
     }
 
     /// Resets the eventfd, for level-triggered polling. Returns true if it had been written.
-    pub fn clear(&self) -> bool {
+    pub fn clear_eventfd(&self) -> bool {
         (&self.fd).read(&mut [0; 8]).is_ok()
     }
 
@@ -48,7 +48,7 @@ impl CoreWaker {
             return false;
         }
         self.end_sleep();
-        self.clear();
+        self.clear_eventfd();
         true
     }
 

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn period_starts_when_the_node_serves() {
+    fn reregistration_period_starts_only_when_the_node_begins_serving() {
         let hour = Duration::from_secs(3_600);
         let redo = ReregistrationPeriod::new(Epoch::now(), hour);
         assert_eq!(redo.remaining(), hour);

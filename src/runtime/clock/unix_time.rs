@@ -110,14 +110,14 @@ mod tests {
     const NOON: u64 = 1_795_264_950_755;
     const HOUR: u64 = 3_600_000;
 
-    fn unix_time(wall_ms: u64, earlier_ms: u64) -> (&'static UnixTime, ClockTracker) {
+    fn unix_time_and_tracker(wall_ms: u64, earlier_ms: u64) -> (&'static UnixTime, ClockTracker) {
         let unix_time = Box::leak(Box::new(UnixTime::new(wall_ms, earlier_ms)));
         (unix_time, ClockTracker::new(unix_time))
     }
 
     #[test]
-    fn forward_step_is_adopted_and_unconfirmed_for_an_hour() {
-        let (unix_time, mut follower) = unix_time(1_000, 0);
+    fn forward_clock_step_is_adopted_but_stays_unconfirmed_for_an_hour() {
+        let (unix_time, mut follower) = unix_time_and_tracker(1_000, 0);
         assert_eq!(unix_time.at(500), 1_500);
         assert_eq!(follower.update(2_000, 3_000), ClockStep::None);
         assert_eq!(follower.update(3_000, NOON), ClockStep::Forwards(NOON - 4_000));
@@ -129,8 +129,8 @@ mod tests {
     }
 
     #[test]
-    fn backward_step_is_adopted_and_reported_for_an_hour() {
-        let (unix_time, mut follower) = unix_time(NOON + 8 * HOUR, 0);
+    fn backward_clock_step_is_adopted_and_reported_for_an_hour() {
+        let (unix_time, mut follower) = unix_time_and_tracker(NOON + 8 * HOUR, 0);
         assert_eq!(follower.update(500, NOON + 8 * HOUR + 500 - SLACK_MS), ClockStep::None);
         assert_eq!(follower.update(1_000, NOON + 1_000), ClockStep::Back(8 * HOUR));
         assert_eq!((unix_time.at(1_007), unix_time.behind_ms()), (NOON + 1_007, 8 * HOUR));
@@ -139,8 +139,8 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_with_an_earlier_clock_uses_that_clock() {
-        let (unix_time, mut follower) = unix_time(NOON, NOON + 8 * HOUR);
+    fn restart_after_the_clock_was_set_back_uses_the_earlier_time() {
+        let (unix_time, mut follower) = unix_time_and_tracker(NOON, NOON + 8 * HOUR);
         assert_eq!(unix_time.at(0), NOON);
         assert_eq!(follower.update(0, NOON), ClockStep::Back(8 * HOUR));
         assert_eq!(follower.update(1_000, NOON + 1_000), ClockStep::None);

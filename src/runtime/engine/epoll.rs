@@ -12,7 +12,7 @@ mod receive;
 mod send;
 
 use super::limits::{EVENTS_PER_TURN_MAX, REJECT_SLOTS};
-use super::{Config, EngineError, Handler, Progress, SendQueues, Socket, listen};
+use super::{EngineConfig, EngineError, Handler, SendQueues, Socket, TurnProgress, listen};
 use rustix::buffer::spare_capacity;
 use rustix::event::Timespec;
 use rustix::event::epoll::{self, EventData, EventFlags};
@@ -67,7 +67,7 @@ pub(super) struct Engine {
 }
 
 impl Engine {
-    pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
+    pub fn new(config: &EngineConfig, core_waker: impl AsFd) -> Result<Self, EngineError> {
         let failed = |what| move |source| EngineError::Kernel { what, source };
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)
             .map_err(|error| failed("create an epoll instance")(error.into()))?;
@@ -121,14 +121,14 @@ impl Engine {
         Ok(())
     }
 
-    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
+    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> TurnProgress {
         self.sends.now_ms = now_ms;
         self.sends.notify_closed(handler);
         self.flush();
-        let mut progress = Progress::default();
-        self.notify_sent(&mut progress, handler);
+        let mut progress = TurnProgress::default();
+        self.notify_completed_sends(&mut progress, handler);
         for socket in std::mem::take(&mut self.unread) {
-            self.receive(socket, handler);
+            self.receive_from_socket(socket, handler);
             progress.events += 1;
         }
         loop {
@@ -164,7 +164,8 @@ impl Engine {
         }
         let retry = self.accept_retry_ms.checked_sub(now_ms).filter(|&wait_ms| wait_ms > 0);
         let retry = retry.map(Duration::from_millis);
-        let timeout = [timeout, self.sends.next_timeout(), retry].into_iter().flatten().min();
+        let timeout =
+            [timeout, self.sends.time_to_next_close_timeout(), retry].into_iter().flatten().min();
         self.fetch_events(timeout.map(|time| Timespec {
             tv_sec: i64::try_from(time.as_secs()).unwrap_or(i64::MAX),
             tv_nsec: i64::from(time.subsec_nanos()),
@@ -185,7 +186,7 @@ impl Engine {
     fn handle_event(
         &mut self,
         event: epoll::Event,
-        progress: &mut Progress,
+        progress: &mut TurnProgress,
         handler: &mut impl Handler,
     ) {
         progress.events += 1;
@@ -196,30 +197,30 @@ impl Engine {
             _ if data >> 32 == 0 => self.accept((data - source::LISTENER) as usize, handler),
             _ => {
                 let socket = Socket { slot: data as u32, generation: (data >> 32) as u32 };
-                self.on_socket(socket, event.flags, handler);
+                self.on_socket_event(socket, event.flags, handler);
             }
         }
     }
 
-    fn on_socket(&mut self, socket: Socket, flags: EventFlags, handler: &mut impl Handler) {
+    fn on_socket_event(&mut self, socket: Socket, flags: EventFlags, handler: &mut impl Handler) {
         let is_closed = flags.intersects(EventFlags::HUP | EventFlags::ERR);
         if is_closed || flags.contains(EventFlags::OUT) {
             self.on_writable(socket);
         }
         if is_closed || flags.intersects(EventFlags::IN | EventFlags::RDHUP) {
-            self.receive(socket, handler);
+            self.receive_from_socket(socket, handler);
         }
     }
 
     fn flush(&mut self) {
-        self.sends.expire_lingering();
+        self.sends.reset_timed_out_closes();
         self.resume_accepting();
         self.send_dirty();
         self.flush_quick_acks();
         self.advance_closing();
     }
 
-    fn notify_sent(&mut self, progress: &mut Progress, handler: &mut impl Handler) {
+    fn notify_completed_sends(&mut self, progress: &mut TurnProgress, handler: &mut impl Handler) {
         self.is_notify_urgent = false;
         let mut sent = std::mem::take(&mut self.sent);
         for (socket, backlog) in sent.drain(..) {

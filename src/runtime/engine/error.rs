@@ -39,7 +39,7 @@ pub enum EngineError {
 impl EngineError {
     pub(super) fn from_setup(source: io::Error) -> Self {
         match source.raw_os_error() {
-            Some(libc::EPERM | libc::EACCES) => Self::Forbidden { sysctl: io_uring_disabled() },
+            Some(libc::EPERM | libc::EACCES) => Self::Forbidden { sysctl: io_uring_sysctl() },
             Some(libc::ENOSYS) => Self::Absent,
             Some(libc::EINVAL) => Self::TooOld { what: "DEFER_TASKRUN rings (Linux 6.1)" },
             Some(libc::ENOMEM) => {
@@ -53,7 +53,7 @@ impl EngineError {
     }
 }
 
-fn io_uring_disabled() -> Option<u8> {
+fn io_uring_sysctl() -> Option<u8> {
     std::fs::read_to_string("/proc/sys/kernel/io_uring_disabled").ok()?.trim().parse().ok()
 }
 

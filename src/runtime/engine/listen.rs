@@ -23,7 +23,7 @@ pub(super) fn bind_listener(address: SocketAddr) -> Result<Listener, EngineError
     set_option(&fd, libc::IPPROTO_TCP, libc::TCP_NODELAY, 1).map_err(failed("set TCP_NODELAY"))?;
     // Sandboxes with their own network stack may lack this option; it only saves kernel memory.
     let _ = set_option(&fd, libc::IPPROTO_TCP, libc::TCP_NOTSENT_LOWAT, KERNEL_UNSENT_BYTES_MAX);
-    bind(&fd, address).map_err(failed("bind"))?;
+    bind_socket(&fd, address).map_err(failed("bind"))?;
     let address = bound_address(&fd).map_err(failed("read the bound address"))?;
     Ok(Listener { fd, address })
 }
@@ -47,7 +47,7 @@ impl Listener {
 pub fn check_address_unused(address: SocketAddr) -> Result<(), EngineError> {
     let failed = |what| move |source| EngineError::Listen { address, what, source };
     let fd = create_socket(address).map_err(failed("open a socket"))?;
-    bind(&fd, address).map_err(failed("bind"))
+    bind_socket(&fd, address).map_err(failed("bind"))
 }
 
 /// Creates a socket for listening. Sets IPV6_V6ONLY, so that `0.0.0.0` and `::` can both be bound.
@@ -72,7 +72,7 @@ pub fn set_option(fd: &OwnedFd, level: i32, option: i32, value: i32) -> io::Resu
     if result == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
 }
 
-pub fn bind(fd: &OwnedFd, address: SocketAddr) -> io::Result<()> {
+pub fn bind_socket(fd: &OwnedFd, address: SocketAddr) -> io::Result<()> {
     let fd: RawFd = fd.as_raw_fd();
     let result = match address {
         SocketAddr::V4(v4) => {
@@ -103,7 +103,7 @@ pub fn bind(fd: &OwnedFd, address: SocketAddr) -> io::Result<()> {
 }
 
 fn bound_address(fd: &OwnedFd) -> io::Result<SocketAddr> {
-    let mut storage = empty_address();
+    let mut storage = zeroed_sockaddr();
     let mut length = size_of::<libc::sockaddr_storage>() as libc::socklen_t;
     // SAFETY: `storage` has room for `length` bytes and both live through the call.
     let result =
@@ -114,7 +114,7 @@ fn bound_address(fd: &OwnedFd) -> io::Result<SocketAddr> {
     Ok(decode_address(&storage))
 }
 
-pub(super) fn empty_address() -> libc::sockaddr_storage {
+pub(super) fn zeroed_sockaddr() -> libc::sockaddr_storage {
     // SAFETY: sockaddr_storage is plain data for which all zeros is a valid value.
     unsafe { std::mem::zeroed() }
 }

@@ -44,7 +44,7 @@ impl OutboxPool {
         }
     }
 
-    pub fn outstanding(&self) -> usize {
+    pub fn total_backlog(&self) -> usize {
         self.outstanding
     }
 
@@ -162,7 +162,7 @@ mod tests {
         assert_eq!(pool.next_chunk(index).unwrap().len(), 4);
         assert_eq!(pool.record_sent(index, 4), 0);
         assert!(pool.next_chunk(index).is_none());
-        assert_eq!(pool.outstanding(), 0);
+        assert_eq!(pool.total_backlog(), 0);
         pool.release(index);
     }
 
@@ -173,11 +173,11 @@ mod tests {
         for &index in &taken {
             pool.write(index, |b| b.extend_from_slice(&[7; 1_000]));
         }
-        assert_eq!(pool.outstanding(), 20_000_000);
+        assert_eq!(pool.total_backlog(), 20_000_000);
         for &index in &taken {
             pool.release(index);
         }
-        assert_eq!(pool.outstanding(), 0);
+        assert_eq!(pool.total_backlog(), 0);
         assert!(pool.allocated_bytes() < 600_000, "{}", pool.allocated_bytes());
     }
 }

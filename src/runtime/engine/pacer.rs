@@ -25,7 +25,7 @@ pub(super) struct AcceptPacer {
 }
 
 impl AcceptPacer {
-    pub fn admit(&mut self, source: usize, now_ms: u64, counters: &mut Counters) -> bool {
+    pub fn admit_batch(&mut self, source: usize, now_ms: u64, counters: &mut Counters) -> bool {
         if source >= self.next_batch_ms.len() {
             self.next_batch_ms.resize(source + 1, 0);
         }

@@ -116,8 +116,8 @@ impl SendQueues {
 
     /// The unsent bytes of all sockets of this core. A caller that sends many messages should stop
     /// at a limit of its own and continue when `on_sent` reports progress.
-    pub fn outstanding_bytes(&self) -> usize {
-        self.outboxes.outstanding()
+    pub fn unsent_bytes(&self) -> usize {
+        self.outboxes.total_backlog()
     }
 
     pub fn counters(&self) -> &Counters {
@@ -127,7 +127,7 @@ impl SendQueues {
     /// Whether a batch of accepts may start. `source` is the index of a listener, or 0 if the batch
     /// covers all listeners.
     pub(super) fn admit_accepts(&mut self, source: usize) -> bool {
-        self.pacer.admit(source, self.now_ms, &mut self.counters)
+        self.pacer.admit_batch(source, self.now_ms, &mut self.counters)
     }
 
     /// Marks a connection as ended for the handler. The engine closes the socket later.
@@ -162,7 +162,7 @@ impl SendQueues {
         }
     }
 
-    pub(super) fn expire_lingering(&mut self) {
+    pub(super) fn reset_timed_out_closes(&mut self) {
         while let Some(&(at, socket)) = self.lingering.front() {
             if at > self.now_ms {
                 return;
@@ -190,7 +190,7 @@ impl SendQueues {
         }
     }
 
-    pub(super) fn next_timeout(&self) -> Option<Duration> {
+    pub(super) fn time_to_next_close_timeout(&self) -> Option<Duration> {
         let &(at, _) = self.lingering.front()?;
         Some(Duration::from_millis(at.saturating_sub(self.now_ms)))
     }

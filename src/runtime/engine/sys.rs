@@ -35,7 +35,7 @@ pub(super) fn send_fin(fd: OwnedFd) {
 
 /// Makes the kernel's next search for a free slot in a ring's socket table start at slot 0. By
 /// default the search continues from the last slot that was allocated or freed.
-pub(super) fn reset_slot_search(ring: RawFd, slots: u32) {
+pub(super) fn reset_file_slot_search(ring: RawFd, slots: u32) {
     /// The kernel's `io_uring_file_index_range` from `io_uring.h`, which the io_uring crate lacks.
     #[repr(C)]
     struct FileIndexRange {

@@ -6,13 +6,13 @@ macro_rules! on_both_engines {
         mod on_io_uring {
             $(#[test]
             fn $name() {
-                super::$name(crate::engine::Kind::IoUring);
+                super::$name(crate::engine::IoApi::IoUring);
             })*
         }
         mod on_epoll {
             $(#[test]
             fn $name() {
-                super::$name(crate::engine::Kind::Epoll);
+                super::$name(crate::engine::IoApi::Epoll);
             })*
         }
     };
@@ -60,7 +60,7 @@ impl Handler for Recorder {
         self.order.push(socket);
     }
 
-    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
+    fn on_data(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         let seen = self.logs.get_mut(&socket).expect("accepted before");
         assert!(seen.closed.is_none(), "bytes after the end");
         seen.bytes.extend_from_slice(bytes);
@@ -94,7 +94,7 @@ pub(super) struct Harness {
 }
 
 impl Harness {
-    pub fn new(config: &Config) -> Self {
+    pub fn new(config: &EngineConfig) -> Self {
         let mut engine = Engine::new(config, event_fd().unwrap()).unwrap();
         let address = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
         let record = Recorder::default();
@@ -102,12 +102,12 @@ impl Harness {
     }
 
     /// Creates an engine with one ring of `usable` slots, plus those for rejecting connections.
-    pub fn with_slots(kind: Kind, usable: u32) -> Self {
+    pub fn with_slots(kind: IoApi, usable: u32) -> Self {
         let ring_slots = Some(usable + limits::REJECT_SLOTS);
-        Self::new(&Config { connections_max: usable, ring_slots, ..config_for(kind) })
+        Self::new(&EngineConfig { connections_max: usable, ring_slots, ..config_for(kind) })
     }
 
-    pub fn echo_server(kind: Kind) -> Self {
+    pub fn echo_server(kind: IoApi) -> Self {
         let mut harness = Self::new(&config_for(kind));
         harness.recorder.responder = Some(Box::new(|sends, socket, bytes| {
             sends.send(socket, bytes);
@@ -163,8 +163,8 @@ impl Harness {
     }
 }
 
-pub(super) fn config_for(kind: Kind) -> Config {
-    Config { kind, ..Config::default() }
+pub(super) fn config_for(kind: IoApi) -> EngineConfig {
+    EngineConfig { kind, ..EngineConfig::default() }
 }
 
 impl Engine {

@@ -18,7 +18,7 @@ mod wait;
 use super::limits::{
     COMPLETION_BATCH, EVENTS_PER_TURN_MAX, REJECT_SLOTS, RING_SLOTS_MAX, RINGS_MAX,
 };
-use super::{Config, EngineError, Handler, Progress, SendQueues, Socket, listen, sys};
+use super::{EngineConfig, EngineError, Handler, SendQueues, Socket, TurnProgress, listen, sys};
 use op::{Op, Tag};
 use ring::{Ring, WakeMode};
 use rustix::process::Resource;
@@ -32,7 +32,7 @@ pub(super) struct Engine {
     rings: Vec<Ring>,
     pub sends: ManuallyDrop<SendQueues>,
     pub listeners: Vec<listen::Listener>,
-    config: Config,
+    config: EngineConfig,
     /// The non-socket descriptors that can wake the core; see the `wait` module.
     watches: [Option<WakeSource>; 3],
     ring_slots: u32,
@@ -49,7 +49,7 @@ pub(super) struct Engine {
 
 impl Engine {
     /// Creates the first ring. `core_waker` is an eventfd that wakes the core; it need not be read.
-    pub fn new(config: &Config, core_waker: impl AsFd) -> Result<Self, EngineError> {
+    pub fn new(config: &EngineConfig, core_waker: impl AsFd) -> Result<Self, EngineError> {
         let files = sys::soft_limit(Resource::Nofile);
         let slots_max = config.ring_slots.unwrap_or(RING_SLOTS_MAX).min(RING_SLOTS_MAX);
         let needed = config.connections_max.saturating_add(REJECT_SLOTS);
@@ -86,12 +86,12 @@ impl Engine {
         Ok(())
     }
 
-    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> Progress {
+    pub fn run_turn(&mut self, now_ms: u64, handler: &mut impl Handler) -> TurnProgress {
         self.sends.now_ms = now_ms;
         self.sends.notify_closed(handler);
-        self.flush();
-        self.arm_watches();
-        let mut progress = Progress::default();
+        self.queue_io_requests();
+        self.arm_wake_source_polls();
+        let mut progress = TurnProgress::default();
         for offset in 0..self.rings.len() {
             let ring = (self.first_ring + offset) % self.rings.len();
             // Each `enter` runs only part of the kernel's deferred work. Its "more work" flag can
@@ -139,18 +139,18 @@ impl Engine {
         Ok(())
     }
 
-    fn flush(&mut self) {
-        self.sends.expire_lingering();
+    fn queue_io_requests(&mut self) {
+        self.sends.reset_timed_out_closes();
         self.send_dirty();
         self.flush_quick_acks();
         self.resume_receives();
-        self.advance_closing();
+        self.advance_closing_sockets();
         if self.accepts_due {
             self.arm_accepts();
         }
     }
 
-    fn reap(&mut self, ring: usize, progress: &mut Progress, handler: &mut impl Handler) {
+    fn reap(&mut self, ring: usize, progress: &mut TurnProgress, handler: &mut impl Handler) {
         let mut batch = [const { MaybeUninit::uninit() }; COMPLETION_BATCH];
         while progress.events < EVENTS_PER_TURN_MAX {
             let completions = self.rings[ring].reap(&mut batch);
@@ -166,7 +166,7 @@ impl Engine {
                     Op::Receive => self.on_receive(ring, tag, result, flags, handler),
                     Op::Send => self.on_send(ring, tag, result, handler),
                     Op::Accept => self.on_accept(ring, tag, result, handler),
-                    Op::Close => self.on_close(ring, tag),
+                    Op::Close => self.on_socket_closed(ring, tag),
                     Op::Install => self.on_descriptor_installed(ring, tag, result),
                     Op::Cancel => self.on_cancel_failed(ring, tag),
                     Op::Watch => {
@@ -186,7 +186,7 @@ impl Engine {
         Socket { slot: ring as u32 * self.ring_slots + tag.index, generation: tag.generation }
     }
 
-    fn ring_and_index(&self, socket: Socket) -> (usize, u32) {
+    fn ring_and_local_slot(&self, socket: Socket) -> (usize, u32) {
         ((socket.slot / self.ring_slots) as usize, socket.slot % self.ring_slots)
     }
 }
@@ -207,10 +207,10 @@ impl Engine {
     }
 
     pub fn requests_in_flight(&self) -> usize {
-        self.rings.iter().map(Ring::in_flight).sum()
+        self.rings.iter().map(Ring::in_flight_count).sum()
     }
 
-    pub fn quiesce(&mut self) -> bool {
+    pub fn cancel_requests_and_wait(&mut self) -> bool {
         self.rings.iter_mut().all(Ring::quiesce)
     }
 }

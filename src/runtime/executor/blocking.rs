@@ -25,7 +25,7 @@ impl BlockingWorker {
         Self { name, jobs: OnceCell::new() }
     }
 
-    fn job_sender(&self, cpus: Option<CpuSet>) -> SyncSender<Runnable> {
+    fn get_or_start_job_sender(&self, cpus: Option<CpuSet>) -> SyncSender<Runnable> {
         let start = || {
             let (jobs, receiver) = sync_channel(JOBS_MAX);
             let body = move || run_jobs(cpus, &receiver);
@@ -63,11 +63,11 @@ async fn run_on_worker<T: Send + 'static>(
     work: Box<dyn FnOnce() -> T + Send>,
 ) -> T {
     #[cfg(any(test, feature = "simulation"))]
-    if super::simulated::is_active() {
+    if super::simulated::is_simulation_running() {
         return work();
     }
     let local = current();
-    let jobs = worker(&local).job_sender(local.cpus);
+    let jobs = worker(&local).get_or_start_job_sender(local.cpus);
     drop(local);
     // The job never yields, so it is scheduled only once, below.
     let (mut job, task) = async_task::spawn(async move { work() }, |_| {});

@@ -71,7 +71,7 @@ impl Poller {
     }
 
     /// Wakes all waiting tasks, because a task that holds its own waker would never be dropped.
-    pub fn clear(&self) {
+    pub fn wake_all_and_clear(&self) {
         let listeners = self.listeners.take();
         for listener in listeners.values() {
             listener.on_event(EventFlags::HUP);
@@ -126,7 +126,7 @@ impl<T: AsFd> Drop for EpollRegistration<T> {
 }
 
 #[derive(Default)]
-struct Readiness {
+struct DirectionReadiness {
     waker: RefCell<Option<Waker>>,
     /// The number of events so far. A waiting task is ready once this count has changed.
     events: Cell<u64>,
@@ -136,8 +136,8 @@ struct Readiness {
 
 #[derive(Default)]
 struct ReadWriteReadiness {
-    read: Readiness,
-    write: Readiness,
+    read: DirectionReadiness,
+    write: DirectionReadiness,
 }
 
 impl EventListener for ReadWriteReadiness {
@@ -181,7 +181,7 @@ impl<T: AsFd> Pollable<T> {
         self.wait(&self.sides.write).await
     }
 
-    async fn wait(&self, side: &Readiness) -> io::Result<()> {
+    async fn wait(&self, side: &DirectionReadiness) -> io::Result<()> {
         let before = side.events.get();
         poll_fn(|cx: &mut Context<'_>| {
             if side.events.get() != before {
@@ -189,7 +189,7 @@ impl<T: AsFd> Pollable<T> {
             }
             side.waker.replace(Some(cx.waker().clone()));
             if !side.armed.get() {
-                self.arm()?;
+                self.arm_epoll()?;
             }
             Poll::Pending
         })
@@ -198,9 +198,9 @@ impl<T: AsFd> Pollable<T> {
 
     /// Requests one epoll event for reading, writing or both, depending on which tasks wait. The
     /// kernel reports the event immediately if the descriptor is already ready.
-    fn arm(&self) -> io::Result<()> {
+    fn arm_epoll(&self) -> io::Result<()> {
         let mut flags = EventFlags::ONESHOT;
-        let is_awaited = |side: &Readiness| {
+        let is_awaited = |side: &DirectionReadiness| {
             side.armed.set(side.waker.borrow().is_some());
             side.armed.get()
         };

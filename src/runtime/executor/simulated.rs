@@ -23,9 +23,9 @@ thread_local! {
     static CURRENT: RefCell<Option<Simulation>> = const { RefCell::new(None) };
 }
 
-struct Guard;
+struct SimulationGuard;
 
-impl Drop for Guard {
+impl Drop for SimulationGuard {
     fn drop(&mut self) {
         CURRENT.take();
     }
@@ -35,7 +35,7 @@ impl Drop for Guard {
 pub fn run<T>(seed: u64, work: impl Future<Output = T>) -> io::Result<T> {
     let random = StdRng::seed_from_u64(seed);
     CURRENT.replace(Some(Simulation { now: super::now(), random }));
-    let _guard = Guard;
+    let _guard = SimulationGuard;
     super::run(work)
 }
 
@@ -45,15 +45,15 @@ pub fn now() -> Option<Instant> {
     CURRENT.try_with(|it| it.borrow().as_ref().map(|it| it.now)).ok().flatten()
 }
 
-pub fn is_active() -> bool {
+pub fn is_simulation_running() -> bool {
     now().is_some()
 }
 
 pub fn advance_round() {
-    advance(ROUND_DURATION);
+    advance_clock(ROUND_DURATION);
 }
 
-pub fn advance(time: Duration) {
+pub fn advance_clock(time: Duration) {
     CURRENT.with_borrow_mut(|it| it.iter_mut().for_each(|it| it.now += time));
 }
 

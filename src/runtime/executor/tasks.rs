@@ -34,7 +34,7 @@ impl RemoteWakeups {
     }
 
     /// Wakes the executor. Writes the eventfd at most once per [`poll_events`](super::poll_events).
-    fn signal(&self) {
+    fn wake_executor(&self) {
         if !self.is_signalled.swap(true, Ordering::SeqCst) {
             // The write cannot fail: the eventfd counter overflows only after 2^64 wake-ups.
             let _ = rustix::io::write(&self.core_waker, &1_u64.to_ne_bytes());
@@ -64,7 +64,7 @@ impl RunQueue {
                 });
             } else {
                 remote.woken.push(task);
-                remote.signal();
+                remote.wake_executor();
             }
         };
         let (runnable, task) = async_task::spawn_local(future, schedule);
@@ -94,7 +94,7 @@ impl RunQueue {
     }
 
     /// Drops the ready tasks. Returns their number.
-    pub fn clear(&self) -> usize {
+    pub fn drop_ready_tasks(&self) -> usize {
         self.drain_remote_wakeups();
         let dropped = self.ready.take();
         dropped.len()
@@ -125,7 +125,7 @@ impl Wake for RootWaker {
     fn wake(self: Arc<Self>) {
         self.woken.store(true, Ordering::SeqCst);
         if !is_executor_thread(&self.remote) {
-            self.remote.signal();
+            self.remote.wake_executor();
         }
     }
 }

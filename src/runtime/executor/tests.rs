@@ -37,9 +37,9 @@ fn has_ready_includes_the_root_future() {
     let seen = run(async {
         let root = future::poll_fn(|context| std::task::Poll::Ready(context.waker().clone())).await;
         let task = spawn(async move {
-            let before = has_ready();
+            let before = has_ready_task();
             root.wake();
-            (before, has_ready())
+            (before, has_ready_task())
         });
         task.await
     });
@@ -74,14 +74,14 @@ fn timers_fire_in_order_and_not_early() {
 fn dropped_timer_is_removed() {
     run(async {
         future::or(sleep(Duration::from_secs(3_600)), sleep(SHORT_SLEEP)).await;
-        assert_eq!(next_timer(), None);
+        assert_eq!(time_to_next_timer(), None);
         assert_eq!(future::poll_once(sleep(Duration::MAX)).await, None, "must not overflow");
     })
     .unwrap();
 }
 
 #[test]
-fn reader_and_writer_wait_independently() {
+fn socket_reader_and_writer_wait_independently() {
     let (ours, mut theirs) = UnixStream::pair().unwrap();
     ours.set_nonblocking(true).unwrap();
     let filled = run(async move {

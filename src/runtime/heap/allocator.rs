@@ -45,7 +45,7 @@ fn needs_own_mapping(size: usize, align: usize) -> bool {
     size >= LARGE_BYTES && align <= PAGE_BYTES && HAS_RLIMIT.load(Relaxed)
 }
 
-fn block_or_null(mapping: *mut libc::c_void) -> *mut u8 {
+fn mmap_result_to_ptr(mapping: *mut libc::c_void) -> *mut u8 {
     if mapping == libc::MAP_FAILED { null_mut() } else { mapping.cast() }
 }
 
@@ -54,7 +54,7 @@ fn map_anonymous(size: usize) -> *mut u8 {
     let access = libc::PROT_READ | libc::PROT_WRITE;
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
     // SAFETY: a new anonymous mapping at an address of the kernel's choice affects no other memory.
-    block_or_null(unsafe { libc::mmap(null_mut(), size, access, flags, -1, 0) })
+    mmap_result_to_ptr(unsafe { libc::mmap(null_mut(), size, access, flags, -1, 0) })
 }
 
 // SAFETY: a block's layout decides whether it is a mapping or belongs to mimalloc, and that
@@ -96,7 +96,7 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: the caller upholds the contract of `GlobalAlloc`.
             (false, false) => unsafe { MiMalloc.realloc(block, layout, size) },
             // SAFETY: the block is a whole mapping of the old size.
-            (true, true) => block_or_null(unsafe {
+            (true, true) => mmap_result_to_ptr(unsafe {
                 libc::mremap(block.cast(), old, size, libc::MREMAP_MAYMOVE)
             }),
             // SAFETY: the caller guarantees a valid new layout. The blocks do not overlap, and both

@@ -27,7 +27,7 @@ impl MemoryLimit {
 }
 
 /// The memory that counts against `limit`: mapped data for an rlimit, else anonymous RSS.
-pub fn charged_bytes(limit: Option<MemoryLimit>) -> u64 {
+pub fn bytes_counted_against(limit: Option<MemoryLimit>) -> u64 {
     let is_rlimit = limit.is_some_and(|limit| limit.source.starts_with("RLIMIT"));
     read_kib_field("/proc/self/status", if is_rlimit { "VmData:" } else { "RssAnon:" }).unwrap_or(0)
 }

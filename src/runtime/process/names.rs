@@ -8,7 +8,7 @@ use std::ffi::{c_char, c_int};
 /// Otherwise glibc loads the libraries named in `/etc/nsswitch.conf`. They belong to the host's
 /// glibc, not the statically linked one, and may crash the process.
 #[cfg(target_env = "gnu")]
-pub fn use_built_in_name_services() {
+pub fn use_built_in_name_resolution() {
     unsafe extern "C" {
         fn __nss_configure_lookup(database: *const c_char, services: *const c_char) -> c_int;
     }
@@ -22,7 +22,7 @@ pub fn use_built_in_name_services() {
 
 /// Does nothing, because musl has only built-in name lookups.
 #[cfg(not(target_env = "gnu"))]
-pub fn use_built_in_name_services() {}
+pub fn use_built_in_name_resolution() {}
 
 #[cfg(test)]
 mod tests {
@@ -30,7 +30,7 @@ mod tests {
 
     #[test]
     fn built_in_lookup_resolves_localhost() {
-        super::use_built_in_name_services();
+        super::use_built_in_name_resolution();
         let found = ("localhost", 80).to_socket_addrs().expect("an address").next();
         assert!(found.is_some_and(|address| address.ip().is_loopback()));
     }

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
 /// The current open-files limit. An operator may raise it while the node runs.
-pub fn limit() -> u64 {
+pub fn soft_limit() -> u64 {
     getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
 }
 
@@ -22,14 +22,14 @@ pub fn reserved_count(limit: u64) -> u64 {
 
 /// Whether a client's file descriptor is below the reserved range. If not, counts a rejection.
 pub fn admit_client(socket: impl AsFd) -> bool {
-    let limit = limit();
+    let limit = soft_limit();
     record_admission(fd_number(socket) < limit - reserved_count(limit))
 }
 
 /// Whether a health check or a forwarded query may open a socket; otherwise counts a rejection.
 /// Clients can trigger these sockets, so the sockets may use only half of the reserved descriptors.
 pub fn admit_outbound() -> bool {
-    let limit = limit();
+    let limit = soft_limit();
     record_admission(match fcntl_dupfd_cloexec(std::io::stderr(), 0) {
         Ok(lowest_free) => fd_number(lowest_free) < limit - reserved_count(limit) / 2,
         Err(error) => error != Errno::MFILE,

@@ -15,7 +15,7 @@ pub struct PeerCredentials {
     pub uid: Uid,
 }
 
-pub fn credentials(stream: &UnixStream) -> io::Result<PeerCredentials> {
+pub fn peer_credentials(stream: &UnixStream) -> io::Result<PeerCredentials> {
     let mut peer = libc::ucred { pid: 0, uid: 0, gid: 0 };
     let mut length = size_of::<libc::ucred>() as libc::socklen_t;
     let (fd, value) = (stream.as_raw_fd(), (&raw mut peer).cast());

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn wait_reports_signals_and_core_exits() {
+    fn wait_returns_on_a_signal_or_when_the_other_fd_is_readable() {
         let signals = Signals::install().unwrap();
         let stop = Stop::new(1).unwrap();
         assert!(!signals.take_pending());

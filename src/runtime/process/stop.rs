@@ -57,7 +57,7 @@ impl Stop {
     }
 
     /// Tells all cores to enter `phase`. A later phase is never replaced by an earlier one.
-    pub fn request(&self, phase: StopPhase) {
+    pub fn request_phase(&self, phase: StopPhase) {
         self.shared.phase.fetch_max(phase as u8, Ordering::AcqRel);
         for fd in &self.shared.requested {
             signal_event_fd(fd);
@@ -65,7 +65,7 @@ impl Stop {
     }
 
     /// Resolves once a stop is requested; many tasks may wait. Fails during executor shutdown.
-    pub async fn wait(&self, core: usize) -> io::Result<()> {
+    pub async fn wait_for_request(&self, core: usize) -> io::Result<()> {
         let fd = self.shared.requested[core].try_clone()?;
         let pollable = Pollable::new(fd)?;
         while self.phase() == StopPhase::Running {
@@ -80,13 +80,13 @@ impl Stop {
         ShutdownDelayGuard { stop: self.clone() }
     }
 
-    pub fn is_delayed(&self) -> bool {
+    pub fn is_shutdown_delayed(&self) -> bool {
         self.shared.holds.load(Ordering::Acquire) > 0
     }
 
     /// A guard that a core holds while it runs. Dropping it notifies the main thread.
-    pub fn running_guard(&self) -> RunningCore {
-        RunningCore { stop: self.clone() }
+    pub fn running_guard(&self) -> RunningCoreGuard {
+        RunningCoreGuard { stop: self.clone() }
     }
 
     pub fn core_exit_fd(&self) -> BorrowedFd<'_> {
@@ -104,14 +104,14 @@ impl Stop {
         while self.shared.running.load(Ordering::Acquire) > 0 {
             match signals.wait(self.core_exit_fd())? {
                 WaitEvent::Signal(_) if self.phase() == StopPhase::Running => {
-                    self.request(StopPhase::Drain)
+                    self.request_phase(StopPhase::Drain)
                 }
-                WaitEvent::Signal(_) => self.request(StopPhase::Now),
+                WaitEvent::Signal(_) => self.request_phase(StopPhase::Now),
                 WaitEvent::Other => {
                     clear_event_fd(&self.shared.ended);
                     if self.phase() == StopPhase::Running {
                         reason = StopReason::CoreLost;
-                        self.request(StopPhase::Drain);
+                        self.request_phase(StopPhase::Drain);
                     }
                 }
             }
@@ -139,11 +139,11 @@ impl Drop for ShutdownDelayGuard {
 }
 
 #[derive(Debug)]
-pub struct RunningCore {
+pub struct RunningCoreGuard {
     stop: Stop,
 }
 
-impl Drop for RunningCore {
+impl Drop for RunningCoreGuard {
     fn drop(&mut self) {
         self.stop.shared.running.fetch_sub(1, Ordering::AcqRel);
         signal_event_fd(&self.stop.shared.ended);
@@ -182,8 +182,8 @@ mod tests {
     fn shutdown_phase_never_goes_back() {
         let stop = Stop::new(2).unwrap();
         assert_eq!(stop.phase(), StopPhase::Running);
-        stop.request(StopPhase::Now);
-        stop.request(StopPhase::Drain);
+        stop.request_phase(StopPhase::Now);
+        stop.request_phase(StopPhase::Drain);
         assert_eq!(stop.phase(), StopPhase::Now);
     }
 
@@ -196,9 +196,9 @@ mod tests {
                 let stop = stop.clone();
                 executor::spawn_thread("test", None, move || async move {
                     let _running = stop.running_guard();
-                    stop.wait(core).await.unwrap();
+                    stop.wait_for_request(core).await.unwrap();
                     // A second wait on the same core resolves as well.
-                    stop.wait(core).await.unwrap();
+                    stop.wait_for_request(core).await.unwrap();
                 })
                 .unwrap()
             })
@@ -224,7 +224,7 @@ mod tests {
         drop(stop.running_guard());
         let other = executor::spawn_thread("test", None, move || async move {
             let _running = second.running_guard();
-            second.wait(1).await.unwrap();
+            second.wait_for_request(1).await.unwrap();
         })
         .unwrap();
         assert_eq!(stop.supervise(&signals).unwrap(), StopReason::CoreLost);

@@ -11,11 +11,11 @@ const TYPO_CHARACTERS_MIN: usize = 8;
 /// The known key with the most similar name; `None` if less than half of it matches.
 pub fn nearest_key(name: &str) -> Option<&'static str> {
     let tolerated = TOLERATED.iter().chain(UNSUPPORTED).map(|(name, _)| (*name, *name));
-    closest_name(name, supported_names().chain(tolerated)).map(|(_, key)| key)
+    closest_key_with_distance(name, supported_names().chain(tolerated)).map(|(_, key)| key)
 }
 
-pub fn correct_typo(name: &str) -> Option<&'static str> {
-    let (edits, key) = closest_name(name, supported_names())?;
+pub fn intended_key_if_typo(name: &str) -> Option<&'static str> {
+    let (edits, key) = closest_key_with_distance(name, supported_names())?;
     let is_typo =
         edits <= TYPO_EDITS_MAX && relaxed_name(name).chars().count() >= TYPO_CHARACTERS_MIN;
     is_typo.then_some(key)
@@ -29,7 +29,7 @@ fn supported_names() -> impl Iterator<Item = (&'static str, &'static str)> {
     own.chain(NACOS_3_3_NAMES.iter().map(|(name, key)| (*name, key.name)))
 }
 
-fn closest_name(
+fn closest_key_with_distance(
     name: &str,
     known: impl Iterator<Item = (&'static str, &'static str)>,
 ) -> Option<(usize, &'static str)> {
@@ -68,12 +68,12 @@ mod tests {
     }
 
     #[test]
-    fn detects_misspellings() {
+    fn misspelled_key_is_corrected_to_the_intended_key() {
         for name in ["nacos.core.auth.enable", "NACOS_AUTH_ENABLED", "nacos.sever.main.port"] {
-            assert!(correct_typo(name).is_some(), "{name}");
+            assert!(intended_key_if_typo(name).is_some(), "{name}");
         }
         for name in ["nacos.core.auth.on", "nacos.config.cache.typ", "port", "db.url.0"] {
-            assert_eq!(correct_typo(name), None, "{name}");
+            assert_eq!(intended_key_if_typo(name), None, "{name}");
         }
     }
 }

@@ -2,7 +2,7 @@ use super::*;
 use std::collections::HashSet;
 
 #[test]
-fn no_two_keys_share_a_relaxed_name() {
+fn setting_keys_stay_distinct_after_relaxed_name_normalization() {
     let mut seen = HashSet::new();
     let used = USED
         .iter()
@@ -15,7 +15,7 @@ fn no_two_keys_share_a_relaxed_name() {
 }
 
 #[test]
-fn every_key_has_a_valid_default_and_help_text() {
+fn every_setting_key_has_a_valid_default_and_help_text() {
     for key in USED {
         let unset = key.default.is_empty();
         assert!(unset || key.value_type.accepts(key.default), "{}", key.name);
@@ -24,7 +24,7 @@ fn every_key_has_a_valid_default_and_help_text() {
 }
 
 #[test]
-fn relaxed_spellings_resolve_to_their_key() {
+fn relaxed_spellings_of_a_setting_resolve_to_its_key() {
     for name in [
         "nacos.server.main.port",
         "NACOS_SERVER_MAIN_PORT",
@@ -58,7 +58,7 @@ fn relaxed_spellings_resolve_to_their_key() {
 
 /// Covers the files shipped by every Nacos version, and its authentication documentation.
 #[test]
-fn all_keys_shipped_by_nacos_are_known() {
+fn all_setting_keys_shipped_by_nacos_are_recognized() {
     let is_known = |name: &&str| lookup(name) != KeyLookup::Unknown;
     let unknown: Vec<_> =
         NACOS_SHIPPED_KEYS.split_whitespace().filter(|name| !is_known(name)).collect();
@@ -177,7 +177,7 @@ fn misspelt_auth_keys_are_detected() {
 }
 
 #[test]
-fn nacos_3_3_names_take_precedence_over_older_names() {
+fn nacos_3_3_setting_names_take_precedence_over_older_names() {
     let rank = |name| match lookup(name) {
         KeyLookup::Used { key, rank } => (key.name, rank),
         other => panic!("{name}: {other:?}"),

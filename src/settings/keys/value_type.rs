@@ -14,7 +14,7 @@ pub enum ValueType {
 }
 
 impl ValueType {
-    pub fn allowed(self) -> String {
+    pub fn describe(self) -> String {
         match self {
             ValueType::Flag => "true or false".to_owned(),
             ValueType::Integer { min, max, unit: "" } => format!("a whole number, {min} to {max}"),
@@ -29,7 +29,7 @@ impl ValueType {
     }
 
     pub fn error_message(self) -> String {
-        format!("invalid value; allowed: {}", self.allowed())
+        format!("invalid value; allowed: {}", self.describe())
     }
 
     pub fn accepts(self, value: &str) -> bool {

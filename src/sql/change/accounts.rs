@@ -73,7 +73,7 @@ fn permission_columns(permission: &Permission) -> (&str, &'static str) {
 
 /// Converts a resource of the default namespace to Nacos 2's spelling, `:group:name`; `None` for
 /// other namespaces. Nacos 2 honours only this spelling; Nacos 3 also honours `public:group:name`.
-fn without_default_namespace(resource: &str) -> Option<&str> {
+fn to_nacos2_resource(resource: &str) -> Option<&str> {
     Some(resource.strip_prefix(PUBLIC).unwrap_or(resource)).filter(|rest| rest.starts_with(':'))
 }
 
@@ -87,11 +87,11 @@ pub fn change_accounts(
 ) -> Result<TransactionResult, SqlError> {
     match change {
         IdentityChange::AddPermission { role, resource, action } if tenants.both => {
-            let resource = without_default_namespace(resource).unwrap_or(resource);
+            let resource = to_nacos2_resource(resource).unwrap_or(resource);
             apply(session, scratch, IdentityChange::AddPermission { role, resource, action })
         }
         IdentityChange::RemovePermission { role, resource, action } => {
-            let Some(short) = without_default_namespace(resource) else {
+            let Some(short) = to_nacos2_resource(resource) else {
                 return apply(session, scratch, change);
             };
             let mut remove = |resource: &str| {

@@ -49,7 +49,7 @@ pub fn execute_batch(
             (_, Some(command)) => command,
             (_, None) => continue,
         };
-        let written = configs::change_config(session, scratch, tenants, &command)?;
+        let written = configs::execute_config_command(session, scratch, tenants, &command)?;
         if let CommandReply::Rejected(rejection) = written.reply {
             return Err(SqlError::Conflict(rejection.text.into_owned()));
         }

@@ -18,7 +18,7 @@ use nacre_shards::durable::query::HistoryRow;
 use nacre_shards::durable::stored::{QuotaUsage, ScratchState, StoredRow};
 use nacre_shards::key::{ConfigKey, ConfigName};
 
-pub fn change_config(
+pub fn execute_config_command(
     session: &mut dyn Session,
     scratch: &mut ScratchState,
     tenants: TenantMapping,
@@ -43,7 +43,7 @@ pub fn change_config(
     let is_accepted = !matches!(evaluation.reply, CommandReply::Rejected(_));
     let mut writer = ConfigWriter { session, tenants, name, history: Vec::new(), tables: None };
     if is_accepted && !existing.leftovers.is_empty() {
-        writer.delete_leftovers(&existing)?;
+        writer.delete_orphaned_rows(&existing)?;
         existing = ConfigRows::read(writer.session, tenants, &key, true)?;
     }
     if let Command::Remove(remove) = command
@@ -197,11 +197,11 @@ impl<'a> ConfigWriter<'a> {
     }
 
     /// Archives and deletes the rows that remain after another server deleted the config.
-    fn delete_leftovers(&mut self, existing: &ConfigRows) -> Result<(), SqlError> {
+    fn delete_orphaned_rows(&mut self, existing: &ConfigRows) -> Result<(), SqlError> {
         for (slot, old, gray) in
             existing.variants().filter(|(it, ..)| existing.leftovers.contains(it))
         {
-            self.archive_row(&slot.tenant, old, gray, Operation::Delete, "")?;
+            self.save_history(&slot.tenant, old, gray, Operation::Delete, "")?;
             match gray {
                 None => self.delete_config(slot.id)?,
                 Some(gray) => self.delete_gray(slot.id, &gray.name)?,
@@ -213,7 +213,7 @@ impl<'a> ConfigWriter<'a> {
     fn delete_gray(&mut self, id: u64, gray: &str) -> Result<(), SqlError> {
         self.delete_legacy_gray(gray)?;
         let (session, tables) = self.session_and_schema()?;
-        if tables.has("config_info_gray", "") {
+        if tables.exists("config_info_gray", "") {
             session.write_if_unchanged(sql::DROP_GRAY, &[id.into()])?;
         }
         Ok(())
@@ -294,7 +294,7 @@ impl<'a> ConfigWriter<'a> {
                     copy_id = (old.md5 == row.md5).then_some(slot.id);
                 }
                 if old.md5 != row.md5 {
-                    self.archive_row(&slot.tenant, old, gray, row.operation, &row.source_ip)?;
+                    self.save_history(&slot.tenant, old, gray, row.operation, &row.source_ip)?;
                 }
             }
             if let Some(id) = copy_id.filter(|_| other != tenant) {
@@ -312,7 +312,7 @@ impl<'a> ConfigWriter<'a> {
     }
 
     /// Copies a config row into the history table, with [`NAMESPACE_COPY_AUTHOR`] as the author.
-    fn archive_row(
+    fn save_history(
         &mut self,
         tenant: &str,
         old: &Variant,
@@ -347,7 +347,8 @@ impl<'a> ConfigWriter<'a> {
         } = *revision;
         // Nacos before 2.5 keeps no history of gray releases, and would mistake the row for a
         // change of the formal config.
-        if gray.is_some() && !self.session_and_schema()?.1.has("his_config_info", "publish_type") {
+        if gray.is_some() && !self.session_and_schema()?.1.exists("his_config_info", "publish_type")
+        {
             return Ok(());
         }
         let values = [

@@ -23,7 +23,7 @@ impl<'a> LegacyRow<'a> {
             BETA => (Self::Beta, "config_info_beta"),
             _ => (Self::Tag(gray.strip_prefix(TAG_PREFIX)?), "config_info_tag"),
         };
-        tables.has(table, "").then_some(row)
+        tables.exists(table, "").then_some(row)
     }
 
     fn key_values(&self, name: ConfigName<'_>) -> Vec<Value> {

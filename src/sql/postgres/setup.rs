@@ -1,7 +1,7 @@
 //! The settings that a PostgreSQL session needs beyond the server's defaults.
 
 use crate::target::DatabaseTarget;
-use crate::zone::Zone;
+use crate::zone::JdbcZone;
 
 pub fn setup_statements(target: &DatabaseTarget, zone: &str) -> String {
     let set = |name: &str, value: &str| {
@@ -39,7 +39,7 @@ pub fn local_zone_name() -> String {
 
 /// The current offset of this host as a POSIX time zone, whose sign is positive west of UTC.
 pub fn local_zone_offset() -> String {
-    let minutes = Zone::Local.offset_s() / 60;
+    let minutes = JdbcZone::Local.offset_s() / 60;
     let sign = if minutes > 0 { '-' } else { '+' };
     format!("LOCAL{sign}{:02}:{:02}", minutes.abs() / 60, minutes.abs() % 60)
 }

@@ -15,7 +15,7 @@ use tokio_rustls::client;
 #[derive(Clone)]
 pub struct RustlsConnector(pub Arc<ClientConfig>);
 
-pub struct Handshake {
+pub struct RustlsHandshake {
     config: Arc<ClientConfig>,
     host: ServerName<'static>,
 }
@@ -24,16 +24,16 @@ pub struct RustlsStream<S>(client::TlsStream<S>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> MakeTlsConnect<S> for RustlsConnector {
     type Stream = RustlsStream<S>;
-    type TlsConnect = Handshake;
+    type TlsConnect = RustlsHandshake;
     type Error = io::Error;
 
-    fn make_tls_connect(&mut self, host: &str) -> io::Result<Handshake> {
+    fn make_tls_connect(&mut self, host: &str) -> io::Result<RustlsHandshake> {
         let host = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        Ok(Handshake { config: self.0.clone(), host })
+        Ok(RustlsHandshake { config: self.0.clone(), host })
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for Handshake {
+impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> TlsConnect<S> for RustlsHandshake {
     type Stream = RustlsStream<S>;
     type Error = io::Error;
     type Future = Pin<Box<dyn Future<Output = io::Result<RustlsStream<S>>> + Send>>;

@@ -13,18 +13,18 @@ use nacre_shards::key::ConfigKey;
 use std::time::Instant;
 
 #[derive(Debug)]
-pub enum Verification {
+pub enum PendingVerification {
     Configs(Vec<ConfigKey>),
     /// Verifies all configs, which takes a full pass over the config and gray release tables.
     All,
 }
 
 impl TableWatcher {
-    pub fn begin_verification(&mut self, keys: Option<Vec<ConfigKey>>) -> Verification {
+    pub fn begin_verification(&mut self, keys: Option<Vec<ConfigKey>>) -> PendingVerification {
         if keys.is_none() {
-            self.resync();
+            self.restart_table_scans();
         }
-        keys.map_or(Verification::All, Verification::Configs)
+        keys.map_or(PendingVerification::All, PendingVerification::Configs)
     }
 
     /// Continues a verification for up to [`READ_TIME_PER_POLL`]. Returns whether it is complete.
@@ -34,14 +34,14 @@ impl TableWatcher {
     pub fn verify(
         &mut self,
         session: &mut dyn Session,
-        verification: &mut Verification,
+        verification: &mut PendingVerification,
         now: Instant,
         sink: RowSink<'_>,
     ) -> Result<bool, SqlError> {
         let keys = match verification {
             _ if !self.reads_configs => return Ok(true),
-            Verification::Configs(keys) => keys,
-            Verification::All => {
+            PendingVerification::Configs(keys) => keys,
+            PendingVerification::All => {
                 let awaits_restore = self.configs.awaits_restore() || self.grays.awaits_restore();
                 return Ok(!self.is_behind() && self.retries.is_empty() && !awaits_restore);
             }
@@ -83,7 +83,7 @@ impl TableWatcher {
                 || formal_rows.iter().filter(is_own).any(|mark| !self.configs.is_unchanged(mark))
                 || grays.iter().filter(is_own).any(|mark| !self.grays.is_unchanged(mark));
             if is_changed {
-                self.refresh_config(session, key, sink)?;
+                self.read_single_config(session, key, sink)?;
                 continue;
             }
             let is_missing = |slot: &RowId| {
@@ -91,8 +91,8 @@ impl TableWatcher {
                 !marks.iter().filter(is_own).any(|mark| mark.id == slot.id)
             };
             if self.row_ids.get(key).is_some_and(|slots| slots.iter().any(is_missing)) {
-                self.configs.set_urgent();
-                self.grays.set_urgent();
+                self.configs.finish_pass_without_pauses();
+                self.grays.finish_pass_without_pauses();
                 undecided.push(key.clone());
             }
         }
@@ -106,7 +106,7 @@ impl TableWatcher {
     ) -> Result<[Vec<RowFingerprint>; 2], SqlError> {
         let (values, mut tables) = (batch_key_values(self.tenants, keys), [Vec::new(), Vec::new()]);
         for (statement, marks) in sql::FINGERPRINTS_OF_CONFIG.into_iter().zip(&mut tables) {
-            let statement = sql::batch_statement(statement, CONFIGS_PER_BATCH);
+            let statement = sql::to_batch_statement(statement, CONFIGS_PER_BATCH);
             session.for_each_row(&statement, &values, &mut |mut row| {
                 marks.push(RowFingerprint::read(&mut row, self.tenants).0);
             })?;

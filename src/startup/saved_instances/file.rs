@@ -58,7 +58,7 @@ pub fn read(path: &Path, cipher: &SmallFileCipher) -> io::Result<Items> {
     Ok(unsaved::compact_items(&items))
 }
 
-pub fn encrypt(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
+pub fn encrypt_plaintext_file(data: &Path, cipher: &SmallFileCipher) -> io::Result<()> {
     let path = data.join(NAME);
     // An unreadable file needs no encryption: it is never loaded, and a snapshot replaces it.
     let Ok(plain) = fs::read(&path).and_then(parse_chunks) else { return Ok(()) };

@@ -74,7 +74,7 @@ impl StorageThreads {
         // A simulation has no real threads, so the early reader and the state thread could not wait
         // for each other.
         #[cfg(test)]
-        let has_state = has_state && !executor::simulated::is_active();
+        let has_state = has_state && !executor::simulated::is_simulation_running();
         let early_reader = has_state
             .then(|| StorageThread::start("raft-early", EarlyReader::new(&shared), result_sender));
         Ok(Self {

@@ -47,7 +47,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
         }
     }
     let known_passwords = match caller.is_some_and(|caller| identities.is_administrator(caller)) {
-        true => api.authenticator.policy().known_passwords.users(&identities),
+        true => api.authenticator.policy().known_passwords.affected_users(&identities),
         false => Vec::new(),
     };
     Ok(json!({

@@ -9,83 +9,98 @@ fn saved_state() -> SavedObservations {
 
 const LISTED_MS: u64 = 5_000;
 
-fn client(enabled: bool, hold: Option<Hold>) -> Instance {
+fn original(enabled: bool, hold: Option<Hold>) -> Instance {
     let (ip, port, cluster) = saved_state().remove(0).1;
     let address = Instance { ip, port, cluster, ephemeral: true, ..Instance::default() };
     Instance { weight: 1.0, healthy: true, enabled, hold, ..address }
 }
 
-fn mirror(hold: Option<Hold>) -> Instance {
-    mirrors::to_mirror(&client(false, hold), "new", MirrorForm::Full)
+fn mirrored(hold: Option<Hold>) -> Instance {
+    mirrors::to_mirror(&original(false, hold), "new", MirrorForm::Full)
 }
 
 /// Both servers' instance lists after the client has moved to nacre, if Nacos has no override.
-fn switched() -> [Vec<Instance>; 2] {
-    let probe = Instance { weight: PROBE_WEIGHT, ..mirror(None) };
-    [vec![probe], vec![client(false, Some(Hold::LeftNacos))]]
+fn moved_lists() -> [Vec<Instance>; 2] {
+    let probe = Instance { weight: PROBE_WEIGHT, ..mirrored(None) };
+    [vec![probe], vec![original(false, Some(Hold::LeftNacos))]]
 }
 
-fn round(
+fn run_plan(
     tracker: &mut HoldTracker,
     [old, new]: [Vec<Instance>; 2],
     unix_ms: u64,
 ) -> Vec<Option<Hold>> {
-    tracker.expire(unix_ms);
-    let changes = tracker.plan(&saved_state().remove(0).0, [&old, &new], false, unix_ms);
+    tracker.drop_old_observations(unix_ms);
+    let changes = tracker.plan_changes(&saved_state().remove(0).0, [&old, &new], false, unix_ms);
     changes.into_iter().map(|(_, hold)| hold).collect()
 }
 
 #[test]
-fn hold_follows_the_state_of_the_client_on_nacos() {
+fn keep_disabled_marker_on_nacre_follows_the_clients_state_on_nacos() {
     let (tracker, held) = (&mut HoldTracker::default(), Some(Hold::OnNacos));
-    assert_eq!(round(tracker, [vec![client(false, None)], vec![mirror(None)]], LISTED_MS), [held]);
-    assert_eq!(tracker.to_saved(), saved_state());
-    assert_eq!(round(tracker, [vec![client(false, None)], vec![mirror(held)]], LISTED_MS), []);
-    assert_eq!(round(tracker, [vec![client(true, None)], vec![mirror(held)]], LISTED_MS), [None]);
-    assert_eq!(round(tracker, [vec![], vec![mirror(held)]], LISTED_MS), [Some(Hold::LeftNacos)]);
+    assert_eq!(
+        run_plan(tracker, [vec![original(false, None)], vec![mirrored(None)]], LISTED_MS),
+        [held]
+    );
+    assert_eq!(tracker.snapshot(), saved_state());
+    assert_eq!(
+        run_plan(tracker, [vec![original(false, None)], vec![mirrored(held)]], LISTED_MS),
+        []
+    );
+    assert_eq!(
+        run_plan(tracker, [vec![original(true, None)], vec![mirrored(held)]], LISTED_MS),
+        [None]
+    );
+    assert_eq!(
+        run_plan(tracker, [vec![], vec![mirrored(held)]], LISTED_MS),
+        [Some(Hold::LeftNacos)]
+    );
 }
 
 #[test]
-fn client_that_is_served_on_nacre_is_not_held() {
-    let lists = [vec![client(false, None)], vec![mirror(None), client(true, None)]];
-    assert_eq!(round(&mut HoldTracker::default(), lists, LISTED_MS), []);
+fn bridge_does_not_disable_a_client_that_is_already_enabled_on_nacre() {
+    let lists = [vec![original(false, None)], vec![mirrored(None), original(true, None)]];
+    assert_eq!(run_plan(&mut HoldTracker::default(), lists, LISTED_MS), []);
 }
 
 #[test]
-fn restarted_bridge_releases_hold_only_within_override_lifetime() {
+fn restarted_bridge_reenables_instance_only_if_no_override_can_have_expired() {
     let (tracker, deadline_ms) =
         (&mut HoldTracker::from_saved(saved_state()), LISTED_MS + OVERRIDE_LIFETIME_MS);
     let unresolved = |tracker: &HoldTracker| {
-        let [_, new] = switched();
+        let [_, new] = moved_lists();
         tracker.report_lines(&[(saved_state().remove(0).0, new)].into())[1].len()
     };
-    assert_eq!((round(tracker, switched(), deadline_ms - 1), unresolved(tracker)), (vec![None], 0));
-    assert_eq!((round(tracker, switched(), deadline_ms), unresolved(tracker)), (vec![], 1));
-    round(tracker, Default::default(), deadline_ms);
-    assert_eq!(round(tracker, switched(), deadline_ms), [], "the client has restarted");
+    assert_eq!(
+        (run_plan(tracker, moved_lists(), deadline_ms - 1), unresolved(tracker)),
+        (vec![None], 0)
+    );
+    assert_eq!((run_plan(tracker, moved_lists(), deadline_ms), unresolved(tracker)), (vec![], 1));
+    run_plan(tracker, Default::default(), deadline_ms);
+    assert_eq!(run_plan(tracker, moved_lists(), deadline_ms), [], "the client has restarted");
 }
 
 #[test]
-fn hold_of_a_slowly_restarting_client_is_released() {
+fn bridge_reenables_a_self_disabled_client_that_restarts_slowly_on_nacre() {
     let (tracker, end_ms) = (&mut HoldTracker::from_saved(saved_state()), 2 * OVERRIDE_LIFETIME_MS);
     for unix_ms in (LISTED_MS..end_ms).step_by(1_000) {
-        round(tracker, Default::default(), unix_ms);
+        run_plan(tracker, Default::default(), unix_ms);
     }
-    assert_eq!(round(tracker, switched(), end_ms), [None]);
+    assert_eq!(run_plan(tracker, moved_lists(), end_ms), [None]);
 }
 
 #[test]
-fn hold_is_kept_while_nacos_replays_its_log() {
-    let ((name, ..), [probe, new]) = (saved_state().remove(0), switched());
-    for old in [probe, vec![client(true, None)]] {
+fn bridge_keeps_instance_disabled_while_nacos_replays_its_log() {
+    let ((name, ..), [probe, new]) = (saved_state().remove(0), moved_lists());
+    for old in [probe, vec![original(true, None)]] {
         let mut tracker = HoldTracker::from_saved(saved_state());
-        assert_eq!(tracker.plan(&name, [&old, &new], true, LISTED_MS), []);
+        assert_eq!(tracker.plan_changes(&name, [&old, &new], true, LISTED_MS), []);
     }
 }
 
 #[test]
-fn operator_edit_on_nacre_releases_hold() {
+fn operator_edit_on_nacre_stops_the_bridge_from_keeping_an_instance_disabled() {
     let overridden = Override { weight: None, enabled: Some(false) };
-    let edited = Instance { overridden, ..client(false, Some(Hold::LeftNacos)) };
-    assert_eq!(round(&mut HoldTracker::default(), [vec![], vec![edited]], LISTED_MS), [None]);
+    let edited = Instance { overridden, ..original(false, Some(Hold::LeftNacos)) };
+    assert_eq!(run_plan(&mut HoldTracker::default(), [vec![], vec![edited]], LISTED_MS), [None]);
 }

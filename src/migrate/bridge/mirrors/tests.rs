@@ -19,11 +19,11 @@ fn full_mirror(instance: &Instance) -> Instance {
     to_mirror(instance, "new", MirrorForm::Full)
 }
 
-fn replace_step(original: &Instance, with_override: bool) -> [MirrorStep; 1] {
+fn expected_replace_step(original: &Instance, with_override: bool) -> [MirrorStep; 1] {
     [MirrorStep::Register { original: original.clone(), with_override, occupant: Occupant::Mirror }]
 }
 
-fn create_step(original: &Instance) -> [MirrorStep; 1] {
+fn expected_create_step(original: &Instance) -> [MirrorStep; 1] {
     [MirrorStep::Register {
         original: original.clone(),
         with_override: false,
@@ -38,8 +38,8 @@ fn round(
     now_ms: u64,
 ) -> Vec<MirrorStep> {
     let listed = &mut listed.to_vec();
-    update_records(listed, records, 0, now_ms);
-    let planned = plan_steps(originals.iter().copied(), listed, records, "new", now_ms);
+    update_records_from_list(listed, records, 0, now_ms);
+    let planned = plan_mirror_steps(originals.iter().copied(), listed, records, "new", now_ms);
     for step in &planned {
         let form = matches!(step, MirrorStep::Register { .. }).then_some(MirrorForm::Full);
         record_step(records, step.clone(), form, "new", now_ms);
@@ -50,7 +50,7 @@ fn round(
 #[test]
 fn mirror_is_registered_renewed_and_removed() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
-    assert_eq!(round(records, &[&one], &[], 0), create_step(&one));
+    assert_eq!(round(records, &[&one], &[], 0), expected_create_step(&one));
     assert_eq!(round(records, &[&one], &[], 0), [], "the list lags");
     assert_eq!(round(records, &[&one], &[full_mirror(&one)], 1), []);
     assert_eq!(
@@ -70,7 +70,7 @@ fn healthy_mirror_past_its_ttl_is_claimed_by_a_client() {
     round(records, &[&one], &[], 0);
     let mut is_claimed = |healthy, up_since_ms, now_ms| {
         let mut listed = [Instance { healthy, ..full_mirror(&one) }];
-        update_records(&mut listed, records, up_since_ms, now_ms);
+        update_records_from_list(&mut listed, records, up_since_ms, now_ms);
         listed[0] == one
     };
     assert!(!is_claimed(true, 0, EXPIRED_MS - 1));
@@ -97,19 +97,19 @@ fn a_mirror_in_another_cluster_is_replaced() {
     round(records, &[&one], &[], 0);
     assert_eq!(
         round(records, &[&moved], &[full_mirror(&one)], 1)[..1],
-        replace_step(&moved, false)
+        expected_replace_step(&moved, false)
     );
 }
 
 #[test]
-fn unmarked_mirror_counts_as_a_client_if_it_stays_healthy() {
+fn mirror_without_mark_is_treated_as_a_client_if_it_outlives_its_ttl() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
-    let [step] = replace_step(&one, false);
+    let [step] = expected_replace_step(&one, false);
     record_step(records, step, Some(MirrorForm::Unmarked), "new", 0);
     let mut counts_as_mirror = |healthy, now_ms| {
         let mut listed = [Instance { healthy, ..instance(1) }];
-        mark_recorded_mirrors(&mut listed, records, "new", now_ms);
-        update_records(&mut listed, records, 0, now_ms);
+        mark_unmarked_mirrors(&mut listed, records, "new", now_ms);
+        update_records_from_list(&mut listed, records, 0, now_ms);
         is_mirror(&listed[0])
     };
     assert!(counts_as_mirror(true, EXPIRED_MS - 1) && counts_as_mirror(false, EXPIRED_MS));
@@ -149,7 +149,7 @@ fn mirror_has_the_health_of_its_original() {
     round(records, &[&one], &[], 0);
     assert_eq!(
         round(records, &[&unhealthy], &[full_mirror(&one)], 1),
-        replace_step(&unhealthy, false)
+        expected_replace_step(&unhealthy, false)
     );
     assert_eq!(
         round(records, &[&unhealthy], &[full_mirror(&unhealthy)], 2 * HEARTBEAT_INTERVAL_MS),
@@ -165,8 +165,11 @@ fn mirror_has_the_health_of_its_original() {
 fn only_an_operators_values_are_copied_as_an_override() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
     let drained = Instance { enabled: false, weight: 5.0, ..instance(1) };
-    assert_eq!(round(records, &[&drained], &[], 0), create_step(&drained));
-    assert_eq!(round(records, &[&one], &[full_mirror(&drained)], 1), replace_step(&one, false));
+    assert_eq!(round(records, &[&drained], &[], 0), expected_create_step(&drained));
+    assert_eq!(
+        round(records, &[&one], &[full_mirror(&drained)], 1),
+        expected_replace_step(&one, false)
+    );
     assert_eq!(
         round(records, &[&one], &[full_mirror(&drained)], 1 + LIST_LAG_MS),
         [],
@@ -177,16 +180,16 @@ fn only_an_operators_values_are_copied_as_an_override() {
     let (offline, online, now_ms) = (edited(&drained), edited(&one), 2 * LIST_LAG_MS);
     assert_eq!(
         round(records, &[&offline], &[full_mirror(&one)], now_ms),
-        replace_step(&offline, true)
+        expected_replace_step(&offline, true)
     );
     assert_eq!(
         round(records, &[&online], &[full_mirror(&offline)], now_ms),
-        replace_step(&online, true)
+        expected_replace_step(&online, true)
     );
 }
 
 #[test]
-fn leftover_override_is_inherited_by_the_original() {
+fn original_inherits_an_override_found_at_its_mirror_address() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
     let offline = [Instance { enabled: false, ..full_mirror(&one) }];
     round(records, &[&one], &[], 0);
@@ -197,7 +200,7 @@ fn leftover_override_is_inherited_by_the_original() {
 }
 
 #[test]
-fn edited_mirror_is_kept_reported_and_unmarked() {
+fn operator_edited_mirror_is_kept_reported_and_stripped_of_bridge_keys() {
     let (one, records) = (instance(1), &mut MirrorRecords::new());
     let listed = [Instance { weight: 5.0, ..full_mirror(&one) }];
     round(records, &[&one], &[], 0);
@@ -211,7 +214,7 @@ fn edited_mirror_is_kept_reported_and_unmarked() {
 }
 
 #[test]
-fn unknown_marked_instance_is_removed_only_if_unmarking_has_no_effect() {
+fn foreign_instance_with_mirror_mark_is_removed_only_if_unmarking_fails() {
     let (marked, records) = ([full_mirror(&instance(1))], &mut MirrorRecords::new());
     assert_eq!(round(records, &[], &marked, 0), [MirrorStep::RemoveBridgeKeys(marked[0].clone())]);
     assert_eq!(round(records, &[], &marked, 1), []);
@@ -225,6 +228,6 @@ fn the_heartbeat_settings_of_a_client_do_not_apply_to_its_mirror() {
     quick.metadata.insert("preserved.heart.beat.timeout".to_owned(), "300".to_owned());
     let mirror = full_mirror(&quick);
     assert_eq!(mirror.metadata["preserved.heart.beat.timeout"], "24000");
-    assert!(matches_interval(&mirror, 5_003) && !matches_interval(&mirror, 100));
+    assert!(has_interval(&mirror, 5_003) && !has_interval(&mirror, 100));
     assert_eq!(to_original(&mirror).metadata, quick.metadata);
 }

@@ -37,8 +37,12 @@ impl FakeNacos {
         let name = saved_state().remove(0).0;
         for elapsed_ms in 0..10 {
             let mut list = self.list();
-            let steps =
-                tracker.plan(&name, &mut list, &MirrorRecords::new(), Time { elapsed_ms, unix_ms });
+            let steps = tracker.plan(
+                &name,
+                &mut list,
+                &MirrorRecords::new(),
+                Clocks { elapsed_ms, unix_ms },
+            );
             assert_eq!(list.len(), 1, "the probe is hidden");
             if steps.is_empty() {
                 assert_eq!(self.probe, None);
@@ -47,13 +51,13 @@ impl FakeNacos {
             for step in steps {
                 match &step {
                     OverrideStep::Probe(client) => {
-                        self.probe = (!self.uses_http).then(|| probe(client));
+                        self.probe = (!self.uses_http).then(|| probe_instance_for(client));
                         self.probes += 1;
                     }
                     OverrideStep::RemoveProbe { .. } => self.probe = None,
                     OverrideStep::Restore(_, values) => self.overridden = *values,
                 }
-                tracker.record(&name, &step, Some(!self.uses_http));
+                tracker.on_result(&name, &step, Some(!self.uses_http));
             }
         }
         panic!("the tracker does not settle");
@@ -61,21 +65,21 @@ impl FakeNacos {
 }
 
 #[test]
-fn the_override_of_a_mirror_is_saved_until_the_address_is_empty() {
+fn override_of_a_mirrored_instance_is_saved_until_its_address_has_no_instances() {
     let (name, key, _) = saved_state().remove(0);
     let listed = FakeNacos { overridden: OFFLINE, ..FakeNacos::default() }.list().remove(0);
     let original = Instance { overridden: OFFLINE, ..listed };
     let mirror = mirrors::to_mirror(&original, "old", MirrorForm::Full);
-    let records = [(key, MirrorRecord::adopted(&mirror, Some(&original)))].into();
-    let (mut tracker, now) = (OverrideTracker::default(), Time { elapsed_ms: 0, unix_ms: 1 });
+    let records = [(key, MirrorRecord::from_earlier_run(&mirror, Some(&original)))].into();
+    let (mut tracker, now) = (OverrideTracker::default(), Clocks { elapsed_ms: 0, unix_ms: 1 });
     assert_eq!(tracker.plan(&name, &mut vec![mirror], &records, now), []);
     assert_eq!(tracker.collect_overrides(|_| true), saved_state());
     assert_eq!(tracker.plan(&name, &mut Vec::new(), &MirrorRecords::new(), now), []);
-    assert_eq!(tracker.services().count(), 0);
+    assert_eq!(tracker.tracked_services().count(), 0);
 }
 
 #[test]
-fn restarted_bridge_restores_deleted_override_but_keeps_edited_one() {
+fn restarted_bridge_restores_deleted_instance_override_but_keeps_edited_one() {
     for (found, expected) in [(Override::default(), OFFLINE), (OFFLINE, OFFLINE), (ONLINE, ONLINE)]
     {
         let mut nacos = FakeNacos { overridden: found, ..FakeNacos::default() };
@@ -88,18 +92,18 @@ fn restarted_bridge_restores_deleted_override_but_keeps_edited_one() {
 }
 
 #[test]
-fn lost_override_past_retention_is_reported_until_set_again() {
+fn instance_override_lost_after_the_retention_time_is_reported_until_set_again() {
     let (mut nacos, tracker) =
         (FakeNacos::default(), &mut OverrideTracker::from_saved(saved_state()));
     assert!(nacos.run_until_stable(tracker, 2 * RETENTION_MS).is_empty());
-    assert!(tracker.describe_lost()[0].contains("override (weight=3 enabled=false)"));
+    assert!(tracker.describe_lost_overrides()[0].contains("override (weight=3 enabled=false)"));
     nacos.overridden = OFFLINE;
     assert_eq!(nacos.run_until_stable(tracker, 2 * RETENTION_MS), OFFLINE);
-    assert!(tracker.describe_lost().is_empty());
+    assert!(tracker.describe_lost_overrides().is_empty());
 }
 
 #[test]
-fn an_override_that_expired_without_a_mirror_is_not_restored() {
+fn override_that_expired_on_nacos_is_not_restored_after_a_bridge_restart() {
     let mut tracker = OverrideTracker::from_saved(saved_state());
     assert_eq!(
         FakeNacos { overridden: OFFLINE, ..FakeNacos::default() }.run_until_stable(&mut tracker, 0),
@@ -110,14 +114,14 @@ fn an_override_that_expired_without_a_mirror_is_not_restored() {
 }
 
 #[test]
-fn only_a_client_with_a_saved_override_is_probed() {
+fn only_an_instance_with_a_saved_override_is_probed() {
     let mut nacos = FakeNacos { is_drained: true, ..FakeNacos::default() };
     nacos.run_until_stable(&mut OverrideTracker::default(), 0);
     assert_eq!(nacos.probes, 0);
 }
 
 #[test]
-fn no_override_is_restored_for_an_http_client() {
+fn no_instance_override_is_restored_for_an_instance_registered_over_http() {
     let mut nacos = FakeNacos { uses_http: true, ..FakeNacos::default() };
     assert!(nacos.run_until_stable(&mut OverrideTracker::from_saved(saved_state()), 0).is_empty());
 }

@@ -15,7 +15,7 @@ pub type ClusterIds = [Option<ClusterId>; 2];
 /// The state of a resource when both servers were last in sync.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Baseline {
+pub struct SyncBaseline {
     /// The cluster IDs of the old and new server. The baseline is valid only for this pair.
     pub clusters: ClusterIds,
     /// The resource's config digests. Kept empty after a deletion, so a restore cannot revive it.
@@ -34,7 +34,7 @@ pub enum ResourcePlan {
 /// Plans the sync of one AI resource by the same rules as for a config. `was_deleted` is true for a
 /// server that once had the resource but now lacks it; it is used only without a valid baseline.
 pub fn plan_sync(
-    baseline: Option<&Baseline>,
+    baseline: Option<&SyncBaseline>,
     clusters: ClusterIds,
     sides: &[ConfigDigests; 2],
     was_deleted: [bool; 2],
@@ -81,7 +81,7 @@ mod tests {
     use nacre_shards::config::md5::Md5;
 
     /// Builds one config per word: the first letter is its name, and the whole word is its content.
-    fn digests(words: &str) -> ConfigDigests {
+    fn digests_of(words: &str) -> ConfigDigests {
         words.split_whitespace().map(|it| (it[..1].to_owned(), Md5::digest(it).into())).collect()
     }
 
@@ -89,8 +89,8 @@ mod tests {
         ids.map(|id| Some(ClusterId(id)))
     }
 
-    fn baseline(words: &str) -> Baseline {
-        Baseline { clusters: clusters([1, 2]), configs: digests(words), nacos_revision: 0 }
+    fn baseline_of(words: &str) -> SyncBaseline {
+        SyncBaseline { clusters: clusters([1, 2]), configs: digests_of(words), nacos_revision: 0 }
     }
 
     #[test]
@@ -107,15 +107,15 @@ mod tests {
             ("r1 a1", "r1 a2", "r2 a1", conflict()),
             ("r1 a1", "", "r1 a1 b1", conflict()),
         ] {
-            let sides = [digests(old), digests(new)];
+            let sides = [digests_of(old), digests_of(new)];
             let was_deleted = sides.each_ref().map(ConfigDigests::is_empty);
-            let found = plan_sync(Some(&baseline(base)), clusters([1, 2]), &sides, was_deleted);
+            let found = plan_sync(Some(&baseline_of(base)), clusters([1, 2]), &sides, was_deleted);
             assert_eq!(found, expected, "{base} | {old} | {new}");
         }
     }
 
     #[test]
-    fn no_deletion_is_undone_without_a_valid_baseline() {
+    fn without_a_valid_baseline_a_deleted_resource_is_a_conflict_and_is_not_copied_back() {
         let conflict = |conflict: Conflict| ResourcePlan::Conflict(conflict.to_string());
         let deleted = |at| ResourcePlan::Conflict(conflicts::early_deletion_reason(at));
         for (base, ids, old, new, was_deleted, expected) in [
@@ -129,8 +129,9 @@ mod tests {
             (Some("r1"), [3, 2], "", "r1", [true, false], deleted(0)),
             (Some("r1"), [3, 4], "", "r1", [false, false], ResourcePlan::CopyFrom(1)),
         ] {
-            let sides = [digests(old), digests(new)];
-            let found = plan_sync(base.map(baseline).as_ref(), clusters(ids), &sides, was_deleted);
+            let sides = [digests_of(old), digests_of(new)];
+            let found =
+                plan_sync(base.map(baseline_of).as_ref(), clusters(ids), &sides, was_deleted);
             assert_eq!(found, expected, "{base:?} | {ids:?} | {old} | {new}");
         }
     }

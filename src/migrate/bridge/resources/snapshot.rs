@@ -2,11 +2,11 @@
 
 use super::super::journal::Digest;
 use super::plan::ConfigDigests;
-use crate::ai_layout::{self, Layout, ResourceId, WriteStage};
+use crate::ai_layout::{self, AiLayout, ResourceId, WriteOrder};
 use crate::configs::{Config, ConfigRow, ListScope, Name};
 use crate::copy_ai::copy_config;
 use crate::http::HttpError;
-use crate::side::{Server, rows};
+use crate::side::{Server, array};
 use nacre_shards::config::class::{ConfigClass, is_internal_group};
 use nacre_shards::config::layout::PROMPT_INDEX_GROUP;
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub struct Snapshot<'a> {
     sides: [&'a Server; 2],
     namespace: String,
-    layouts: [Layout; 2],
+    layouts: [AiLayout; 2],
     /// The configs of each resource on each server, in the order of writing, without tombstones.
     pub resources: BTreeMap<ResourceId, [Vec<ConfigRow>; 2]>,
 }
@@ -29,7 +29,7 @@ impl<'a> Snapshot<'a> {
                 configs.append(&mut rows);
                 Ok::<(), HttpError>(())
             })?;
-            Layout::read(configs, jobs, |name| Ok(side.config(name)?.map(|it| it.content)))
+            AiLayout::parse(configs, jobs, |name| Ok(side.config(name)?.map(|it| it.content)))
         };
         let layouts = [layout(sides[0])?, layout(sides[1])?];
         let mut resources = BTreeMap::<ResourceId, [Vec<ConfigRow>; 2]>::new();
@@ -52,7 +52,7 @@ impl<'a> Snapshot<'a> {
         resources
             .values_mut()
             .flatten()
-            .for_each(|it| it.sort_by_key(|row| WriteStage::new(&row.name)));
+            .for_each(|it| it.sort_by_key(|row| WriteOrder::new(&row.name)));
         Ok(Self { sides, namespace: namespace.to_owned(), layouts, resources })
     }
 
@@ -60,11 +60,11 @@ impl<'a> Snapshot<'a> {
     /// index group counts only if a resource owns it, because applications use that group too.
     pub fn is_resource_config(&self, name: &Name) -> bool {
         let Name { group, data_id, .. } = name;
-        self.is_owned(name)
+        self.belongs_to_resource(name)
             || (group != PROMPT_INDEX_GROUP && !ConfigClass::from_key(group, data_id).is_user())
     }
 
-    pub fn is_owned(&self, name: &Name) -> bool {
+    pub fn belongs_to_resource(&self, name: &Name) -> bool {
         self.layouts.iter().any(|layout| layout.owner(&name.group, &name.data_id).is_some())
     }
 
@@ -76,7 +76,7 @@ impl<'a> Snapshot<'a> {
         let title = self.layouts.iter().find_map(|layout| layout.titles.get(id));
         let title =
             title.cloned().unwrap_or_else(|| format!("AI resource {} {id}", self.namespace));
-        nacre_runtime::escape::line(&title).to_string()
+        nacre_runtime::escape::one_line(&title).to_string()
     }
 
     /// Whether both servers are nacre, and so store the full records of AI resources. Nacos stores
@@ -85,12 +85,12 @@ impl<'a> Snapshot<'a> {
         self.sides.iter().all(|side| side.is_nacre())
     }
 
-    fn record(&self, at: usize, id: &ResourceId) -> Option<&Value> {
+    fn resource_record(&self, at: usize, id: &ResourceId) -> Option<&Value> {
         self.layouts[at].records.get(id)
     }
 
     fn is_private(&self, at: usize, id: &ResourceId) -> bool {
-        self.record(at, id)
+        self.resource_record(at, id)
             .is_some_and(|it| it["scope"] == "PRIVATE" && !ai_layout::is_tombstone(it))
     }
 
@@ -124,42 +124,43 @@ impl<'a> Snapshot<'a> {
         [0, 1].map(|at| self.portable_configs(at, id).into_iter().map(part).collect())
     }
 
-    fn index_name(&self, id: &ResourceId) -> Option<&Name> {
+    fn index_config_name(&self, id: &ResourceId) -> Option<&Name> {
         let configs = self.resources.get(id)?.iter().flatten();
-        configs.map(|row| &row.name).find(|name| WriteStage::new(name) == WriteStage::Index)
+        configs.map(|row| &row.name).find(|name| WriteOrder::new(name) == WriteOrder::Index)
     }
 
     /// The revision of the resource's index config on the old server; 0 if that is not Nacos.
     pub fn nacos_revision(&self, id: &ResourceId) -> Result<u64, HttpError> {
-        let index = self.index_name(id).filter(|_| !self.sides[0].is_nacre());
+        let index = self.index_config_name(id).filter(|_| !self.sides[0].is_nacre());
         index.map_or(Ok(0), |name| Ok(self.sides[0].latest_revision(name)?.number))
     }
 
-    pub fn has_deleted(&self, at: usize, id: &ResourceId) -> Result<bool, HttpError> {
-        if let Some(record) = self.record(at, id) {
+    pub fn has_recorded_deletion(&self, at: usize, id: &ResourceId) -> Result<bool, HttpError> {
+        if let Some(record) = self.resource_record(at, id) {
             return Ok(ai_layout::is_tombstone(record));
         }
-        self.index_name(id)
+        self.index_config_name(id)
             .map_or(Ok(false), |name| Ok(self.sides[at].latest_revision(name)?.is_deletion))
     }
 
     /// Whether the resource on server `at` is older than the last synced version, as after a
     /// restore or a stale read. Also true if it is missing without a recorded deletion.
-    pub fn is_outdated(
+    pub fn is_older_than_baseline(
         &self,
         at: usize,
         id: &ResourceId,
         nacos_revision: u64,
     ) -> Result<bool, HttpError> {
-        let revision = |at| self.record(at, id).and_then(|record| record["revision"].as_u64());
+        let revision =
+            |at| self.resource_record(at, id).and_then(|record| record["revision"].as_u64());
         let is_live = |record| !ai_layout::is_tombstone(record);
-        if self.both_store_records() && self.record(1 - at, id).is_some_and(is_live) {
+        if self.both_store_records() && self.resource_record(1 - at, id).is_some_and(is_live) {
             return Ok(revision(at) < revision(1 - at));
         }
-        if self.record(at, id).is_some() {
+        if self.resource_record(at, id).is_some() {
             return Ok(false);
         }
-        let Some(index) = self.index_name(id) else { return Ok(false) };
+        let Some(index) = self.index_config_name(id) else { return Ok(false) };
         let found = self.sides[at].latest_revision(index)?;
         let is_lost = self.config_row(at, index).is_none() && !found.is_deletion;
         // A revision of 0 only means that old history rows have expired, not a rollback.
@@ -192,7 +193,7 @@ impl<'a> Snapshot<'a> {
     pub fn copy_resource(&self, from: usize, id: &ResourceId) -> Result<(), HttpError> {
         let (to, desired) = (1 - from, self.portable_configs(from, id));
         let (source, target) = (self.sides[from], self.sides[to]);
-        let is_record = |row: &ConfigRow| WriteStage::new(&row.name) == WriteStage::Record;
+        let is_record = |row: &ConfigRow| WriteOrder::new(&row.name) == WriteOrder::Record;
         let has_record = desired.iter().any(|row| is_record(row));
         let mut extra: Vec<&ConfigRow> = self.resources[id][to].iter().collect();
         extra.retain(|row| desired.iter().all(|it| it.name != row.name));
@@ -202,14 +203,14 @@ impl<'a> Snapshot<'a> {
             true => target.remove_ai_config(&row.name),
             false => target.remove_config(&row.name),
         };
-        let stages = |range: std::ops::RangeInclusive<WriteStage>| {
+        let stages = |range: std::ops::RangeInclusive<WriteOrder>| {
             extra
                 .iter()
                 .rev()
                 .copied()
-                .filter(move |row| range.contains(&WriteStage::new(&row.name)))
+                .filter(move |row| range.contains(&WriteOrder::new(&row.name)))
         };
-        stages(WriteStage::Version..=WriteStage::Index).try_for_each(remove)?;
+        stages(WriteOrder::Version..=WriteOrder::Index).try_for_each(remove)?;
         if let Some((row, tombstone)) = record.zip(tombstone) {
             target.publish_ai_config(&row.name, &tombstone, Some(row.md5))?;
         }
@@ -219,27 +220,27 @@ impl<'a> Snapshot<'a> {
                 copy_config(source.config(&row.name)?, target, row, existing, has_record)?;
             }
         }
-        stages(WriteStage::Content..=WriteStage::Content).try_for_each(remove)
+        stages(WriteOrder::Content..=WriteOrder::Content).try_for_each(remove)
     }
 
     /// Finds a tombstone of a private MCP server that only one server has. Returns that server's
     /// index and the tombstone's row.
-    pub fn missing_reservation(&self, id: &ResourceId) -> Option<(usize, &ConfigRow)> {
+    pub fn find_unsynced_tombstone(&self, id: &ResourceId) -> Option<(usize, &ConfigRow)> {
         (0..2).filter(|_| self.both_store_records()).find_map(|from| {
             let (source, target) = (&self.layouts[from], &self.layouts[1 - from]);
-            Some((from, source.missing_reservation(target, &self.namespace, id)?))
+            Some((from, source.tombstone_to_copy(target, &self.namespace, id)?))
         })
     }
 
     /// Builds the tombstone for a target's record that the source lacks. The AI registry then
     /// serves the resource from its configs in Nacos' layout.
     fn build_tombstone(&self, at: usize, id: &ResourceId) -> Result<Config, HttpError> {
-        let mut record = self.record(at, id).cloned().unwrap_or_default();
-        let is_online = rows(&record, &["versions"]).iter().all(|it| it["status"] == "online");
+        let mut record = self.resource_record(at, id).cloned().unwrap_or_default();
+        let is_online = array(&record, &["versions"]).iter().all(|it| it["status"] == "online");
         if !record.is_object()
             || (!self.both_store_records() && (!is_online || self.is_private(at, id)))
         {
-            return Err(HttpError::rejected(
+            return Err(HttpError::permanent(
                 "it is private there, or has drafts or offline versions; change or delete it there",
             ));
         }

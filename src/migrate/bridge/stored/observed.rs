@@ -19,7 +19,7 @@ pub struct ObservedItem {
     pub states: [ItemState; 2],
     pub observation: Observation<Digest>,
     pub lineage_conflict: Option<nacre_reconcile::Conflict>,
-    /// The state at the last sync, if still valid, completed by [`journal::with_attributes`].
+    /// The state at the last sync, if still valid, completed by [`journal::backfill_attributes`].
     pub baseline: Option<Baseline<Digest>>,
     /// True for an instance on both servers whose service or cluster settings differ between them.
     pub settings_differ: bool,
@@ -38,7 +38,7 @@ impl PlannedWrite {
         self.observed.observation.version(self.target.other()).digest.is_none()
     }
 
-    pub fn action(&self) -> &'static str {
+    pub fn action_name(&self) -> &'static str {
         match self.observed.observation.version(self.target).digest {
             _ if self.is_deletion() => "delete",
             Some(_) => "update",
@@ -47,7 +47,7 @@ impl PlannedWrite {
     }
 
     pub fn describe(&self) -> String {
-        format!("{} on the {} server", self.action(), SIDE_NAMES[index(self.target)])
+        format!("{} on the {} server", self.action_name(), SIDE_NAMES[index(self.target)])
     }
 }
 
@@ -62,7 +62,7 @@ impl ObservedItem {
         let states = [access::read_item(sides, 0, item)?, access::read_item(sides, 1, item)?];
         let [remote, local] = states.each_ref().map(|it| it.version.clone());
         let seen = Observation { cluster, local, remote };
-        let baseline = baseline.map(|it| journal::with_attributes(it, &seen));
+        let baseline = baseline.map(|it| journal::backfill_attributes(it, &seen));
         let has_other_settings = match item {
             Item::Instance(name, (.., cluster)) if states.iter().all(|it| it.content.is_some()) => {
                 !access::has_equal_settings(sides, name, cluster)?

@@ -6,7 +6,7 @@ use crate::bridge::journal::{Digest, Entry};
 use crate::bridge::options::{BridgeOptions, SIDE_NAMES, index};
 use crate::configs::REPLAY_USER;
 use crate::item::Item;
-use nacre_reconcile::instance::{self, Ambiguity};
+use nacre_reconcile::instance::{self, WriteAmbiguity};
 use nacre_reconcile::{ClusterId, Conflict, Decision, Observation, Replica, decide};
 
 pub const MASS_DELETION: &str = "paused: more deletions than --max-deletions allows";
@@ -66,7 +66,7 @@ pub fn plan_item(
     let winner = options.mode.winner();
     let target = match is_replayed(Replica::Local) || is_replayed(Replica::Remote) {
         true => Err("an import is running or was interrupted; run it again".to_owned()),
-        false => write_target(item, states, observed, evidence),
+        false => choose_write_target(item, states, observed, evidence),
     };
     let may_overwrite = options.overwrite && !is_replayed(winner);
     // With `overwrite`, a one-way sync reverts changes on its target, but keeps extra items there.
@@ -90,7 +90,7 @@ pub fn plan_item(
 }
 
 /// Picks the server to overwrite when an item's two versions differ, or explains the conflict.
-fn write_target(
+fn choose_write_target(
     item: &Item,
     states: &[ItemState; 2],
     observed: &Observation<Digest>,
@@ -127,7 +127,7 @@ fn write_target(
             return Err(format!("the {attributes} differs, and the baseline cannot resolve that"));
         }
         Decision::Conflict(Conflict::RolledBack(side)) => {
-            return Err(conflicts::rollback_reason(index(side)));
+            return Err(conflicts::rollback_conflict_reason(index(side)));
         }
         Decision::Conflict(conflict) => return Err(conflict.to_string()),
         Decision::InSync => unreachable!("the versions differ"),
@@ -141,16 +141,16 @@ fn write_target(
     Ok(target)
 }
 
-fn describe_ambiguity(ambiguity: Ambiguity) -> String {
+fn describe_ambiguity(ambiguity: WriteAmbiguity) -> String {
     let name = |side| SIDE_NAMES[index(side)];
     match ambiguity {
-        Ambiguity::Unwatched(side) => {
+        WriteAmbiguity::Unwatched(side) => {
             format!("changed on the {} server while it or the bridge was down", name(side))
         }
-        Ambiguity::Registered(side) => {
+        WriteAmbiguity::Registered(side) => {
             format!("also registered or overridden on the {} server", name(side))
         }
-        Ambiguity::Unreported(side) => {
+        WriteAmbiguity::Unreported(side) => {
             format!("the {} server does not report whether a client has moved there", name(side))
         }
     }

@@ -1,16 +1,16 @@
 //! Skips the persistent instances of an MCP server whose visibility differs between the servers.
 
 use super::observed::ObservedItem;
-use super::{ProblemCause, StoredReconciler};
+use super::{PersistentDataReconciler, ProblemCause};
 use crate::ai_storage::ScopeMismatch;
 use crate::bridge::options::{REPLICAS, SIDE_NAMES};
 use crate::item::Item;
-use crate::state::{StateError, format_record};
+use crate::state::{StateError, format_log_line};
 use nacre_reconcile::Baseline;
-use nacre_reconcile::instance::Registrations;
+use nacre_reconcile::instance::LastRegistrations;
 use serde_json::json;
 
-impl StoredReconciler<'_> {
+impl PersistentDataReconciler<'_> {
     /// Reports an instance of an MCP server that must not be copied. If the bridge copied the
     /// instance to Nacos while the MCP server was public, removes that copy.
     pub(super) fn withhold_instance(
@@ -44,7 +44,12 @@ impl StoredReconciler<'_> {
             && !self.options.dry_run
         {
             let replaced = json!(states[at].content);
-            self.directory.log_writes(&format_record("delete", SIDE_NAMES[at], item, &replaced))?;
+            self.directory.log_writes(&format_log_line(
+                "delete",
+                SIDE_NAMES[at],
+                item,
+                &replaced,
+            ))?;
             match self.sides[at].deregister(name, key) {
                 Ok(()) => (digest, self.report.removed[at]) = (None, self.report.removed[at] + 1),
                 Err(error) => cause = ProblemCause::Failure(error.to_string()),
@@ -60,7 +65,7 @@ impl StoredReconciler<'_> {
                 remote_revision: None,
                 pending: None,
             };
-            self.set_baseline_with(item, baseline, Registrations::default());
+            self.set_baseline_and_registrations(item, baseline, LastRegistrations::default());
         }
         self.schedule_retry(item, cause, Some(id), now_ms);
         Ok(())

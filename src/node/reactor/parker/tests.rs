@@ -3,7 +3,7 @@
 use super::*;
 use nacre_runtime::channels::{ChannelSizes, MeshMessage, Port, create_ports};
 use nacre_runtime::clock::{Clock, Epoch};
-use nacre_runtime::engine::{CloseCause, Config, Handler, SendQueues, Socket, event_fd};
+use nacre_runtime::engine::{CloseCause, EngineConfig, Handler, SendQueues, Socket, event_fd};
 use nacre_runtime::executor::Pollable;
 use nacre_runtime::process::cores::spawn_core;
 use nacre_shards::key::Core;
@@ -25,7 +25,7 @@ impl Handler for EchoHandler {
         self.connections += 1;
     }
 
-    fn received(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
+    fn on_data(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         sends.send(socket, bytes);
     }
 
@@ -42,7 +42,7 @@ fn core_waker() -> Arc<CoreWaker> {
 }
 
 fn engine_and_parker(core_waker: Arc<CoreWaker>) -> (Engine, Parker) {
-    let mut engine = Engine::new(&Config::default(), &*core_waker).unwrap();
+    let mut engine = Engine::new(&EngineConfig::default(), &*core_waker).unwrap();
     let parker = Parker::new(core_waker, Epoch::now(), &mut engine).unwrap();
     (engine, parker)
 }
@@ -57,7 +57,7 @@ fn echo_core_sleeps_between_requests_and_replies_to_all() {
         let mut clock = Clock::new(Epoch::now());
         let (mut echo, mut sleeps) = (EchoHandler::default(), 0);
         while !echo.done {
-            let now_ms = clock.tick().now.tick_ms;
+            let now_ms = clock.start_iteration().now.tick_ms;
             let turn = engine.run_turn(now_ms, &mut echo);
             sleeps += u32::from(parker.park(&mut engine, turn, now_ms, None, || true).await);
         }
@@ -83,9 +83,9 @@ fn idle_core_sleeps_until_its_deadline() {
         engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap();
         let mut clock = Clock::new(parker.epoch);
         let (mut echo, mut turns) = (EchoHandler::default(), 0);
-        let deadline = clock.tick().now.tick_ms + 600;
+        let deadline = clock.start_iteration().now.tick_ms + 600;
         loop {
-            let now_ms = clock.tick().now.tick_ms;
+            let now_ms = clock.start_iteration().now.tick_ms;
             if now_ms >= deadline {
                 return turns;
             }
@@ -169,7 +169,7 @@ fn tasks_run_on_busy_and_idle_cores() {
             .detach();
             let mut clock = Clock::new(parker.epoch);
             while on_event.get() < 50 {
-                let now_ms = clock.tick().now.tick_ms;
+                let now_ms = clock.start_iteration().now.tick_ms;
                 assert!(now_ms < 90_000, "{} of 50 in 90 s", on_event.get());
                 let mut turn = engine.run_turn(now_ms, &mut EchoHandler::default());
                 turn.has_more |= is_busy;

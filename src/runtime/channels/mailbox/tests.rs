@@ -61,7 +61,7 @@ fn full_request_channel_does_not_block_replies() {
 }
 
 #[test]
-fn a_busy_core_does_not_use_the_capacity_of_others() {
+fn busy_core_does_not_use_up_the_queue_capacity_of_other_cores() {
     let mut ports = create_mesh(3, SIZES);
     while ports[1].send_reply(Core(0), 1).is_ok() {}
     ports[2].send_reply(Core(0), 2).unwrap();
@@ -72,7 +72,7 @@ fn a_busy_core_does_not_use_the_capacity_of_others() {
 }
 
 #[test]
-fn reply_capacity_is_reported_only_for_active_channels() {
+fn reply_capacity_is_reported_again_only_for_channels_in_use() {
     let mut ports = create_mesh(64, SIZES);
     let capacity = |port: &mut Port<u32, u64>| {
         let mut reported = Vec::new();
@@ -113,7 +113,7 @@ fn eventfd_is_written_once_and_only_for_a_sleeping_core() {
 fn wait_for_wake(core_waker: &CoreWaker) -> bool {
     let mut waits = [PollFd::new(core_waker, PollFlags::IN)];
     let timeout = Timespec { tv_sec: 10, tv_nsec: 0 };
-    poll(&mut waits, Some(&timeout)) == Ok(1) && core_waker.clear()
+    poll(&mut waits, Some(&timeout)) == Ok(1) && core_waker.clear_eventfd()
 }
 
 /// Two cores exchange a number and sleep whenever their queues are empty. A lost wake-up shows as a
@@ -153,7 +153,7 @@ fn no_wake_up_is_lost() {
         }
     };
     let start = now();
-    let other = spawn(run(second, Core(0)));
+    let other = spawn_thread(run(second, Core(0)));
     let sleeps = run(first, Core(1))() + other.join().unwrap();
     assert!(sleeps > 0, "no core slept, so no wake-up was tested");
     assert!(now().duration_since(start) < Duration::from_secs(60));
@@ -165,7 +165,7 @@ fn now() -> Instant {
 }
 
 #[allow(clippy::disallowed_methods)] // Joined by the test.
-fn spawn<T: Send + 'static>(
+fn spawn_thread<T: Send + 'static>(
     run: impl FnOnce() -> T + Send + 'static,
 ) -> std::thread::JoinHandle<T> {
     std::thread::spawn(run)

@@ -33,7 +33,7 @@ impl Engine {
                     let peer = peer.and_then(|peer| SocketAddr::try_from(peer).ok());
                     // The fallback is unused: a TCP connection always has a peer address.
                     let peer = peer.unwrap_or((Ipv6Addr::UNSPECIFIED, 0).into());
-                    self.register(fd, peer, handler);
+                    self.register_socket(fd, peer, handler);
                 }
                 Err(Errno::AGAIN) => return,
                 Err(Errno::MFILE | Errno::NFILE) if self.reserve_fd.take().is_some() => {
@@ -71,7 +71,7 @@ impl Engine {
         }
     }
 
-    fn register(&mut self, fd: OwnedFd, peer: SocketAddr, handler: &mut impl Handler) {
+    fn register_socket(&mut self, fd: OwnedFd, peer: SocketAddr, handler: &mut impl Handler) {
         if self.occupied_slots() >= self.connections_max as usize || !open_files::admit_client(&fd)
         {
             self.sends.counters.rejected += 1;

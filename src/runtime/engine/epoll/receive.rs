@@ -12,7 +12,7 @@ const RECEIVE_BURST_MAX: usize = 4;
 
 impl Engine {
     /// Reads a socket up to `RECEIVE_BURST_MAX` times, and leaves the rest for the next turn.
-    pub(super) fn receive(&mut self, socket: Socket, handler: &mut impl Handler) {
+    pub(super) fn receive_from_socket(&mut self, socket: Socket, handler: &mut impl Handler) {
         for _ in 0..RECEIVE_BURST_MAX {
             let Some(entry) = self.sends.table.get(socket) else { return };
             if !entry.receiving {
@@ -27,7 +27,7 @@ impl Engine {
                     self.sends.counters.received_bytes += length as u64;
                     // After the handler has released the connection, input is read and discarded.
                     if is_open {
-                        handler.received(&mut self.sends, socket, &self.receive_buffer[..length]);
+                        handler.on_data(&mut self.sends, socket, &self.receive_buffer[..length]);
                     }
                 }
                 Err(Errno::AGAIN) => return,

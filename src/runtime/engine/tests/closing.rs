@@ -20,7 +20,7 @@ fn reset_connection(stream: TcpStream) {
     assert_eq!(result, 0);
 }
 
-fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
+fn bytes_before_eof_are_delivered_and_echoed(kind: IoApi) {
     let mut bed = Harness::echo_server(kind);
     let mut clients = Vec::new();
     for size in [1, 4_096, 4_097, 100_000] {
@@ -42,7 +42,7 @@ fn bytes_before_eof_are_delivered_and_echoed(kind: Kind) {
     }
 }
 
-fn peer_reset_is_reported(kind: Kind) {
+fn peer_reset_is_reported(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     let (stream, socket) = bed.connect_pair();
     reset_connection(stream);
@@ -51,7 +51,7 @@ fn peer_reset_is_reported(kind: Kind) {
     bed.run_until("free", |engine, _| engine.occupied_slots() == 0);
 }
 
-fn reset_during_a_send_is_reported_once(kind: Kind) {
+fn reset_during_a_send_is_reported_once(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 100);
     for _ in 0..50 {
         let (stream, socket) = bed.connect_pair();
@@ -65,10 +65,10 @@ fn reset_during_a_send_is_reported_once(kind: Kind) {
         assert!(matches!(cause, Some(CloseCause::Reset | CloseCause::PeerClosed)), "{cause:?}");
     }
     bed.run_until("all free", |engine, _| engine.occupied_slots() == 0);
-    assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
+    assert_eq!(bed.engine.sends().unsent_bytes(), 0);
 }
 
-fn graceful_close_delivers_the_last_response(kind: Kind) {
+fn graceful_close_delivers_the_last_response(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     bed.recorder.responder = Some(Box::new(|sends, socket, _| {
         sends.send(socket, &[9; 500_000]);
@@ -91,7 +91,7 @@ fn graceful_close_delivers_the_last_response(kind: Kind) {
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 0);
 }
 
-fn ignored_graceful_close_times_out(kind: Kind) {
+fn ignored_graceful_close_times_out(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     // One peer reads but never closes; the other does not even read.
     let (stream, socket) = bed.connect_pair();
@@ -109,10 +109,10 @@ fn ignored_graceful_close_times_out(kind: Kind) {
     bed.ahead_ms += limits::LINGER_MS;
     bed.run_until("cut off", |engine, _| engine.occupied_slots() == 0);
     assert_eq!(bed.engine.sends().counters().linger_timeouts, 2);
-    assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
+    assert_eq!(bed.engine.sends().unsent_bytes(), 0);
 }
 
-fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
+fn the_linger_timer_wakes_a_sleeping_core(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     let (_stream, socket) = bed.connect_pair();
     bed.engine.sends().close(socket, ClosePolicy::AfterQueued);
@@ -131,7 +131,7 @@ fn the_linger_timer_wakes_a_sleeping_core(kind: Kind) {
     assert!(now().duration_since(start) < Duration::from_secs(50), "slept over the timer");
 }
 
-fn immediate_close_notifies_once_and_frees_the_slot(kind: Kind) {
+fn immediate_close_notifies_once_and_frees_the_slot(kind: IoApi) {
     let mut bed = Harness::echo_server(kind);
     for _ in 0..20 {
         let (mut stream, socket) = bed.connect_pair();
@@ -144,7 +144,7 @@ fn immediate_close_notifies_once_and_frees_the_slot(kind: Kind) {
     }
 }
 
-fn engine_can_be_dropped_with_pending_io(kind: Kind) {
+fn engine_can_be_dropped_with_pending_io(kind: IoApi) {
     let mut bed = Harness::echo_server(kind);
     let mut streams = Vec::new();
     for _ in 0..20 {
@@ -157,9 +157,9 @@ fn engine_can_be_dropped_with_pending_io(kind: Kind) {
         let now = bed.now_ms();
         bed.engine.run_turn(now, &mut bed.recorder);
     }
-    assert!(bed.engine.sends().outstanding_bytes() > 0);
+    assert!(bed.engine.sends().unsent_bytes() > 0);
     if let Backend::IoUring(engine) = &mut bed.engine.0 {
-        assert!(engine.quiesce(), "the kernel still uses our buffers");
+        assert!(engine.cancel_requests_and_wait(), "the kernel still uses our buffers");
     }
     drop(bed);
     for mut stream in streams {

@@ -3,7 +3,7 @@
 use super::*;
 use rustix::net::sockopt::{set_socket_recv_buffer_size, set_socket_send_buffer_size};
 
-fn large_message_is_echoed_intact(kind: Kind) {
+fn large_message_is_echoed_intact(kind: IoApi) {
     let mut bed = Harness::echo_server(kind);
     let (stream, socket) = bed.connect_pair();
     let bytes: Vec<u8> =
@@ -20,18 +20,18 @@ fn large_message_is_echoed_intact(kind: Kind) {
     let _open = writing.join().unwrap().unwrap();
     assert!(reading.join().unwrap().unwrap() == bytes);
     assert!(bed.connection_log(socket).bytes == bytes);
-    assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
+    assert_eq!(bed.engine.sends().unsent_bytes(), 0);
 }
 
-fn writes_of_one_turn_are_coalesced(kind: Kind) {
+fn writes_of_one_turn_are_coalesced(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     let (mut stream, socket) = bed.connect_pair();
     let before = bed.engine.sends().counters().sends;
     for i in 0..1_000_u16 {
         bed.engine.sends().send(socket, &i.to_be_bytes());
     }
-    assert_eq!(bed.engine.sends().outstanding_bytes(), 2_000);
-    bed.run_until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
+    assert_eq!(bed.engine.sends().unsent_bytes(), 2_000);
+    bed.run_until("sent", |engine, _| engine.sends().unsent_bytes() == 0);
     assert_eq!(bed.engine.sends().counters().sends - before, 1);
     assert_eq!(bed.connection_log(socket).backlog, Some(0));
     let mut back = vec![0; 2_000];
@@ -40,8 +40,8 @@ fn writes_of_one_turn_are_coalesced(kind: Kind) {
     assert_eq!(back, expected);
 }
 
-fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
-    let config = Config { backlog_bytes_max: 1_000_000, ..config_for(kind) };
+fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: IoApi) {
+    let config = EngineConfig { backlog_bytes_max: 1_000_000, ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let (mut stream, socket) = bed.connect_pair();
     let (mut other, other_socket) = bed.connect_pair();
@@ -59,10 +59,10 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
     bed.run_until("told", |_, record| record.logs[&socket].closed.is_some());
     assert_eq!(bed.connection_log(socket).closed, Some(CloseCause::BacklogFull));
     bed.run_until("gone", |engine, _| engine.occupied_slots() == 1);
-    assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
+    assert_eq!(bed.engine.sends().unsent_bytes(), 0);
     assert_eq!(bed.engine.sends().counters().closed_backlog_full, 1);
     bed.engine.sends().send(other_socket, b"unharmed");
-    bed.run_until("sent", |engine, _| engine.sends().outstanding_bytes() == 0);
+    bed.run_until("sent", |engine, _| engine.sends().unsent_bytes() == 0);
     let mut reply = [0; 8];
     other.read_exact(&mut reply).unwrap();
     assert_eq!(&reply, b"unharmed");
@@ -71,7 +71,7 @@ fn stalled_reader_is_disconnected_at_the_backlog_limit(kind: Kind) {
     assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
 }
 
-fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
+fn slow_reader_has_a_backlog_and_receives_everything(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     let (mut stream, socket) = bed.connect_pair();
     let bytes: Vec<u8> = (0..8_000_000_u32).map(|i| (i % 251) as u8).collect();
@@ -89,12 +89,12 @@ fn slow_reader_has_a_backlog_and_receives_everything(kind: Kind) {
     });
     bed.run_until("drained", |engine, _| engine.sends().backlog(socket) == 0);
     assert!(reading.join().unwrap().unwrap());
-    assert_eq!(bed.engine.sends().outstanding_bytes(), 0);
+    assert_eq!(bed.engine.sends().unsent_bytes(), 0);
 }
 
 #[test]
 fn slow_reader_starts_no_kernel_worker() {
-    let mut bed = Harness::with_slots(Kind::IoUring, 10);
+    let mut bed = Harness::with_slots(IoApi::IoUring, 10);
     for listener in &bed.engine.as_uring().listeners {
         // Accepted sockets inherit the small buffer, so the send blocks every few kilobytes.
         set_socket_send_buffer_size(&listener.fd, 4_096).unwrap();
@@ -122,8 +122,8 @@ fn slow_reader_starts_no_kernel_worker() {
 
 #[test]
 fn receive_is_rearmed_after_buffer_exhaustion() {
-    let kind = Kind::IoUring;
-    let config = Config { receive_buffers: 4, receive_buffer_bytes: 64, ..config_for(kind) };
+    let kind = IoApi::IoUring;
+    let config = EngineConfig { receive_buffers: 4, receive_buffer_bytes: 64, ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let mut pairs: Vec<_> = (0..50).map(|_| bed.connect_pair()).collect();
     let bytes: Vec<u8> = (0..5_000_u32).map(|i| (i % 241) as u8).collect();
@@ -140,9 +140,9 @@ fn receive_is_rearmed_after_buffer_exhaustion() {
 /// When many sockets get input at once, a receive may find no free buffer and be retried. The total
 /// number of retries must stay linear in the number of sockets.
 #[test]
-fn input_burst_causes_linear_receive_retries() {
+fn receive_retries_grow_linearly_with_the_number_of_busy_sockets() {
     let sockets = 400;
-    let config = Config { receive_buffers: 8, ..config_for(Kind::IoUring) };
+    let config = EngineConfig { receive_buffers: 8, ..config_for(IoApi::IoUring) };
     let mut bed = Harness::new(&config);
     let mut pairs: Vec<_> = (0..sockets).map(|_| bed.connect_pair()).collect();
     for round in 1..=3 {
@@ -155,7 +155,7 @@ fn input_burst_causes_linear_receive_retries() {
     assert!((1..=3 * 2 * sockets).contains(&misses), "{misses} receives without a buffer");
 }
 
-fn kernel_accepts_the_quick_ack_option(kind: Kind) {
+fn kernel_accepts_the_quick_ack_option(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     bed.recorder.responder = Some(Box::new(|sends, socket, _| sends.quick_ack(socket)));
     let (mut stream, socket) = bed.connect_pair();
@@ -168,7 +168,7 @@ fn kernel_accepts_the_quick_ack_option(kind: Kind) {
 }
 
 /// A peer without TCP_NODELAY holds back its second small write until the first is acknowledged.
-fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
+fn quick_ack_avoids_the_nagle_delay(kind: IoApi) {
     let rounds = 40;
     let mut bed = Harness::with_slots(kind, 10);
     bed.recorder.responder = Some(Box::new(|sends, socket, bytes| {
@@ -193,7 +193,7 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
         (took, stream)
     });
     bed.run_until("all answered", |_, record| record.logs[&socket].bytes.len() == 2 * rounds);
-    bed.run_until("all sent", |engine, _| engine.sends().outstanding_bytes() == 0);
+    bed.run_until("all sent", |engine, _| engine.sends().unsent_bytes() == 0);
     let (took, _stream) = client.join().unwrap();
     // The kernel acknowledges the first segments immediately. After those, a delayed
     // acknowledgement would add 40 ms to every round.
@@ -204,10 +204,10 @@ fn quick_ack_avoids_the_nagle_delay(kind: Kind) {
 /// Each wake-up source has one pending poll request, however often the core sleeps.
 #[test]
 fn sleeping_does_not_accumulate_poll_requests() {
-    let kind = Kind::IoUring;
+    let kind = IoApi::IoUring;
     let mut bed = Harness::echo_server(kind);
     let (tasks, _writer) = std::os::unix::net::UnixStream::pair().unwrap();
-    bed.engine.watch_executor(tasks.into()).unwrap();
+    bed.engine.watch_executor_fd(tasks.into()).unwrap();
     let mut most = 0;
     for _ in 0..100 {
         bed.engine.wait(bed.now_ms(), Some(Duration::from_millis(1)));

@@ -14,7 +14,7 @@ fn run_at(harness: &mut Harness, now_ms: u64, condition: impl Fn(&Counters) -> b
     }
 }
 
-fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: Kind) {
+fn overloaded_core_accepts_in_paced_batches_and_serves_its_clients(kind: IoApi) {
     const BATCH: u64 = ACCEPTS_IN_FLIGHT as u64;
     let mut harness = Harness::echo_server(kind);
     let mut clients: Vec<_> = (0..3 * BATCH).map(|_| harness.connect()).collect();

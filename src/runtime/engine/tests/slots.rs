@@ -3,7 +3,7 @@
 use super::*;
 use crate::engine::limits::{ACCEPTS_IN_FLIGHT, SLOT_GAP_MAX};
 
-fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
+fn connection_burst_is_accepted_with_peer_addresses(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 1_000);
     let streams: Vec<_> = (0..400).map(|_| bed.connect()).collect();
     bed.run_until("400 accepted", |_, record| record.order.len() == 400);
@@ -14,7 +14,7 @@ fn connection_burst_is_accepted_with_peer_addresses(kind: Kind) {
     assert_eq!(seen, expected);
 }
 
-fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
+fn full_table_rejects_until_a_slot_is_free(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 10);
     let mut held: Vec<_> = (0..10).map(|_| bed.connect_pair().0).collect();
     let mut rejected: Vec<_> = (0..100).map(|_| bed.connect()).collect();
@@ -35,8 +35,9 @@ fn full_table_rejects_until_a_slot_is_free(kind: Kind) {
 
 #[test]
 fn rings_are_added_before_connections_are_rejected() {
-    let kind = Kind::IoUring;
-    let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
+    let kind = IoApi::IoUring;
+    let config =
+        EngineConfig { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
     assert_eq!(bed.engine.as_uring().ring_count(), 1);
     let mut pairs: Vec<_> = (0..60).map(|_| bed.connect_pair()).collect();
@@ -59,8 +60,9 @@ fn rings_are_added_before_connections_are_rejected() {
 /// Input on any ring wakes a sleeping core immediately, not when its timeout ends.
 #[test]
 fn input_on_any_ring_wakes_the_core() {
-    let kind = Kind::IoUring;
-    let config = Config { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
+    let kind = IoApi::IoUring;
+    let config =
+        EngineConfig { connections_max: 60, ring_slots: Some(64 + 20), ..config_for(kind) };
     let mut bed = Harness::new(&config);
     let pairs: Vec<_> = (0..60).map(|_| bed.connect_pair()).collect();
     assert_eq!(bed.engine.as_uring().ring_count(), 3);
@@ -76,11 +78,11 @@ fn input_on_any_ring_wakes_the_core() {
     }
 }
 
-fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
+fn waker_and_task_events_always_end_a_sleep(kind: IoApi) {
     let core_waker = event_fd().unwrap();
     let mut engine = Engine::new(&config_for(kind), &core_waker).unwrap();
     let (tasks, mut writer) = std::os::unix::net::UnixStream::pair().unwrap();
-    engine.watch_executor(tasks.try_clone().unwrap().into()).unwrap();
+    engine.watch_executor_fd(tasks.try_clone().unwrap().into()).unwrap();
     let (mut record, start) = (Recorder::default(), now());
     for _ in 0..100 {
         rustix::io::write(&core_waker, &1_u64.to_ne_bytes()).unwrap();
@@ -94,7 +96,7 @@ fn waker_and_task_events_always_end_a_sleep(kind: Kind) {
     assert!(now().duration_since(start) < TIMEOUT, "a wake-up was missed");
 }
 
-fn connection_churn_keeps_slots_dense(kind: Kind) {
+fn connection_churn_keeps_slots_dense(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 20_000);
     let stays = bed.connect_pair();
     let mut highest = 0;
@@ -110,7 +112,7 @@ fn connection_churn_keeps_slots_dense(kind: Kind) {
     drop(stays);
 }
 
-fn stale_socket_handle_has_no_effect_after_slot_reuse(kind: Kind) {
+fn stale_socket_handle_has_no_effect_after_slot_reuse(kind: IoApi) {
     let mut bed = Harness::with_slots(kind, 2);
     let mut old = Vec::new();
     for round in 0..200_u32 {
@@ -137,7 +139,7 @@ fn stale_socket_handle_has_no_effect_after_slot_reuse(kind: Kind) {
     assert!(bed.recorder.order.iter().all(|socket| socket.slot < 66));
 }
 
-fn ipv4_and_ipv6_share_a_port(kind: Kind) {
+fn ipv4_and_ipv6_share_a_port(kind: IoApi) {
     let mut engine = Engine::new(&config_for(kind), event_fd().unwrap()).unwrap();
     let v4 = engine.listen(&["127.0.0.1:0".parse().unwrap()]).unwrap()[0];
     let v6 = SocketAddr::from(([0, 0, 0, 0, 0, 0, 0, 1], v4.port()));
@@ -155,7 +157,7 @@ fn ipv4_and_ipv6_share_a_port(kind: Kind) {
     assert!(error.contains("another process"), "{error}");
 }
 
-fn stop_accepting_keeps_existing_connections(kind: Kind) {
+fn stop_accepting_keeps_existing_connections(kind: IoApi) {
     let mut bed = Harness::echo_server(kind);
     let (mut stream, _) = bed.connect_pair();
     bed.engine.stop_accepting();

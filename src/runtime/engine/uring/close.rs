@@ -18,7 +18,7 @@ static LINGER_RESET: libc::linger = libc::linger { l_onoff: 1, l_linger: 0 };
 const INSTALL_FLAGS: u32 = 0;
 
 impl Engine {
-    pub(super) fn advance_closing(&mut self) {
+    pub(super) fn advance_closing_sockets(&mut self) {
         let mut steps = std::mem::take(&mut self.sends.closing);
         for socket in steps.drain(..) {
             self.advance_close(socket);
@@ -28,7 +28,7 @@ impl Engine {
     }
 
     fn advance_close(&mut self, socket: Socket) {
-        let (ring, index) = self.ring_and_index(socket);
+        let (ring, index) = self.ring_and_local_slot(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         let drained = !entry.sending && entry.outbox == NO_OUTBOX;
         match entry.state {
@@ -41,15 +41,15 @@ impl Engine {
             }
             State::DrainingLast if drained => {
                 entry.state = State::Cancelling;
-                self.close_or_cancel(socket);
+                self.cancel_requests_or_close(socket);
             }
-            State::Cancelling => self.close_or_cancel(socket),
+            State::Cancelling => self.cancel_requests_or_close(socket),
             _ => {}
         }
     }
 
-    fn close_or_cancel(&mut self, socket: Socket) {
-        let (ring, index) = self.ring_and_index(socket);
+    fn cancel_requests_or_close(&mut self, socket: Socket) {
+        let (ring, index) = self.ring_and_local_slot(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         let ring = &mut self.rings[ring];
         let tag = |op| Tag::new(op, index, socket.generation);
@@ -109,7 +109,7 @@ impl Engine {
         }
     }
 
-    pub(super) fn on_close(&mut self, ring: usize, tag: Tag) {
+    pub(super) fn on_socket_closed(&mut self, ring: usize, tag: Tag) {
         let socket = self.socket_for_tag(ring, tag);
         self.sends.table.free(socket);
         self.rings[ring].occupied -= 1;

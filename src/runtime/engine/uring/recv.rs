@@ -17,7 +17,7 @@ static OPTION_ENABLED: i32 = 1;
 
 impl Engine {
     pub(super) fn arm_receive(&mut self, socket: Socket) {
-        let (ring, index) = self.ring_and_index(socket);
+        let (ring, index) = self.ring_and_local_slot(socket);
         let Some(entry) = self.sends.table.get(socket) else { return };
         entry.receiving = true;
         let receive = RecvMulti::new(Fixed(index), BUFFER_GROUP).build();
@@ -41,7 +41,7 @@ impl Engine {
             // After the handler has released the connection, input is read and discarded.
             if length > 0 && self.sends.table.get_if_open(socket).is_some() {
                 let bytes = self.rings[ring].buffers.bytes(buffer, length);
-                handler.received(&mut self.sends, socket, bytes);
+                handler.on_data(&mut self.sends, socket, bytes);
             }
             self.rings[ring].buffers.recycle(buffer);
         }
@@ -64,7 +64,7 @@ impl Engine {
         if result == -libc::ENOBUFS {
             entry.unbuffered = true;
             self.sends.counters.receive_buffer_misses += 1;
-            let (ring, _) = self.ring_and_index(socket);
+            let (ring, _) = self.ring_and_local_slot(socket);
             return self.rings[ring].unbuffered.push_back(socket);
         }
         let cause = match -result {
@@ -120,7 +120,7 @@ impl Engine {
                 continue;
             }
             self.sends.counters.quick_acks += 1;
-            let (ring, index) = self.ring_and_index(socket);
+            let (ring, index) = self.ring_and_local_slot(socket);
             let value = (&raw const OPTION_ENABLED).cast();
             let (level, name) = (libc::IPPROTO_TCP as u32, libc::TCP_QUICKACK as u32);
             let entry = SetSockOpt::new(Fixed(index), level, name, value, size_of::<i32>() as u32);

@@ -95,7 +95,7 @@ impl Ring {
         }
         .map_err(failed("register receive buffers"))?;
         let new_address =
-            || AcceptAddress { address: listen::empty_address(), length: 0, listener: None };
+            || AcceptAddress { address: listen::zeroed_sockaddr(), length: 0, listener: None };
         Ok(Self {
             uring,
             buffers: ManuallyDrop::new(buffers),
@@ -153,7 +153,7 @@ impl Ring {
     /// churn would spread the used slots over the whole table, and per-slot data would grow.
     pub fn keep_slots_dense(&mut self, slots: u32) {
         if std::mem::take(&mut self.sparse) {
-            sys::reset_slot_search(self.uring.as_raw_fd(), slots);
+            sys::reset_file_slot_search(self.uring.as_raw_fd(), slots);
         }
     }
 
@@ -262,7 +262,7 @@ impl Ring {
     }
 
     #[cfg(test)]
-    pub fn in_flight(&self) -> usize {
+    pub fn in_flight_count(&self) -> usize {
         self.in_flight
     }
 

@@ -27,7 +27,7 @@ impl Engine {
     }
 
     fn start_send(&mut self, socket: Socket) {
-        let (ring, index) = self.ring_and_index(socket);
+        let (ring, index) = self.ring_and_local_slot(socket);
         let sends = &mut *self.sends;
         let Some(entry) = sends.table.get(socket) else { return };
         if entry.sending || entry.outbox == NO_OUTBOX || entry.state > State::DrainingLast {

@@ -42,11 +42,11 @@ impl Engine {
 
     pub fn wait(&mut self, now_ms: u64, timeout: Option<Duration>) {
         self.sends.now_ms = now_ms;
-        self.flush();
+        self.queue_io_requests();
         if self.sends.has_work() || self.has_sockets_awaiting_buffers() {
             return;
         }
-        self.arm_watches();
+        self.arm_wake_source_polls();
         let timeout = [timeout, self.next_timeout()].into_iter().flatten().min();
         let mut has_completions = false;
         let (first, others) = self.rings.split_first_mut().expect("an engine has a ring");
@@ -63,11 +63,11 @@ impl Engine {
     fn next_timeout(&self) -> Option<Duration> {
         let (now, at) = (self.sends.now_ms, self.accept_retry_ms);
         let retry = (self.accepts_due && at > now).then(|| Duration::from_millis(at - now));
-        [self.sends.next_timeout(), retry].into_iter().flatten().min()
+        [self.sends.time_to_next_close_timeout(), retry].into_iter().flatten().min()
     }
 
     /// Arms a poll for each wake source that has none. Busy cores must too, or tasks would starve.
-    pub(super) fn arm_watches(&mut self) {
+    pub(super) fn arm_wake_source_polls(&mut self) {
         for (number, watch) in self.watches.iter_mut().enumerate() {
             let Some(watch) = watch.as_mut().filter(|watch| !watch.armed) else { continue };
             watch.armed = true;

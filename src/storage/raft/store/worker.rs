@@ -58,7 +58,7 @@ impl<F: WorkerState> StorageThread<F> {
         let (jobs, inbox) = sync_channel(STORAGE_JOBS_MAX);
         let runner = JobRunner { state, inbox, results, maintained_at: now(), has_failed: false };
         #[cfg(test)]
-        if nacre_runtime::executor::simulated::is_active() {
+        if nacre_runtime::executor::simulated::is_simulation_running() {
             return Ok(Self { jobs, runner: Some(runner) });
         }
         // Spawned during startup, so the thread is not pinned to a CPU.
