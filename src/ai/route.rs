@@ -5,7 +5,7 @@ use crate::parameters::Parameters;
 use crate::worker::Session;
 use crate::{Action, Context, Error, PartiallyCachedJson, Response, Result, Verb, settings, work};
 use nacre_api::http_api::extension::{self, HttpRequest};
-use nacre_api::http_api::operation::{Operation, Requirement, Target};
+use nacre_api::http_api::operation::{AuthRequirement, AuthTarget, Operation};
 use nacre_api::http_api::route::{self as http, Scope};
 use nacre_shards::message::body::Json;
 use nacre_transport::http1::form;
@@ -38,7 +38,7 @@ pub struct Route {
     verb: Verb,
     path: String,
     action: Action,
-    requirement: Requirement,
+    requirement: AuthRequirement,
     allows_anonymous: bool,
     is_ephemeral: bool,
     name_field: &'static str,
@@ -60,7 +60,7 @@ impl Route {
             verb,
             path: path.to_owned(),
             action: if verb == Verb::Get { Action::Read } else { Action::Write },
-            requirement: Requirement::Permission,
+            requirement: AuthRequirement::Permission,
             allows_anonymous: false,
             is_ephemeral: false,
             name_field: "",
@@ -90,7 +90,7 @@ impl Route {
     /// Defines a route on the AI registry's own port, where every caller is anonymous.
     pub fn registry_api(verb: Verb, path: &str, handler: impl HandlerFn<Response>) -> Self {
         let route = Self::new(&[ApiKind::Registry], verb, path, handler);
-        Self { requirement: Requirement::Nothing, ..route }
+        Self { requirement: AuthRequirement::Nothing, ..route }
     }
 
     /// Sets the parameter with the resource name. Requests without it need access to all names.
@@ -113,7 +113,7 @@ impl Route {
     /// Requires only authentication. Suits handlers that expose no resource, or that access
     /// resources only through `Resources`, which authorizes each name.
     pub fn authn_only(self) -> Self {
-        Self { requirement: Requirement::Authentication, ..self }
+        Self { requirement: AuthRequirement::Authentication, ..self }
     }
 
     pub fn with_resource(self, name: String) -> Self {
@@ -193,13 +193,13 @@ impl Route {
             Action::Write => http::Action::Write,
         };
         let path = format!("{prefix}{}", self.path).leak();
-        let handler = extension::handler(self.requirement, scope, move |request| {
+        let handler = extension::make_handler(self.requirement, scope, move |request| {
             Box::pin(self.serve(surface, self.build_authorized_request(surface, request)))
         });
         Operation::new(handler)
             .anonymous(self.allows_anonymous)
             .requires(self.requirement)
-            .target(self.resource.map_or(Target::Ai(self.name_field), Target::Named))
+            .target(self.resource.map_or(AuthTarget::Ai(self.name_field), AuthTarget::Named))
             .body_limit(self.body_bytes_max)
             .parses_off_core()
             .takes(vec![self.parameters, "namespaceId"].leak())

@@ -339,7 +339,7 @@ impl Store {
             // prompts and skills stay available.
             if session.is_client_read
                 && matches!(call, Call::List { .. })
-                && let Err(rejection) = session.backend.check_lists_ready()
+                && let Err(rejection) = session.backend.check_instances_ready()
             {
                 return CallResult::Rejected(rejection);
             }

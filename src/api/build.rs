@@ -59,7 +59,7 @@ fn run() -> Result<(), Box<dyn std::error::Error>> {
     };
     if let Some(files) = files {
         println!("cargo::rustc-cfg=console_built");
-        embed_files(&files, &bundle::hash(&files), &out)?;
+        embed_files(&files, &bundle::hash_files(&files), &out)?;
     } else {
         let files = Files::from([("index.html".to_owned(), fs::read(STATUS_PAGE)?)]);
         embed_files(&files, STATUS_PAGE_TAG, &out)?;

@@ -76,7 +76,7 @@ pub fn parse_action(text: &str) -> Result<ChangeAction, CallError> {
 }
 
 /// Whether `change` is open and the config of `item` was modified after the item was drafted.
-pub fn is_stale(tables: &Tables, change: &Change, item: &ChangeItem) -> bool {
+pub fn is_item_stale(tables: &Tables, change: &Change, item: &ChangeItem) -> bool {
     let current = || Some(tables.get(change.config_name(item))?.formal.as_ref()?.md5);
     change.state.is_open() && current() != item.base
 }
@@ -207,7 +207,7 @@ impl ChangeSession<'_> {
         let (changes, actor) = (self.tables.changes(), self.actor());
         let (review, may_write) =
             (changes.review(change), self.is_permitted(Action::Write, change));
-        let is_stale = change.items.iter().any(|item| is_stale(self.tables, change, item));
+        let is_stale = change.items.iter().any(|item| is_item_stale(self.tables, change, item));
         let is_offered = |action: &&ChangeAction| {
             review.check_action(**action, &actor).is_ok()
                 && match action {
@@ -264,7 +264,11 @@ impl ChangeSession<'_> {
     }
 
     /// Checks the number of items, and the plan's (stage count, service count), before parsing.
-    pub fn check_size(&self, items: usize, plan: Option<(usize, usize)>) -> Result<(), CallError> {
+    pub fn check_limits(
+        &self,
+        items: usize,
+        plan: Option<(usize, usize)>,
+    ) -> Result<(), CallError> {
         if let Some((stages, services)) = plan {
             Plan::check_stage_and_service_counts(stages, services).map_err(CallError::invalid)?;
         }
@@ -317,7 +321,7 @@ impl ChangeSession<'_> {
     }
 
     /// Returns the change after `action`: a new change for a revert, `None` for a deletion.
-    pub async fn apply(
+    pub async fn apply_action(
         &self,
         id: u64,
         action: ChangeAction,

@@ -140,7 +140,7 @@ mod tests {
     }
 
     /// The files that `index.html` refers to. Vite lists every statically imported script there.
-    fn initial_files() -> Vec<String> {
+    fn files_referenced_by_index() -> Vec<String> {
         let html = embedded_text("index.html");
         html.split('"').filter_map(|part| part.strip_prefix("./")).map(str::to_owned).collect()
     }
@@ -148,7 +148,7 @@ mod tests {
     #[test]
     #[cfg_attr(not(console_built), ignore = "built without the console")]
     fn initial_load_is_at_most_150_kb_and_cached() {
-        let names = initial_files();
+        let names = files_referenced_by_index();
         for extension in [".js", ".css", ".svg"] {
             assert!(names.iter().any(|name| name.ends_with(extension)), "{names:?}");
         }
@@ -164,7 +164,7 @@ mod tests {
     #[test]
     #[cfg_attr(not(console_built), ignore = "built without the console")]
     fn the_editor_and_the_charts_load_on_demand() {
-        let first = initial_files();
+        let first = files_referenced_by_index();
         // The markers are a CSS class of CodeMirror (editor) and an event name of uPlot (charts).
         for marker in ["cm-announced", "dppxchange"] {
             let names = PAGES.iter().map(|(name, ..)| *name);

@@ -88,8 +88,8 @@ use nacre_transport::http1::reply::{self, Reply};
 use nacre_transport::http1::server::Server;
 use nacre_transport::http1::{ConnectionInfo, Incoming, Method, Request, StatusCode};
 use nacre_transport::http1::{gzip, header, limits, pause};
-pub use node_info::{NodeInfo, Ports, Switches};
-use operation::{BoxedHandler, Handler, Inline, Operation};
+pub use node_info::{LegacyApiSwitches, NodeInfo, Ports};
+use operation::{BoxedHandler, Handler, InlineHandler, Operation};
 use request::{PROXY_HEADERS, client_ip, collect_parameters, decodable_encodings, header_str};
 use route::{CompatibilityLabel, Route, RouteMatch, Router};
 use std::io;
@@ -186,14 +186,14 @@ impl Api {
     /// Handles a query from another cluster node. An unknown query gets an empty reply.
     pub fn handle_node_query(&self, query: Bytes) -> BoxedLocal<Bytes> {
         let api = self.clone();
-        Box::pin(async move { console_api::nodes::handle_query(&api, &query).await })
+        Box::pin(async move { console_api::nodes::handle_node_query(&api, &query).await })
     }
 
-    pub fn body_bytes(&self) -> usize {
+    pub fn buffered_body_bytes(&self) -> usize {
         self.body_budget.used_bytes()
     }
 
-    pub fn active_exports(&self) -> usize {
+    pub fn active_export_count(&self) -> usize {
         self.exports.in_use()
     }
 
@@ -223,7 +223,7 @@ impl Api {
                 false,
             );
         }
-        if let Some(page) = self.console_page(&head) {
+        if let Some(page) = self.serve_console_page(&head) {
             return page;
         }
         let (mut number, mut series) = (usize::MAX, None);
@@ -248,13 +248,13 @@ impl Api {
         let labels = RequestLabels { number, series, method: head.method, start_us };
         let encodings = decodable_encodings(&head.headers);
         let Some(pending) = reply::take_deferred(&mut reply) else {
-            return self.finish(reply, encodings, labels);
+            return self.finalize(reply, encodings, labels);
         };
         let encodings = encodings.map(str::to_owned);
-        reply::deferred(async move { self.finish(pending.await, encodings.as_deref(), labels) })
+        reply::deferred(async move { self.finalize(pending.await, encodings.as_deref(), labels) })
     }
 
-    fn finish(&self, reply: Reply, encodings: Option<&str>, labels: RequestLabels) -> Reply {
+    fn finalize(&self, reply: Reply, encodings: Option<&str>, labels: RequestLabels) -> Reply {
         let (counters, epoch) = &self.metrics;
         let RequestLabels { number, series, method, start_us } = labels;
         let reply = response::with_security_headers(reply, self.is_console);
@@ -272,7 +272,7 @@ impl Api {
         self.tables.modules().local()
     }
 
-    fn console_page(&self, head: &Parts) -> Option<Reply> {
+    fn serve_console_page(&self, head: &Parts) -> Option<Reply> {
         let has_pages = self.info.console_enabled && !self.is_registry;
         if !has_pages || ![Method::GET, Method::HEAD].contains(&head.method) {
             return None;
@@ -310,7 +310,7 @@ impl Api {
         if let Some(forced) = self.forced_response(head) {
             return forced;
         }
-        if let Some(disabled) = self.disabled_response(route, head.uri.path()) {
+        if let Some(disabled) = self.response_if_disabled(route, head.uri.path()) {
             return disabled;
         }
         if let Some(limited) = admission::rate_limit(self, route).await {
@@ -354,7 +354,8 @@ impl Api {
                 Box::pin(permissions::query_namespace_access(self, route, &input)).await;
             allowed = scope_filter.map(|scope_filter| input.namespace_access = scope_filter);
         }
-        let audited = audit::start_record(self, (route, &input), conn.peer.ip(), allowed.err());
+        let audited =
+            audit::start_audit_record(self, (route, &input), conn.peer.ip(), allowed.err());
         if let Err(denial) = allowed {
             audited.inspect(|audited| audited.finish(denial.status()));
             if route.operation.is_poll() || denial.status() == 503 {
@@ -362,7 +363,7 @@ impl Api {
                 pause(REJECT_DELAY).await;
             }
             let denied = identity::denial_reply(denial, head.uri.path());
-            self.log_if_monitored(&input, &denied);
+            self.log_if_monitored_client(&input, &denied);
             return denied;
         }
         self.execute_and_log(route, &input, audited).await
@@ -399,12 +400,12 @@ impl Api {
         {
             reply = pending.await;
         }
-        self.log_if_monitored(input, &reply);
+        self.log_if_monitored_client(input, &reply);
         audited.inspect(|audited| audited.finish(reply.status().as_u16()));
         reply
     }
 
-    fn log_if_monitored(&self, input: &Input<'_>, reply: &Reply) {
+    fn log_if_monitored_client(&self, input: &Input<'_>, reply: &Reply) {
         let watched = &self.info.limits.monitored;
         if watched.contains(|| Some(input.source)) {
             let (target, params) =
@@ -418,22 +419,26 @@ impl Api {
         let operation = route.operation;
         let requires_complete =
             route.is_for_operators() && input.flag(admission::REQUIRE_COMPLETE)? == Some(true);
-        admission::check_lists_complete(self, route, requires_complete)?;
+        admission::reject_if_lists_incomplete(self, route, requires_complete)?;
         if !operation.parses_off_core {
-            memory::check_param_elements(self, input)?;
+            memory::check_param_element_count(self, input)?;
         }
         match operation.handler {
-            Handler::Inline(Inline::InstanceList) => instance::list(self, input).await,
-            Handler::Inline(Inline::HostList) => instance::list_hosts(self, input).await,
-            Handler::Inline(Inline::Heartbeat) => instance::handle_heartbeat(self, input).await,
-            Handler::Inline(Inline::Config(read)) => config::read(self, read, input).await,
-            Handler::Boxed(handler) => self.call_boxed(operation, handler, input).await,
+            Handler::Inline(InlineHandler::InstanceList) => {
+                instance::list_service_instances(self, input).await
+            }
+            Handler::Inline(InlineHandler::HostList) => instance::list_hosts(self, input).await,
+            Handler::Inline(InlineHandler::Heartbeat) => {
+                instance::handle_heartbeat(self, input).await
+            }
+            Handler::Inline(InlineHandler::Config(read)) => config::read(self, read, input).await,
+            Handler::Boxed(handler) => self.call_boxed_handler(operation, handler, input).await,
             Handler::Unsupported(reason) => Err(unsupported_error(reason)),
             Handler::Consul(_) => Err(unexpected_reply()),
         }
     }
 
-    async fn call_boxed(
+    async fn call_boxed_handler(
         &self,
         operation: &Operation,
         handler: &BoxedHandler,
@@ -493,7 +498,7 @@ impl Api {
     }
 
     /// Runs Nacos' parameter check on the name parameters that the shard does not validate.
-    fn check_names(&self, params: &Params<'_>) -> Result<(), CallError> {
+    fn validate_name_params(&self, params: &Params<'_>) -> Result<(), CallError> {
         match self.info.config.param_check {
             true => check::validate_params(params, 0)
                 .map_err(|error| CallError::invalid_plain(error.to_string())),
@@ -501,7 +506,7 @@ impl Api {
         }
     }
 
-    fn count_list_limit(&self) {
+    fn count_list_too_long_rejection(&self) {
         self.metrics.0.inc(Counter::LimitListed);
     }
 
@@ -528,15 +533,15 @@ impl Api {
         }
     }
 
-    fn disabled_response(&self, route: &Route, path: &str) -> Option<Reply> {
+    fn response_if_disabled(&self, route: &Route, path: &str) -> Option<Reply> {
         if !(route.operation.is_enabled)(&self.info) {
             // Respond with 404, as Nacos does when the module is not loaded.
             return Some(self.not_found(&Method::GET, path));
         }
-        self.gone_response(route.label, path)
+        self.gone_if_api_disabled(route.label, path)
     }
 
-    fn gone_response(&self, label: CompatibilityLabel, path: &str) -> Option<Reply> {
+    fn gone_if_api_disabled(&self, label: CompatibilityLabel, path: &str) -> Option<Reply> {
         let is_enabled = match label {
             CompatibilityLabel::None => true,
             CompatibilityLabel::Open => self.info.switches.client,
@@ -561,7 +566,7 @@ impl Api {
         rows: &[Route],
         indexes: &[usize],
     ) -> Reply {
-        let allow = route::allow_header(rows, indexes);
+        let allow = route::allow_header_value(rows, indexes);
         let allow = header::HeaderValue::from_str(&allow).expect("made of method names");
         let mut reply = if method == Method::OPTIONS {
             reply::text(StatusCode::OK, "")
@@ -598,7 +603,7 @@ impl Api {
 
 /// The 501 response that Nacos sends for unknown paths under `/v1/ns`.
 fn no_such_api_reply(method: &Method, path: &str) -> Reply {
-    let text = format!("no such api:{method}:{}", response::truncate_echo(path));
+    let text = format!("no such api:{method}:{}", response::truncate_path(path));
     reply::text(StatusCode::NOT_IMPLEMENTED, text)
 }
 

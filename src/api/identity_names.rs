@@ -4,7 +4,7 @@ use nacre_shards::auth::api_token::USER_PREFIX;
 use nacre_shards::durable::identity::change::{IdentityChange, ValidationError};
 
 /// Runs [`IdentityChange::validate`], with a more specific error for control characters.
-pub fn check(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
+pub fn validate_names(change: &IdentityChange<'_>) -> Result<(), ValidationError> {
     let names = match *change {
         IdentityChange::CreateUser { name, .. } if name.starts_with(USER_PREFIX) => {
             return Err(format!("username is illegal, the prefix {USER_PREFIX} is reserved").into());

@@ -22,10 +22,10 @@ mod naming;
 mod reader;
 mod updates;
 
-use access::{Caller, Grant};
+use access::{Caller, StreamGrant};
 pub(crate) use contents::plain_content;
 pub use error::RpcError;
-pub use feeds::Feeds;
+pub use feeds::ServiceFeeds;
 use futures_lite::future;
 pub use lists::ListCache;
 use nacre_auth::{Authenticator, Scope};
@@ -90,7 +90,7 @@ enum Op {
 }
 
 impl Op {
-    fn reads_lists(self) -> bool {
+    fn reads_service_state(self) -> bool {
         match self {
             Op::Query | Op::List | Op::Subscribe => true,
             Op::Register | Op::Deregister | Op::Renew | Op::Hold | Op::Events => false,
@@ -144,7 +144,7 @@ const METHODS: &[(&str, Op, CallKind)] = &[
     ("/nacre.lock.v1.LockService/GetLock", Op::GetLock, CallKind::Unary),
 ];
 
-pub fn paths() -> impl Iterator<Item = &'static str> {
+pub fn method_paths() -> impl Iterator<Item = &'static str> {
     METHODS.iter().map(|(path, ..)| *path)
 }
 
@@ -159,7 +159,7 @@ pub struct TypedApi {
     /// The barrier for linearizable reads; `None` on a standalone node.
     pub read_barrier: Option<ReadBarrier>,
     pub lists: ListCache,
-    pub feeds: Rc<Feeds>,
+    pub feeds: Rc<ServiceFeeds>,
     pub metrics: metrics::CoreMetricsHandle,
     pub epoch: Epoch,
     pub redo_window: ReregistrationPeriod,
@@ -185,7 +185,7 @@ impl TaskCallHandler for TypedApi {
     ) -> Option<ReplyHandle> {
         let op = METHODS[usize::from(method.id - FIRST_METHOD_ID)].1;
         let is_limited = || op.rate_limit_point().is_some_and(|point| self.limits.has_rule(point));
-        let is_inline = matches!(op, Op::Query | Op::Register) && !is_large(message);
+        let is_inline = matches!(op, Op::Query | Op::Register) && !is_large_request(message);
         if !is_inline || self.is_auth_enabled() || is_limited() || self.check_ready(op).is_err() {
             return Some(reply);
         }
@@ -215,10 +215,10 @@ impl TaskCallHandler for TypedApi {
         // A future is as large as its largest branch, so each stream type gets a separate future.
         match op {
             // The server ends a stream only with an error; otherwise the client ends it.
-            Op::Hold => Box::pin(serve_call(api, op, call, naming::hold)),
+            Op::Hold => Box::pin(serve_call(api, op, call, naming::hold_instance)),
             Op::Subscribe => Box::pin(serve_call(api, op, call, naming::subscribe)),
             Op::Watch => Box::pin(serve_call(api, op, call, config::watch)),
-            Op::Events => Box::pin(serve_call(api, op, call, events::watch)),
+            Op::Events => Box::pin(serve_call(api, op, call, events::watch_events)),
             _ => Box::pin(serve_call(api, op, call, async move |caller, message, client| {
                 handle_unary(op, caller, message, client).await
             })),
@@ -250,15 +250,15 @@ fn serve_call<M: Into<EncodedMessage>>(
         }
         let is_stream = call.method.kind == CallKind::Bidi;
         let grant = (is_stream && api.authenticator.is_enabled_for(Scope::Clients))
-            .then(Box::<Grant>::default);
+            .then(Box::<StreamGrant>::default);
         let grant = grant.as_deref();
         let caller = Caller { api: &api, metadata: &call.metadata, peer: call.peer, grant };
-        let audited = audit::start_request(op, call.peer);
-        if is_large(&call.message) {
+        let audited = audit::start_audit_record(op, call.peer);
+        if is_large_request(&call.message) {
             let mut check = Box::pin(check_large_request(op, &caller, &call.message));
             if let Err(error) = scope(audited.clone(), check.as_mut()).await {
                 let denied = Err::<EncodedMessage, _>(error);
-                audited.inspect(|audited| audit::finish_request(audited, &denied));
+                audited.inspect(|audited| audit::finish_audit_record(audited, &denied));
                 return call.client.end(to_response(denied));
             }
         }
@@ -266,12 +266,12 @@ fn serve_call<M: Into<EncodedMessage>>(
         let handler =
             future::or(caller.until_revoked(), handler(&caller, &call.message, &call.client));
         let result = scope(audited.clone(), pin!(handler)).await;
-        audited.inspect(|audited| audit::finish_request(audited, &result));
+        audited.inspect(|audited| audit::finish_audit_record(audited, &result));
         call.client.end(to_response(result));
     }
 }
 
-fn is_large(message: &[u8]) -> bool {
+fn is_large_request(message: &[u8]) -> bool {
     message.len() > heap::UNCHECKED_BYTES
 }
 
@@ -304,17 +304,23 @@ async fn handle_unary(
     match op {
         Op::Register => naming::register(caller, message).await,
         Op::Deregister => naming::deregister(caller, message).await.map(EncodedMessage::from),
-        Op::Renew => naming::renew(caller, message).await.map(EncodedMessage::from),
-        Op::Query => naming::query(caller, message, client).await,
-        Op::List => naming::list(caller, message).await.map(EncodedMessage::from),
+        Op::Renew => naming::renew_lease(caller, message).await.map(EncodedMessage::from),
+        Op::Query => naming::query_instances(caller, message, client).await,
+        Op::List => naming::list_services(caller, message).await.map(EncodedMessage::from),
         Op::Publish => config::publish(caller, message).await.map(EncodedMessage::from),
         Op::Get => config::get(caller, message, client).await,
         Op::Remove => config::remove(caller, message).await.map(EncodedMessage::from),
-        Op::Batch => Box::pin(config::batch(caller, message)).await.map(EncodedMessage::from),
-        Op::SaveChange => Box::pin(changes::save(caller, message)).await.map(EncodedMessage::from),
-        Op::GetChange => Box::pin(changes::get(caller, message)).await.map(EncodedMessage::from),
+        Op::Batch => Box::pin(config::write_batch(caller, message)).await.map(EncodedMessage::from),
+        Op::SaveChange => {
+            Box::pin(changes::save_change(caller, message)).await.map(EncodedMessage::from)
+        }
+        Op::GetChange => {
+            Box::pin(changes::get_change(caller, message)).await.map(EncodedMessage::from)
+        }
         Op::ListChanges => Box::pin(changes::list(caller, message)).await.map(EncodedMessage::from),
-        Op::ActOnChange => Box::pin(changes::act(caller, message)).await.map(EncodedMessage::from),
+        Op::ActOnChange => {
+            Box::pin(changes::act_on_change(caller, message)).await.map(EncodedMessage::from)
+        }
         Op::AcquireLock => lock::acquire(caller, message).await.map(EncodedMessage::from),
         Op::RenewLock => lock::renew(caller, message).await.map(EncodedMessage::from),
         Op::ReleaseLock => lock::release(caller, message).await.map(EncodedMessage::from),
@@ -332,7 +338,7 @@ impl TypedApi {
     }
 
     fn check_ready(&self, op: Op) -> RpcResult<()> {
-        if op.reads_lists() { Ok(self.readiness.check_lists()?) } else { Ok(()) }
+        if op.reads_service_state() { Ok(self.readiness.check_lists()?) } else { Ok(()) }
     }
 
     fn is_auth_enabled(&self) -> bool {
@@ -347,18 +353,18 @@ impl TypedApi {
 
 /// Decodes a request after reserving memory for the worst case: each element of a repeated field
 /// may take two bytes on the wire but 24 in memory.
-pub fn decode<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
+pub fn decode_request<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     const DECODED_SIZE_FACTOR: usize = 24;
-    let bytes = if is_large(message) { message.len() * DECODED_SIZE_FACTOR } else { 0 };
+    let bytes = if is_large_request(message) { message.len() * DECODED_SIZE_FACTOR } else { 0 };
     let _reservation = heap::reserve_for_parsing(bytes)
         .map_err(|error| RpcError::new(Status::ResourceExhausted, error.to_string()))?;
-    decode_flat(message)
+    decode_without_lists(message)
 }
 
-fn decode_flat<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
+fn decode_without_lists<M: Message + Default>(message: &[u8]) -> RpcResult<M> {
     M::decode(message).map_err(|error| RpcError::invalid("", format!("malformed: {error}")))
 }
 
-fn required<T>(field: &str, value: Option<T>) -> RpcResult<T> {
+fn require_field<T>(field: &str, value: Option<T>) -> RpcResult<T> {
     value.ok_or_else(|| RpcError::invalid(field, format!("{field} is required")))
 }

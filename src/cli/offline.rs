@@ -196,8 +196,8 @@ fn run_node_command(
         NodeCommand::Trace { action, json } => {
             let (parts, head) = collect_parts(path, &Request::Trace(trace_target(action)))?;
             let exit = if head["exists"] == true { EXIT_OK } else { verify::EXIT_CORRUPT };
-            let output = trace::format_json(&parts, &head);
-            Ok((to_output(*json, &output, || trace::format_text(&parts, &head)), exit))
+            let output = trace::trace_json(&parts, &head);
+            Ok((to_output(*json, &output, || trace::format_trace(&parts, &head)), exit))
         }
         NodeCommand::Events { namespaces, kinds, after, json } => {
             let (namespaces, kinds) = (split_list_flags(namespaces), kinds.clone());
@@ -322,12 +322,12 @@ fn show_inspection_list(path: &Path, action: &InspectAction, as_json: bool) -> T
     };
     let (parts, done) = collect_parts(path, &request)?;
     let text = match as_json {
-        true => format!("{:#}\n", lists::format_json(name, parts, &done)),
+        true => format!("{:#}\n", lists::format_list_json(name, parts, &done)),
         false if parts.is_empty() && rows.namespace.is_some() => {
-            lists::format_text(name, &parts, &done)
+            lists::format_table(name, &parts, &done)
                 + "--namespace takes an ID; see `nacre namespace list`\n"
         }
-        false => lists::format_text(name, &parts, &done),
+        false => lists::format_table(name, &parts, &done),
     };
     Ok((text, EXIT_OK))
 }

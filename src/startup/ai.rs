@@ -25,7 +25,7 @@ pub(super) fn add_metrics(settings: &Settings, config: MetricsConfig) -> Metrics
 
 pub(super) fn serve_grpc(reactor: &Reactor, api: &Api) {
     #[cfg(feature = "ai")]
-    if api.has_ai() {
+    if api.has_ai_routes() {
         nacre_ai::serve_grpc(reactor.core_state.task_calls.payloads(), api.backend());
     }
     _ = (reactor, api);

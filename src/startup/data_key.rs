@@ -83,7 +83,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
     let dir = settings.data.join(raft::DIR);
     let failed = |error: io::Error| FatalError::new(exit::DATA, format!("encrypted data: {error}"));
     let key_store = match (Envelope::read(&dir).map_err(failed)?, &settings.kms) {
-        (None, None) if reset::needs_key(&settings.data) => {
+        (None, None) if reset::needs_key_service(&settings.data) => {
             let reason = "a reset could not read the node's key service; set nacre.data.kms";
             return Err(failed(io::Error::other(reason)));
         }

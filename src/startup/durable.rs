@@ -54,11 +54,11 @@ pub struct StoreThreads {
 /// directory, so that the restore can be repeated.
 pub fn check_no_interrupted_restore(settings: &Settings) -> Result<(), FatalError> {
     let data = settings.data.display();
-    if reset::is_interrupted(&settings.data) {
+    if reset::is_reset_interrupted(&settings.data) {
         let message = format!("a reset of {data} was interrupted; run `nacre cluster reset` again");
         return Err(FatalError::new(exit::DATA, message));
     }
-    if !restore::is_interrupted(&settings.data) {
+    if !restore::is_restore_interrupted(&settings.data) {
         return Ok(());
     }
     let message = format!(

@@ -1,7 +1,7 @@
 //! Starts the Kubernetes sync, if the build has the feature and it is enabled.
 
 use crate::settings::Settings;
-use nacre_api::local_admin::handler::ConfirmDeletions;
+use nacre_api::local_admin::handler::ConfirmDeletionsFn;
 use nacre_node::reactor::replica::ReplicaHandle;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::members::Members;
@@ -41,7 +41,7 @@ impl Kubernetes {
         self.0.iter().fold(config, |config, sync| config.with_source(sync.counts.clone()))
     }
 
-    pub fn deletion_confirmation(&self) -> Option<ConfirmDeletions> {
+    pub fn deletion_confirmation(&self) -> Option<ConfirmDeletionsFn> {
         let counts = self.0.as_ref()?.counts.clone();
         Some(Box::new(move || counts.problems.confirm_deletions()))
     }
@@ -74,7 +74,7 @@ impl Kubernetes {
         config
     }
 
-    pub fn deletion_confirmation(&self) -> Option<ConfirmDeletions> {
+    pub fn deletion_confirmation(&self) -> Option<ConfirmDeletionsFn> {
         None
     }
 

@@ -15,7 +15,7 @@ use crate::startup::serve::{CoreResources, run_core};
 use crate::startup::shared::{NodeContext, StartupBarrier};
 use crate::startup::token_key::{self, TokenKeyFiles};
 use crate::startup::{ai, backups, banner, clock_file, passwords, ports};
-use nacre_api::http_api::{self, NodeInfo, Ports, Switches, consul, ops};
+use nacre_api::http_api::{self, LegacyApiSwitches, NodeInfo, Ports, consul, ops};
 use nacre_api::local_admin::socket;
 use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_auth::{AuthPolicy, worker};
@@ -286,7 +286,7 @@ fn new_node_info(
         cores: settings.cores.len() as u16,
         context_path: settings.context_path.as_str().into(),
         ports: Ports { http: port(&settings.http), grpc: port(&settings.grpc) },
-        switches: Switches { client: api.client, admin: api.admin, console: api.console },
+        switches: LegacyApiSwitches { client: api.client, admin: api.admin, console: api.console },
         trusted_proxies: api.trusted_proxies.clone(),
         bootstrap_token: BootstrapToken::load_or_generate(&settings.data),
         readiness,
@@ -301,7 +301,7 @@ fn new_node_info(
         console_enabled: api.pages,
         hosts: (!is_guarded).then(|| api.hosts.clone()),
         problems: http_api::ProblemCache::default(),
-        push_baseline: ops::PushBaseline::default(),
+        push_baseline: ops::PushCountsAtReset::default(),
         config: core::config_rules(settings),
         plugins: Arc::new(settings.plugins.clone()),
         limits: Arc::clone(limits),

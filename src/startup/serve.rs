@@ -15,7 +15,7 @@ use futures_lite::future;
 use nacre_api::http_api::{Api, consul};
 use nacre_api::local_admin::handler::{self, AdminHandler};
 use nacre_api::local_admin::socket;
-use nacre_api::typed_api::{self, Feeds, ListCache, TypedApi};
+use nacre_api::typed_api::{self, ListCache, ServiceFeeds, TypedApi};
 use nacre_auth::AuthPolicy;
 use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_node::reactor::locks::LockService;
@@ -155,7 +155,7 @@ fn pair_listeners_with_apis(
     console: Vec<TcpListener>,
 ) -> Vec<(TcpListener, Api)> {
     let main = std::iter::repeat_n(api.clone(), shared.settings.http.len());
-    let apis = main.chain(std::iter::repeat_with(|| api.for_registry()));
+    let apis = main.chain(std::iter::repeat_with(|| api.for_registry_port()));
     let console_api = shared.settings.console.as_ref().map(|it| api.for_console(&it.context_path));
     let console_listeners = console.into_iter().zip(console_api.into_iter().cycle());
     listeners.into_iter().zip(apis).chain(console_listeners).collect()
@@ -215,7 +215,7 @@ fn register_typed_api(reactor: &Reactor, shared: &NodeContext) {
         readiness: shared.readiness.clone(),
         read_barrier: reactor.core_state.deferred.read_barrier(),
         lists: ListCache::default(),
-        feeds: Feeds::new(reactor.core_state.shard_client.clone()),
+        feeds: ServiceFeeds::new(reactor.core_state.shard_client.clone()),
         metrics: reactor.core_state.metrics.clone(),
         epoch: shared.epoch,
         redo_window: shared.redo.clone(),
@@ -484,7 +484,7 @@ async fn update_gauges(server: &Server, api: &Api, metrics: &CoreMetricsHandle) 
         }
         metrics.set_gauge(Gauge::HttpConnections, server.connection_count() as u64);
         metrics.set_gauge(Gauge::HttpHeadsHeld, server.head_bytes() as u64);
-        metrics.set_gauge(Gauge::HttpBodiesHeld, api.body_bytes() as u64);
-        metrics.set_gauge(Gauge::ConfigExports, api.active_exports() as u64);
+        metrics.set_gauge(Gauge::HttpBodiesHeld, api.buffered_body_bytes() as u64);
+        metrics.set_gauge(Gauge::ConfigExports, api.active_export_count() as u64);
     }
 }

@@ -275,7 +275,7 @@ impl Session {
                 StreamEvent::Recheck => {
                     let has_waited =
                         self.is_withholding.get() && self.withhold_time_left().is_zero();
-                    if self.access.recheck()? || has_waited {
+                    if self.access.poll_permission_change()? || has_waited {
                         self.is_withholding.set(false);
                         self.watches.iter_mut().for_each(watch::Watch::mark_all_dirty);
                     }

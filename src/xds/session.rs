@@ -318,7 +318,7 @@ impl Session {
         }
         if !self.access.may_read(&for_service(&service.key)) {
             // Keep a resource that was already sent: a role change may revoke access only briefly.
-            if entry.sent.is_some() && !self.access.is_hidden(&service.key) {
+            if entry.sent.is_some() && !self.access.is_hidden_from_user(&service.key) {
                 return ResolvedResource::Unknown;
             }
             // Send an empty endpoint list; if it were omitted, the client would keep the old one.

@@ -6,7 +6,7 @@ use super::resource::ResourceVersion;
 use super::session::Session;
 use super::watch::{Kind, Protocol, Watch};
 use bytes::Bytes;
-use nacre_api::typed_api::{RpcError, decode};
+use nacre_api::typed_api::{RpcError, decode_request};
 use nacre_node::reactor::task_calls::EncodedMessage;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::standard::Message;
@@ -34,14 +34,14 @@ impl Session {
                 // Keep the flag: only a stream's first request identifies the client.
                 self.is_grpc_library |= is_from_grpc_library(message, 2);
                 let (others, names) = digest_names(message, self.hasher());
-                self.on_sotw_request(decode(&others)?, names, message)
+                self.on_sotw_request(decode_request(&others)?, names, message)
             }
             Protocol::Delta => {
                 self.is_grpc_library |= is_from_grpc_library(message, 1);
-                self.on_delta_request(decode(message)?)
+                self.on_delta_request(decode_request(message)?)
             }
             Protocol::Mcp => {
-                let request: RequestResources = decode(message)?;
+                let request: RequestResources = decode_request(message)?;
                 let versions = request.initial_resource_versions;
                 let request = DiscoveryRequest {
                     version_info: if versions.is_empty() { "" } else { "known" }.to_owned(),

@@ -2,7 +2,7 @@
 
 use crate::ai::lifecycle::Prompt;
 use crate::ai::support::*;
-use nacre_api::http_api::operation::{Requirement, Target};
+use nacre_api::http_api::operation::{AuthRequirement, AuthTarget};
 use nacre_api::http_api::route::{Action, Verb};
 use serde_json::{Value, json};
 
@@ -17,7 +17,7 @@ fn every_route_requires_its_permission() {
     let rows = nacre_ai::http_routes();
     assert!(rows.len() > 150, "{}", rows.len());
     for row in rows {
-        let name_field = if let Target::Ai(field) = row.target { field } else { "" };
+        let name_field = if let AuthTarget::Ai(field) = row.target { field } else { "" };
         let method = if row.verb == Verb::Any { "POST" } else { row.verb.allowed_methods() };
         let method = method.trim_end_matches(", HEAD");
         let is_denied = |http: &Http| {
@@ -25,7 +25,7 @@ fn every_route_requires_its_permission() {
             http.send(method, row.path, &fields).status == 403
         };
         assert!(is_denied(&node.anonymous_client(0)), "{method} {}", row.path);
-        if row.operation.requirement != Requirement::Authentication {
+        if row.operation.requirement != AuthRequirement::Authentication {
             let writes = row.access.is_some_and(|(action, _)| action == Action::Write);
             assert!(is_denied(&unauthorized), "{method} {}", row.path);
             assert_eq!(

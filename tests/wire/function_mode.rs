@@ -95,7 +95,7 @@ fn typed_api_health_and_reflection_omit_the_disabled_module() {
     {
         let server = start_in_mode(mode);
         let client = unary_client(&server);
-        for path in nacre_api::typed_api::paths().filter(|path| path.contains(absent)) {
+        for path in nacre_api::typed_api::method_paths().filter(|path| path.contains(absent)) {
             let error = client.call_bytes(path, vec![0; 5]).unwrap_err();
             assert!(matches!(error, ClientError::Grpc { status: 12, .. }), "{path}: {error}");
         }

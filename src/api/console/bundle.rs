@@ -57,7 +57,7 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
     lock.lock()?;
 
     run_if_changed(&work.join("build.stamp"), &sources, || {
-        check_node()?;
+        check_node_js_version()?;
         if work.join("src").exists() {
             fs::remove_dir_all(work.join("src"))?;
         }
@@ -86,7 +86,7 @@ pub fn build(out_dir: &Path) -> Result<Files, BuildError> {
     Ok(files)
 }
 
-pub fn hash(files: &Files) -> String {
+pub fn hash_files(files: &Files) -> String {
     let mut hasher = DefaultHasher::new();
     files.hash(&mut hasher);
     format!("{:016x}", hasher.finish())
@@ -110,7 +110,7 @@ fn run_if_changed(
     inputs: &Files,
     step: impl FnOnce() -> Result<(), BuildError>,
 ) -> Result<(), BuildError> {
-    let expected = hash(inputs);
+    let expected = hash_files(inputs);
     if fs::read_to_string(stamp).is_ok_and(|stored| stored == expected) {
         return Ok(());
     }
@@ -121,7 +121,7 @@ fn run_if_changed(
 }
 
 /// Checks that Node.js is recent enough for Vite: 20.19, or 22.12 or later.
-fn check_node() -> Result<(), BuildError> {
+fn check_node_js_version() -> Result<(), BuildError> {
     let version =
         run_command(Command::new("node").arg("--version")).map_err(BuildError::Unavailable)?;
     let version = version.trim();

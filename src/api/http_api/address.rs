@@ -39,12 +39,12 @@ const NO_HEALTH_CHECK: &str = r#"{"type":"NONE"}"#;
 const CHECK_PORT: i64 = 80;
 
 #[derive(Debug, Clone, Copy)]
-struct ListKey<'a> {
+struct ServerListKey<'a> {
     product: &'a str,
     cluster: &'a str,
 }
 
-impl<'a> ListKey<'a> {
+impl<'a> ServerListKey<'a> {
     fn from_input(input: &'a Input<'_>) -> Self {
         Self {
             product: input.get("product").unwrap_or(DEFAULT_PRODUCT),
@@ -52,7 +52,7 @@ impl<'a> ListKey<'a> {
         }
     }
 
-    fn service(self) -> RawName {
+    fn service_name(self) -> RawName {
         let service = match self.product {
             DEFAULT_PRODUCT => PRODUCT_SERVICE.to_owned(),
             product => format!("nacos.as.{product}"),
@@ -61,17 +61,17 @@ impl<'a> ListKey<'a> {
     }
 
     fn product_not_found_error(self) -> CallError {
-        let text = format!("product={} not found.", response::truncate_echo(self.product));
+        let text = format!("product={} not found.", response::truncate_path(self.product));
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     }
 
-    fn respond(self, lookup: ListLookup) -> Outcome {
+    fn respond(self, lookup: ListLookupResult) -> Outcome {
         match lookup {
-            ListLookup::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
-            ListLookup::NoProduct => Err(self.product_not_found_error()),
-            ListLookup::NoCluster => {
+            ListLookupResult::Servers(servers) => Ok(reply::text(StatusCode::OK, servers)),
+            ListLookupResult::NoProduct => Err(self.product_not_found_error()),
+            ListLookupResult::NoCluster => {
                 let (product, cluster) =
-                    (response::truncate_echo(self.product), response::truncate_echo(self.cluster));
+                    (response::truncate_path(self.product), response::truncate_path(self.cluster));
                 let text = format!("product={product},cluster={cluster} not found.");
                 Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text))
             }
@@ -80,7 +80,7 @@ impl<'a> ListKey<'a> {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum ListLookup {
+enum ListLookupResult {
     /// The list as text, one server per line; empty if all servers were removed.
     Servers(String),
     NoProduct,
@@ -100,9 +100,9 @@ struct Server<'a> {
 
 /// Handles `/{product}/{cluster}`, with any method.
 pub(super) async fn get_server_list(api: &Api, input: &Input<'_>) -> Outcome {
-    let key = ListKey::from_input(input);
+    let key = ServerListKey::from_input(input);
     match lookup_list(api, key).await? {
-        ListLookup::NoProduct if is_in_context_path(api, input) => {
+        ListLookupResult::NoProduct if product_is_context_path(api, input) => {
             Ok(api.not_found(&input.method, input.path))
         }
         lookup => key.respond(lookup),
@@ -110,34 +110,35 @@ pub(super) async fn get_server_list(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 /// Whether the path segment that matched `{product}` is actually the server's context path.
-fn is_in_context_path(api: &Api, input: &Input<'_>) -> bool {
+fn product_is_context_path(api: &Api, input: &Input<'_>) -> bool {
     let suffix = input.path.strip_prefix(&*api.info.context_path);
     !api.info.context_path.is_empty() && suffix.is_some_and(|suffix| suffix.starts_with('/'))
 }
 
 /// Handles `/serverlist`: returns the default list or, if that is empty, this cluster's members.
 pub(super) async fn get_default_server_list(api: &Api, input: &Input<'_>) -> Outcome {
-    let servers = match lookup_list(
-        api,
-        ListKey { product: DEFAULT_PRODUCT, cluster: DEFAULT_LIST },
-    )
-    .await?
-    {
-        ListLookup::Servers(servers) if !servers.is_empty() => servers,
-        _ => cluster::addresses(api, input).into_iter().map(|address| address + "\n").collect(),
-    };
+    let servers =
+        match lookup_list(api, ServerListKey { product: DEFAULT_PRODUCT, cluster: DEFAULT_LIST })
+            .await?
+        {
+            ListLookupResult::Servers(servers) if !servers.is_empty() => servers,
+            _ => cluster::member_addresses(api, input)
+                .into_iter()
+                .map(|address| address + "\n")
+                .collect(),
+        };
     Ok(reply::text(StatusCode::OK, servers))
 }
 
 /// Handles `GET /v1/as/nodes`, a nacre extension that returns the current list to administrators.
 pub(super) async fn get_nodes(api: &Api, input: &Input<'_>) -> Outcome {
-    let key = ListKey::from_input(input);
+    let key = ServerListKey::from_input(input);
     key.respond(lookup_list(api, key).await?)
 }
 
 /// Looks up a list. Invalid names count as unknown.
-async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallError> {
-    let (name, clusters) = (key.service(), key.cluster.to_owned());
+async fn lookup_list(api: &Api, key: ServerListKey<'_>) -> Result<ListLookupResult, CallError> {
+    let (name, clusters) = (key.service_name(), key.cluster.to_owned());
     let (needs, poller) = (ExistenceCheck::Cluster, None);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller };
     // Reject commas, which the shard would treat as separators between several clusters.
@@ -148,8 +149,8 @@ async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallErro
     let json = match result {
         Ok(hosts) => hosts,
         Err(error) if !is_not_found_or_invalid(&error) => return Err(error),
-        Err(_) if product_exists(api, key).await? => return Ok(ListLookup::NoCluster),
-        Err(_) => return Ok(ListLookup::NoProduct),
+        Err(_) if product_exists(api, key).await? => return Ok(ListLookupResult::NoCluster),
+        Err(_) => return Ok(ListLookupResult::NoProduct),
     };
     let servers: Vec<Server<'_>> = serde_json::from_slice(&json).map_err(|_| {
         CallError::new(ErrorKind::Failed, Code::ServerError, "an instance has no address")
@@ -158,12 +159,12 @@ async fn lookup_list(api: &Api, key: ListKey<'_>) -> Result<ListLookup, CallErro
         true => format!("[{ip}]:{port}\n"),
         false => format!("{ip}:{port}\n"),
     };
-    Ok(ListLookup::Servers(servers.iter().map(line).collect()))
+    Ok(ListLookupResult::Servers(servers.iter().map(line).collect()))
 }
 
 /// Whether the service that stores the product's server lists exists, even if it has no servers.
-async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> {
-    let call = Call::Service { name: key.service(), with_instances: false };
+async fn product_exists(api: &Api, key: ServerListKey<'_>) -> Result<bool, CallError> {
+    let call = Call::Service { name: key.service_name(), with_instances: false };
     match api.call_shard(call).await {
         Ok(_) => Ok(true),
         Err(error) if is_not_found_or_invalid(&error) => Ok(false),
@@ -172,20 +173,20 @@ async fn product_exists(api: &Api, key: ListKey<'_>) -> Result<bool, CallError> 
 }
 
 pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
-    let list_key = ListKey::from_input(input);
+    let list_key = ServerListKey::from_input(input);
     let addresses = match parse_addresses(input)? {
         Ok(addresses) => addresses,
         Err(reply) => return Ok(reply),
     };
     // Validate first, so that no service is created for instances that would be rejected.
     if !list_key.cluster.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
-        let cluster = response::truncate_echo(list_key.cluster);
+        let cluster = response::truncate_path(list_key.cluster);
         let text = format!(
             "Instance 'clusterName' should be characters with only 0-9a-zA-Z-. (current: {cluster})"
         );
         return Err(CallError::invalid(text));
     }
-    if !matches!(lookup_list(api, list_key).await?, ListLookup::Servers(_)) {
+    if !matches!(lookup_list(api, list_key).await?, ListLookupResult::Servers(_)) {
         create_list(api, list_key).await?;
     }
     for (ip, port) in &addresses {
@@ -202,16 +203,16 @@ pub(super) async fn add_nodes(api: &Api, input: &Input<'_>) -> Outcome {
             metadata: Pairs(metadata.into()),
             ..Instance::default()
         };
-        api.call_write(Call::Register { name: list_key.service(), instance }).await?;
+        api.call_write(Call::Register { name: list_key.service_name(), instance }).await?;
     }
-    let ListKey { product, cluster } = list_key;
+    let ServerListKey { product, cluster } = list_key;
     let size = addresses.len();
     let text = format!("product={product},cluster={cluster}; put success with size={size}");
     Ok(reply::text(StatusCode::OK, text))
 }
 
-async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
-    let (name, settings) = (key.service(), RawSettings::default());
+async fn create_list(api: &Api, key: ServerListKey<'_>) -> Result<(), CallError> {
+    let (name, settings) = (key.service_name(), RawSettings::default());
     match api.call_write(Call::Create { name, settings, ephemeral: false }).await {
         Err(error) if error.code != Code::ServiceAlreadyExist => return Err(error),
         _ => {}
@@ -223,11 +224,11 @@ async fn create_list(api: &Api, key: ListKey<'_>) -> Result<(), CallError> {
         checker: NO_HEALTH_CHECK.to_owned(),
         metadata: String::new(),
     };
-    api.call_write(Call::SetCluster { name: key.service(), cluster }).await
+    api.call_write(Call::SetCluster { name: key.service_name(), cluster }).await
 }
 
 pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
-    let key = ListKey::from_input(input);
+    let key = ServerListKey::from_input(input);
     if input.form.get("ips").is_some() && !product_exists(api, key).await? {
         return Err(key.product_not_found_error());
     }
@@ -238,9 +239,10 @@ pub(super) async fn remove_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     for (ip, port) in addresses {
         let (ip, port, cluster) = (ip.to_string(), i64::from(port), key.cluster.to_owned());
         let address = RawAddress { ip, port, cluster };
-        api.call_write(Call::Deregister { name: key.service(), address, ephemeral: false }).await?;
+        api.call_write(Call::Deregister { name: key.service_name(), address, ephemeral: false })
+            .await?;
     }
-    let ListKey { product, cluster } = key;
+    let ServerListKey { product, cluster } = key;
     let text = format!("product={product}, cluster={cluster} delete success.");
     Ok(reply::text(StatusCode::OK, text))
 }
@@ -273,7 +275,7 @@ fn parse_addresses(input: &Input<'_>) -> Result<Result<Vec<(IpAddr, u16)>, Reply
         return Ok(Ok(addresses));
     }
     let illegal = illegal.join(",");
-    Err(CallError::invalid(format!("illegal ip: {}", response::truncate_echo(&illegal))))
+    Err(CallError::invalid(format!("illegal ip: {}", response::truncate_path(&illegal))))
 }
 
 /// Parses an address with or without a port; IPv6 with a port needs brackets.

@@ -24,7 +24,7 @@ pub const REQUIRE_COMPLETE: &str = "requireComplete";
 
 /// Rejects a read of services or instances while this node's lists are incomplete and another
 /// node's are complete. Operator routes are exempt unless they set `requires_complete`.
-pub fn check_lists_complete(
+pub fn reject_if_lists_incomplete(
     api: &Api,
     route: &Route,
     requires_complete: bool,

@@ -1,5 +1,5 @@
 use super::input::Input;
-use super::operation::Requirement::UserManagement;
+use super::operation::AuthRequirement::UserManagement;
 use super::operation::prelude::*;
 use super::{Api, CallError};
 use crate::changes::propose;

@@ -1,7 +1,7 @@
 //! Creates the audit records of HTTP write requests.
 
 use super::input::Input;
-use super::operation::Effect;
+use super::operation::AuditEffect;
 use super::request::{X_FORWARDED_FOR, X_REAL_IP};
 use super::route::{Action, Route, RouteMatch};
 use super::{Api, permissions};
@@ -13,26 +13,26 @@ use nacre_transport::http1::header::HeaderMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-fn route_effect(route: &Route, method: &Method) -> Effect {
+fn audit_effect(route: &Route, method: &Method) -> AuditEffect {
     let is_read = [Method::GET, Method::HEAD].contains(method)
         || matches!(route.access, Some((Action::Read, _)))
         || permissions::is_public(route, method);
-    route.operation.effect.unwrap_or(if is_read { Effect::Read } else { Effect::Durable })
+    route.operation.effect.unwrap_or(if is_read { AuditEffect::Read } else { AuditEffect::Durable })
 }
 
 /// Starts the audit record of a request after authorization; `None` if it is not audited.
-pub(super) fn start_record(
+pub(super) fn start_audit_record(
     api: &Api,
     (route, input): (&Route, &Input<'_>),
     peer: IpAddr,
     denial: Option<Denial>,
 ) -> Option<Rc<Request>> {
-    let effect = audit::is_enabled().then(|| route_effect(route, &input.method))?;
-    if effect == Effect::Read || effect == Effect::Heartbeat && denial.is_none() {
+    let effect = audit::is_enabled().then(|| audit_effect(route, &input.method))?;
+    if effect == AuditEffect::Read || effect == AuditEffect::Heartbeat && denial.is_none() {
         return None;
     }
     let source = request_source(api, route, (&input.method, input.headers), peer, input.source);
-    if effect == Effect::Login {
+    if effect == AuditEffect::Login {
         return Some(Request::from_login(source));
     }
     let user = match (&input.claims, denial) {
@@ -40,7 +40,7 @@ pub(super) fn start_record(
         (None, Some(denial)) => api.authenticator.denied_user_name(&input.credentials(), denial),
         (None, None) => String::new(),
     };
-    let request = Request::new(source, effect == Effect::Durable);
+    let request = Request::new(source, effect == AuditEffect::Durable);
     request.set_params(audit::format_params(input.form.iter()));
     request.set_authorization(&user, &permissions::target_resource(route, input), denial);
     Some(request)
@@ -50,7 +50,7 @@ pub(super) fn start_record(
 pub(super) fn record_origin_denial(api: &Api, head: &Parts, peer: IpAddr, reason: &str) {
     if audit::is_enabled()
         && let RouteMatch::Route(route) = api.routes.find(&head.method, head.uri.path())
-        && !matches!(route_effect(route, &head.method), Effect::Read | Effect::Login)
+        && !matches!(audit_effect(route, &head.method), AuditEffect::Read | AuditEffect::Login)
     {
         let from = super::client_ip(peer.to_canonical(), head, &api.info.trusted_proxies);
         let source = request_source(api, route, (&head.method, &head.headers), peer, from);

@@ -63,14 +63,14 @@ async fn find_services(
     let by_health = skips_empty || has_unhealthy;
     if pattern.is_none() && !readable_only {
         return match by_health {
-            true => list_by_health(api, &name, case, has_unhealthy, (from, size)).await,
+            true => list_services_by_health(api, &name, case, has_unhealthy, (from, size)).await,
             false => Ok(unfiltered),
         };
     }
     let _permit = api.searches.acquire()?;
     let candidates = match by_health {
-        true => list_by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
-        false => service_pattern::fetch_candidates(api, &name, case).await?,
+        true => list_services_by_health(api, &name, case, has_unhealthy, (0, usize::MAX)).await?.1,
+        false => service_pattern::fetch_substring_matches(api, &name, case).await?,
     };
     let mut listed = Vec::new();
     for_each(candidates, |service| {
@@ -114,16 +114,16 @@ async fn list_services(api: &Api, input: &Input<'_>, readable_only: bool) -> Out
     }
     lines.push(b']');
     Ok(match (version, with_instances) {
-        (Version::V3, _) => response::page(count, page_no, page_size, &lines),
-        (_, true) => response::versioned_json(version, lines.into()),
-        (_, false) => list_with_count(version, count, "serviceList", &lines),
+        (Version::V3, _) => response::page_reply(count, page_no, page_size, &lines),
+        (_, true) => response::json_for_version(version, lines.into()),
+        (_, false) => counted_list_reply(version, count, "serviceList", &lines),
     })
 }
 
 /// Returns the count and one page of the non-empty services that match `name`, in search order.
 /// With `unhealthy`, lists only services with an unhealthy instance or no available one,
 /// unavailable ones first. Queries all owner cores, because the directory has no instance data.
-async fn list_by_health(
+async fn list_services_by_health(
     api: &Api,
     name: &RawName,
     case: CaseSensitivity,
@@ -160,24 +160,24 @@ async fn list_by_health(
             });
             for row in matches {
                 count += 1;
-                top.push((unhealthy && row.any_available, ServiceByName(row.service)));
+                top.push((unhealthy && row.any_available, NameOrderedService(row.service)));
             }
         }
     }
     let page = top.into_page(skipped).await;
-    Ok((count, page.into_iter().map(|(_, ServiceByName(service))| service).collect()))
+    Ok((count, page.into_iter().map(|(_, NameOrderedService(service))| service).collect()))
 }
 
 #[derive(PartialEq, Eq)]
-struct ServiceByName(ServiceKey);
+struct NameOrderedService(ServiceKey);
 
-impl Ord for ServiceByName {
+impl Ord for NameOrderedService {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.0.group(), self.0.service()).cmp(&(other.0.group(), other.0.service()))
     }
 }
 
-impl PartialOrd for ServiceByName {
+impl PartialOrd for NameOrderedService {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
@@ -222,18 +222,18 @@ async fn encode_services(
     Ok(lines)
 }
 
-fn list_with_count(version: Version, count: usize, key: &str, list: &[u8]) -> super::Reply {
+fn counted_list_reply(version: Version, count: usize, key: &str, list: &[u8]) -> super::Reply {
     let mut out = b"{\"count\":".to_vec();
     json::write_i64(&mut out, count as i64);
     out.extend_from_slice(format!(",\"{key}\":").as_bytes());
     out.extend_from_slice(list);
     out.push(b'}');
-    response::versioned_json(version, Bytes::from(out))
+    response::json_for_version(version, Bytes::from(out))
 }
 
 pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
     let json = fetch_service_json(api, input, ServiceFormat::Catalog).await?;
-    Ok(response::versioned_json(input.version, json.into()))
+    Ok(response::json_for_version(input.version, json.into()))
 }
 
 pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
@@ -245,7 +245,7 @@ pub(super) async fn get_instance_page(api: &Api, input: &Input<'_>) -> Outcome {
     let (view, filter) = api.fetch_view(call).await?;
     let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (count, hosts) = view.hosts_page(&filter, start, items);
-    Ok(response::page(count, page_no, page_size, &hosts))
+    Ok(response::page_reply(count, page_no, page_size, &hosts))
 }
 
 /// `/catalog/instances`: one page of a service's instances, including disabled ones.
@@ -262,11 +262,11 @@ pub(super) async fn get_instances(api: &Api, input: &Input<'_>) -> Outcome {
         Call::List { name, clusters, healthy_only, needs: ExistenceCheck::Service, poller: None };
     let (view, filter) = match api.fetch_view(call).await {
         Err(error) if error.reason == ErrorKind::NotFound && input.version == Version::V2 => {
-            return Ok(list_with_count(input.version, 0, key, b"[]"));
+            return Ok(counted_list_reply(input.version, 0, key, b"[]"));
         }
         result => result?,
     };
     let (start, items) = Page { page_no, page_size }.offset_and_count();
     let (count, hosts) = view.hosts_page(&filter, start, items);
-    Ok(list_with_count(input.version, count, key, &hosts))
+    Ok(counted_list_reply(input.version, count, key, &hosts))
 }

@@ -5,7 +5,7 @@ mod json;
 mod policies;
 pub(super) mod survey;
 
-use super::config::batch::{ApplyLogEntry, Item, namespace};
+use super::config::batch::{ApplyLogEntry, BatchRequestItem, namespace};
 use super::document::Document;
 use super::input::Input;
 use super::operation::prelude::*;
@@ -62,23 +62,23 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["namespaceId id!:i"])
         .route(Get, "/v3/admin/cs/change/clients", READ_ADMIN)
         .route(Get, "/v3/console/cs/change/clients", READ_CONSOLE),
-    config!(apply_action)
+    config!(apply_change_action)
         .authenticated()
         .takes(&["namespaceId id!:i action! digest stage:i comment"])
         .route(Post, "/v3/admin/cs/change/action", WRITE_ADMIN)
         .route(Post, "/v3/console/cs/change/action", WRITE_CONSOLE),
-    config!(policies::list)
+    config!(policies::list_policies)
         .authenticated()
         .reads_configs()
         .takes(&["namespaceId"])
         .route(Get, "/v3/admin/cs/policy/list", READ_ADMIN)
         .route(Get, "/v3/console/cs/policy/list", READ_CONSOLE),
-    config!(policies::set)
+    config!(policies::set_policy)
         .on("console/policies")
         .takes(&["{} namespaceId"])
         .route(Put, "/v3/admin/cs/policy", WRITE_ADMIN)
         .route(Put, "/v3/console/cs/policy", WRITE_CONSOLE),
-    config!(policies::delete)
+    config!(policies::delete_policy)
         .on("console/policies")
         .takes(&["namespaceId name!"])
         .route(Delete, "/v3/admin/cs/policy", WRITE_ADMIN)
@@ -88,9 +88,9 @@ pub static OPERATIONS: &[Operation] = &[
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct DraftBody {
-    items: Vec<Item>,
+    items: Vec<BatchRequestItem>,
     comment: Option<String>,
-    plan: Option<json::PlanJson>,
+    plan: Option<json::RolloutPlanJson>,
     apply: Option<ApplyLogEntry>,
 }
 
@@ -144,7 +144,7 @@ async fn save_draft(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value
     };
     let size = input.json_body::<DraftSize>()?;
     let plan_size = size.plan.map(|plan| (plan.stages.len(), plan.services.len()));
-    session.check_size(size.items.len(), plan_size)?;
+    session.check_limits(size.items.len(), plan_size)?;
     let DraftBody { items, comment, plan, apply } = input.json_body::<DraftBody>()?;
     let batch = ConfigBatchRequest {
         namespace: session.namespace.to_owned(),
@@ -153,14 +153,15 @@ async fn save_draft(api: &Api, input: &Input<'_>, is_edit: bool) -> Result<Value
         dry_run: false,
         items: items.into_iter().map(|item| item.into_request(session.namespace)).collect(),
     };
-    let plan = plan.map(json::PlanJson::into_plan).transpose().map_err(CallError::invalid)?;
+    let plan =
+        plan.map(json::RolloutPlanJson::into_plan).transpose().map_err(CallError::invalid)?;
     let draft = ChangeDraft { replaces, comment: comment.unwrap_or_default(), plan, batch };
-    Ok(json::detail_json(&session, &session.save_draft(draft).await?.change))
+    Ok(json::change_detail_json(&session, &session.save_draft(draft).await?.change))
 }
 
 async fn get_change(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Read).await?;
-    Ok(json::detail_json(&session, &session.get(change_id_param(input)?).await?.change))
+    Ok(json::change_detail_json(&session, &session.get(change_id_param(input)?).await?.change))
 }
 
 async fn list_changes(api: &Api, input: &Input<'_>) -> Result<Document, CallError> {
@@ -169,7 +170,7 @@ async fn list_changes(api: &Api, input: &Input<'_>) -> Result<Document, CallErro
     for_each(all, |stored| rows.push((session.permitted_actions(&stored.change), stored))).await;
     let tables = api.tables.clone();
     Ok(Document::default().array(rows, move |(actions, stored)| {
-        Some(json::summary_json(&tables, &stored.change, &actions))
+        Some(json::change_summary_json(&tables, &stored.change, &actions))
     }))
 }
 
@@ -193,11 +194,11 @@ async fn get_change_item(api: &Api, input: &Input<'_>) -> Result<Document, CallE
 async fn list_change_clients(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let stored = open_session(api, input, Action::Read).await?.get(change_id_param(input)?).await?;
     let observed = survey::observe_cluster_listeners(api, &stored.change).await;
-    memory::check_list_memory(observed.listeners.len())?;
+    memory::check_memory_for_rows(observed.listeners.len())?;
     Ok(json::clients_json(&stored.change, &observed))
 }
 
-async fn apply_action(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+async fn apply_change_action(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let action = input.required("action").and_then(parse_action);
     let is_approval = action == Ok(ChangeAction::Approve);
     let session =
@@ -206,7 +207,7 @@ async fn apply_action(api: &Api, input: &Input<'_>) -> Result<Value, CallError> 
     let stage = input.get("stage").map(|stage| stage.trim().parse()).transpose();
     let stage = stage.map_err(|_| CallError::invalid("invalid stage: expected a number"))?;
     let stored = session
-        .apply(change_id_param(input)?, action?, (digest, stage), &input.string("comment"))
+        .apply_action(change_id_param(input)?, action?, (digest, stage), &input.string("comment"))
         .await?;
-    Ok(stored.map_or(Value::Null, |stored| json::detail_json(&session, &stored.change)))
+    Ok(stored.map_or(Value::Null, |stored| json::change_detail_json(&session, &stored.change)))
 }

@@ -30,40 +30,40 @@ pub(super) use subscribers::list_subscribers;
 /// the error names a paginated command.
 const LIST_ROWS_MAX: usize = 100_000;
 
-const fn client_query(operation: Operation) -> Operation {
-    operation.describes_node().target(Target::Path).exceeds_target().search()
+const fn mark_as_client_query(operation: Operation) -> Operation {
+    operation.describes_node().target(AuthTarget::Path).exceeds_target().search()
 }
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    client_query(naming!(|api, _| list_clients(api).await))
+    mark_as_client_query(naming!(|api, _| list_clients(api).await))
         .legacy_route(Get, "/v2/ns/client/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/list", READ_ADMIN)
-        .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(get_client))
+        .auth_resource("/v3/admin/ns/client"),
+    mark_as_client_query(naming!(get_client))
         .takes(&["clientId!"])
         .legacy_route(Get, "/v2/ns/client", Admin, READ)
         .route(Get, "/v3/admin/ns/client", READ_ADMIN)
-        .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(list_publications))
+        .auth_resource("/v3/admin/ns/client"),
+    mark_as_client_query(naming!(list_publications))
         .takes(&["clientId!"])
         .legacy_route(Get, "/v2/ns/client/publish/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/publish/list", READ_ADMIN)
-        .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(list_subscriptions))
+        .auth_resource("/v3/admin/ns/client"),
+    mark_as_client_query(naming!(list_subscriptions))
         .takes(&["clientId!"])
         .legacy_route(Get, "/v2/ns/client/subscribe/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/subscribe/list", READ_ADMIN)
-        .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(service::list_publishers))
+        .auth_resource("/v3/admin/ns/client"),
+    mark_as_client_query(naming!(service::list_publishers))
         .takes(&[SERVICE, "ephemeral:b ip port:i"])
         .legacy_route(Get, "/v2/ns/client/service/publisher/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/publisher/list", READ_ADMIN)
-        .with_resource("/v3/admin/ns/client"),
-    client_query(naming!(service::list_subscriber_clients))
+        .auth_resource("/v3/admin/ns/client"),
+    mark_as_client_query(naming!(service::list_subscriber_clients))
         .takes(&[SERVICE, "ephemeral:b ip port:i"])
         .legacy_route(Get, "/v2/ns/client/service/subscriber/list", Admin, READ)
         .route(Get, "/v3/admin/ns/client/service/subscriber/list", READ_ADMIN)
-        .with_resource("/v3/admin/ns/client"),
+        .auth_resource("/v3/admin/ns/client"),
     naming!(|_, input| get_responsible_server(input))
         .describes_node()
         .on("naming/switches")
@@ -73,14 +73,14 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v1/ns/operator/distro/client", Admin, NO_PERMISSION)
         .legacy_route(Get, "/v1/ns/ops/distro/client", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/client/distro", READ_ADMIN)
-        .with_resource("/v3/admin/ns/client"),
+        .auth_resource("/v3/admin/ns/client"),
 ];
 
 fn check_row_limit(api: &Api, rows: usize) -> Result<(), CallError> {
     if rows <= LIST_ROWS_MAX {
-        return memory::check_list_memory(rows);
+        return memory::check_memory_for_rows(rows);
     }
-    api.count_list_limit();
+    api.count_list_too_long_rejection();
     let text = format!(
         "the result exceeds {LIST_ROWS_MAX} rows; use `nacre inspect clients` or `nacre inspect \
          services` to page through it"
@@ -106,7 +106,7 @@ async fn list_clients(api: &Api) -> Result<Document, CallError> {
     }
     // A client may publish several services, on several cores, but counts once.
     let mut addresses = BTreeSet::new();
-    let mut scan = AddressScan::all();
+    let mut scan = AddressScan::all_addresses();
     while let Some(rows) = scan.next(api).await? {
         addresses.extend(rows.into_iter().map(|row| find::address_client_id(&row.address, true)));
         check_row_limit(api, ids.len() + addresses.len())?;
@@ -271,11 +271,11 @@ pub(super) fn get_responsible_server(input: &Input<'_>) -> Outcome {
     input.required("ip")?;
     input.required_int("port")?;
     let body = json!({ "responsibleServer": input.local.to_string() });
-    Ok(response::versioned_json(input.version, body.to_string().into()))
+    Ok(response::json_for_version(input.version, body.to_string().into()))
 }
 
 fn unknown_client_error(id: &str, version: Version) -> CallError {
-    let id = response::truncate_echo(id);
+    let id = response::truncate_path(id);
     let text = match version {
         Version::V3 => format!("Client id {id} not exist."),
         Version::V1 | Version::V2 => format!("clientId [ {id} ] not exist"),

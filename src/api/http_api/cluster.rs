@@ -27,20 +27,20 @@ const RAFT_GROUPS: [&str; 4] = [
 const MEMBERS_MAX: usize = 1_000;
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    handler!(|api, input| response::in_envelope(input.version, &local_node(api, input)))
-        .v1_format(Format::RestResult)
+    handler!(|api, input| response::wrap_in_envelope(input.version, &local_node(api, input)))
+        .v1_format(ReplyFormat::RestResult)
         .legacy_route(Get, "/v1/core/cluster/self", Admin, READ)
         .legacy_route(Get, "/v2/core/cluster/node/self", Admin, READ)
         .route(Get, "/v3/admin/core/cluster/node/self", READ_ADMIN),
-    handler!(|api, input| response::in_envelope(input.version, &node_state(api).into()))
-        .v1_format(Format::RestResult)
+    handler!(|api, input| response::wrap_in_envelope(input.version, &node_state(api).into()))
+        .v1_format(ReplyFormat::RestResult)
         .legacy_route(Get, "/v1/core/cluster/health", Admin, READ)
         .legacy_route(Get, "/v2/core/cluster/node/self/health", Admin, READ),
     handler!(|api, input| list_nodes(api, input))
-        .v1_format(Format::RestResult)
+        .v1_format(ReplyFormat::RestResult)
         .takes(&["23/address 23/state keyword"])
         .route(Get, "/v3/console/core/cluster/nodes", READ_CONSOLE)
-        .with_resource("/v1/core/cluster")
+        .auth_resource("/v1/core/cluster")
         .legacy_route(Get, "/v1/core/cluster/nodes", Console, READ)
         .legacy_route(Get, "/v2/core/cluster/node/list", Admin, READ)
         .route(Get, "/v3/admin/core/cluster/node/list", READ_ADMIN),
@@ -48,34 +48,37 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .takes(&["{}"])
         .legacy_route(Put, "/v2/core/cluster/node/list", Admin, WRITE)
         .route(Put, "/v3/admin/core/cluster/node/list", WRITE_ADMIN),
-    handler!(|api, input| response::in_envelope(input.version, &addresses(api, input).into()))
-        .v1_format(Format::RestResult)
-        .legacy_route(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
-    naming!(|api, input| list_servers(api, input))
+    handler!(|api, input| response::wrap_in_envelope(
+        input.version,
+        &member_addresses(api, input).into()
+    ))
+    .v1_format(ReplyFormat::RestResult)
+    .legacy_route(Get, "/v1/core/cluster/simple/nodes", Admin, READ),
+    naming!(|api, input| list_cluster_servers(api, input))
         .describes_node()
         .on("naming/switches")
-        .v1_format(Format::RestResult)
+        .v1_format(ReplyFormat::RestResult)
         .takes(&["healthy:b"])
         .legacy_route(Get, "/v1/ns/operator/servers", Admin, READ)
         .legacy_route(Get, "/v1/ns/ops/servers", Admin, READ),
     naming!(|api, input| get_leader(api, input))
         .describes_node()
-        .v1_format(Format::RestResult)
+        .v1_format(ReplyFormat::RestResult)
         .legacy_route(Get, "/v1/ns/raft/leader", Admin, READ),
-    handler!(|_, input| reject_lookup_switch(input))
-        .v1_format(Format::RestResult)
+    handler!(|_, input| reject_member_lookup_switch(input))
+        .v1_format(ReplyFormat::RestResult)
         .takes(&["type!"])
         .legacy_route(Post, "/v1/core/cluster/switch/lookup", Admin, WRITE)
         .legacy_route(Put, "/v2/core/cluster/lookup", Admin, WRITE)
         .route(Put, "/v3/admin/core/cluster/lookup", WRITE_ADMIN),
-    handler!(|_, input| response::rest_failure(405, leave_disabled_message(input)))
-        .v1_format(Format::RestResult)
+    handler!(|_, input| response::rest_failure(405, cluster_leave_disabled_message(input)))
+        .v1_format(ReplyFormat::RestResult)
         .takes(&["addresses"])
         .legacy_route(Post, "/v1/core/cluster/server/leave", Console, WRITE)
         .legacy_route(Delete, "/v2/core/cluster/nodes", Admin, WRITE),
 ];
 
-fn leave_disabled_message(input: &Input<'_>) -> &'static str {
+fn cluster_leave_disabled_message(input: &Input<'_>) -> &'static str {
     match input.version {
         Version::V1 => "not allow to use temporarily",
         _ => "DELETE /v2/core/cluster/nodes API not allow to use temporarily.",
@@ -91,22 +94,27 @@ fn node_state(api: &Api) -> &'static str {
 }
 
 /// Returns all members' addresses. A standalone node reports the address that the client used.
-pub(super) fn addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
+pub(super) fn member_addresses(api: &Api, input: &Input<'_>) -> Vec<String> {
     members(api, input).into_iter().map(|node| node.address).collect()
 }
 
-struct Node {
+struct MemberInfo {
     address: String,
     state: &'static str,
     is_leader: bool,
     is_voter: bool,
 }
 
-fn members(api: &Api, input: &Input<'_>) -> Vec<Node> {
+fn members(api: &Api, input: &Input<'_>) -> Vec<MemberInfo> {
     let members = api.info.members.snapshot();
     if members.is_empty() {
         let address = input.local.to_string();
-        return vec![Node { address, state: node_state(api), is_leader: true, is_voter: true }];
+        return vec![MemberInfo {
+            address,
+            state: node_state(api),
+            is_leader: true,
+            is_voter: true,
+        }];
     }
     let to_node = |member: &Member| {
         let state = match member.status {
@@ -115,7 +123,7 @@ fn members(api: &Api, input: &Input<'_>) -> Vec<Node> {
             MemberStatus::Down => "DOWN",
         };
         let address = member.address.clone();
-        Node { address, state, is_leader: member.is_leader, is_voter: member.is_voter }
+        MemberInfo { address, state, is_leader: member.is_leader, is_voter: member.is_voter }
     };
     members.iter().map(to_node).collect()
 }
@@ -133,16 +141,17 @@ fn host_and_port(address: &str) -> (String, u16) {
 }
 
 /// Returns the address under which Nacos' APIs list a member of the Raft group.
-pub(super) fn raft_address(address: &str) -> String {
+pub(super) fn to_nacos_raft_address(address: &str) -> String {
     let (host, port) = host_and_port(address);
     format!("{host}:{}", port.saturating_sub(RAFT_PORT_OFFSET))
 }
 
-fn node_json(all: &[Node], at: usize) -> Value {
-    let Node { address, state, is_voter, .. } = &all[at];
+fn node_json(all: &[MemberInfo], at: usize) -> Value {
+    let MemberInfo { address, state, is_voter, .. } = &all[at];
     let (ip, port) = host_and_port(address);
-    let leader = all.iter().find(|node| node.is_leader).map(|node| raft_address(&node.address));
-    let peers: Vec<String> = all.iter().map(|node| raft_address(&node.address)).collect();
+    let leader =
+        all.iter().find(|node| node.is_leader).map(|node| to_nacos_raft_address(&node.address));
+    let peers: Vec<String> = all.iter().map(|node| to_nacos_raft_address(&node.address)).collect();
     let group = json!({ "leader": leader, "raftGroupMember": peers });
     let groups: serde_json::Map<String, Value> =
         RAFT_GROUPS.iter().map(|name| ((*name).to_owned(), group.clone())).collect();
@@ -176,22 +185,22 @@ fn list_nodes(api: &Api, input: &Input<'_>) -> Outcome {
     if let Some(state_filter) = &state_filter
         && !STATES.contains(&state_filter.as_str())
     {
-        let text = format!("Illegal state: {}", response::truncate_echo(state_filter));
+        let text = format!("Illegal state: {}", response::truncate_path(state_filter));
         return Err(CallError::new(ErrorKind::Invalid, Code::IllegalState, text));
     }
     let prefix = input.get_or_alias("address", "keyword").unwrap_or_default().trim();
     let all = members(api, input);
     let matches = |at: &usize| {
-        let Node { address, state, .. } = &all[*at];
+        let MemberInfo { address, state, .. } = &all[*at];
         address.starts_with(prefix)
             && state_filter.as_ref().is_none_or(|state_filter| state_filter == state)
     };
     let nodes: Vec<Value> = (0..all.len()).filter(matches).map(|at| node_json(&all, at)).collect();
-    Ok(response::in_envelope(input.version, &nodes.into()))
+    Ok(response::wrap_in_envelope(input.version, &nodes.into()))
 }
 
 /// Lists all or only the healthy members, with the fields of both Nacos 1.0-1.2 and later versions.
-fn list_servers(api: &Api, input: &Input<'_>) -> Outcome {
+fn list_cluster_servers(api: &Api, input: &Input<'_>) -> Outcome {
     let only_healthy = input.flag("healthy")?.unwrap_or_default();
     let all = members(api, input);
     let entries = (0..all.len()).filter(|at| !only_healthy || all[*at].state == "UP").map(|at| {
@@ -212,7 +221,7 @@ fn get_leader(api: &Api, input: &Input<'_>) -> Reply {
     let all = members(api, input);
     let leader = all.iter().find(|node| node.is_leader);
     let leader = leader.map(
-        |Node { address, .. }| json!({ "ip": address, "state": "LEADER", "voteFor": address }),
+        |MemberInfo { address, .. }| json!({ "ip": address, "state": "LEADER", "voteFor": address }),
     );
     let text = leader.unwrap_or_default().to_string();
     reply::json(StatusCode::OK, json!({ "leader": text }).to_string())
@@ -227,10 +236,10 @@ fn update_members(input: &Input<'_>) -> Outcome {
         let text = "required parameter 'nodes' is missing";
         return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text));
     }
-    Ok(response::in_envelope(input.version, &true.into()))
+    Ok(response::wrap_in_envelope(input.version, &true.into()))
 }
 
-fn reject_lookup_switch(input: &Input<'_>) -> Outcome {
+fn reject_member_lookup_switch(input: &Input<'_>) -> Outcome {
     const STANDALONE: &str = "member lookup is not available on a standalone node";
     let kind = input.get("type").ok_or_else(|| {
         CallError::new(
@@ -242,7 +251,7 @@ fn reject_lookup_switch(input: &Input<'_>) -> Outcome {
     let error = if ["file", "address-server"].contains(&kind) {
         CallError::new(ErrorKind::NotImplemented, Code::ApiFunctionDisabled, STANDALONE)
     } else {
-        let kind = response::truncate_echo(kind);
+        let kind = response::truncate_path(kind);
         let text =
             format!("The addressing mode exists : {kind}, just support : [file, address-server]");
         CallError::invalid(text)

@@ -22,7 +22,7 @@ mod transfer;
 mod write;
 
 use super::input::{self, Input};
-use super::operation::{ConfigRead, IntoOutcome};
+use super::operation::{ConfigReadKind, IntoOutcome};
 use super::response;
 use super::route::{CompatibilityLabel, Version};
 use super::{Api, CallError, Outcome};
@@ -73,22 +73,24 @@ impl IntoOutcome for HandlerResult {
 }
 
 /// Handles a client's config read. Boxes the other v1 GET handlers to keep this future small.
-pub(super) async fn read(api: &Api, read: ConfigRead, input: &Input<'_>) -> Outcome {
-    let is_variant = read == ConfigRead::Get && selects_other_operation(input);
+pub(super) async fn read(api: &Api, read: ConfigReadKind, input: &Input<'_>) -> Outcome {
+    let is_variant = read == ConfigReadKind::Get && selects_other_operation(input);
     let readiness = &api.info.readiness;
     if readiness.state() == ReadinessState::Impaired && readiness.has_stale_store() && !is_variant {
         // HTTP clients do not check readiness, but they try the next server after a 503.
         return Err(CallError::busy("this node is not ready; use another node"));
     }
     // Long polls skip the read barrier, because they are notified when this node's copy changes.
-    if let Some(barrier) = api.active_read_barrier().filter(|_| read != ConfigRead::Poll) {
+    if let Some(barrier) = api.active_read_barrier().filter(|_| read != ConfigReadKind::Poll) {
         Box::pin(barrier.wait()).await?;
     }
     let result = match read {
-        _ if is_variant => input.tenant().scope(Box::pin(dispatch_get(api, input)).as_mut()).await,
-        ConfigRead::Get | ConfigRead::Content => read::get_content(api, input),
-        ConfigRead::Query => read::query_config_v3(api, input),
-        ConfigRead::Poll => poll::poll(api, input).await,
+        _ if is_variant => {
+            input.tenant().scope(Box::pin(dispatch_v1_get(api, input)).as_mut()).await
+        }
+        ConfigReadKind::Get | ConfigReadKind::Content => read::get_content(api, input),
+        ConfigReadKind::Query => read::query_config_v3(api, input),
+        ConfigReadKind::Poll => poll::poll(api, input).await,
     };
     result.into_outcome(input)
 }
@@ -100,7 +102,7 @@ fn selects_other_operation(input: &Input<'_>) -> bool {
 }
 
 /// Dispatches a v1 GET to the operation that its parameters select, if that is enabled.
-async fn dispatch_get(api: &Api, input: &Input<'_>) -> HandlerResult {
+async fn dispatch_v1_get(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str, value: &str| input.get(name) == Some(value);
     if is("search", "accurate") || is("search", "blur") {
         check_compat_switch(api, input)?;
@@ -117,12 +119,12 @@ async fn dispatch_get(api: &Api, input: &Input<'_>) -> HandlerResult {
     if is("export", "true") || is("exportV2", "true") {
         check_compat_switch(api, input)?;
         let form = if is("export", "true") { MetadataFormat::Old } else { MetadataFormat::New };
-        return transfer::export(api, input, form).await;
+        return transfer::export_configs(api, input, form).await;
     }
     read::get_content(api, input)
 }
 
-async fn dispatch_post(api: &Api, input: &Input<'_>) -> HandlerResult {
+async fn dispatch_v1_post(api: &Api, input: &Input<'_>) -> HandlerResult {
     let is = |name: &str| input.get(name) == Some("true");
     if is("import") {
         check_compat_switch(api, input)?;
@@ -135,7 +137,7 @@ async fn dispatch_post(api: &Api, input: &Input<'_>) -> HandlerResult {
     write::publish(api, input).await
 }
 
-async fn dispatch_delete(api: &Api, input: &Input<'_>) -> HandlerResult {
+async fn dispatch_v1_delete(api: &Api, input: &Input<'_>) -> HandlerResult {
     if input.get("delType") == Some("ids") {
         check_compat_switch(api, input)?;
         return search::remove_by_ids(api, input).await;
@@ -144,7 +146,7 @@ async fn dispatch_delete(api: &Api, input: &Input<'_>) -> HandlerResult {
         check_compat_switch(api, input)?;
         return gray::stop_beta(api, input).await;
     }
-    write::remove(api, input).await
+    write::remove_config(api, input).await
 }
 
 /// Prefixes v1 errors with `caused:`, like Nacos' exception chain.
@@ -157,7 +159,7 @@ fn add_v1_error_prefix(mut rejection: CallError, version: Version) -> CallError 
 
 /// Rejects v1 console operations, such as search and export, if their compatibility switch is off.
 fn check_compat_switch(api: &Api, input: &Input<'_>) -> Result<(), HandlerError> {
-    match api.gone_response(CompatibilityLabel::Console, input.path) {
+    match api.gone_if_api_disabled(CompatibilityLabel::Console, input.path) {
         None => Ok(()),
         Some(reply) => Err(HandlerError::Response(Box::new(reply))),
     }
@@ -184,7 +186,7 @@ impl<'a> NameParams<'a> {
         [Some(self.data_id), Some(self.group), self.tenant]
     }
 
-    fn publish_request(self, content: String) -> ConfigPublishRequest<'static> {
+    fn into_publish_request(self, content: String) -> ConfigPublishRequest<'static> {
         ConfigPublishRequest {
             data_id: Some(self.data_id.to_owned().into()),
             group: Some(self.group.to_owned().into()),
@@ -194,7 +196,7 @@ impl<'a> NameParams<'a> {
         }
     }
 
-    fn remove_request(self) -> ConfigRemoveRequest<'static> {
+    fn into_remove_request(self) -> ConfigRemoveRequest<'static> {
         ConfigRemoveRequest {
             data_id: Some(self.data_id.to_owned().into()),
             group: Some(self.group.to_owned().into()),
@@ -248,10 +250,10 @@ fn write_source(input: &Input<'_>) -> WriteSource {
 }
 
 fn success_response(version: Version) -> Reply {
-    response::versioned_json(version, bytes::Bytes::from_static(b"true"))
+    response::json_for_version(version, bytes::Bytes::from_static(b"true"))
 }
 
-pub(super) fn commit_result(reply: CallResult) -> Result<(), CallError> {
+pub(super) fn check_committed(reply: CallResult) -> Result<(), CallError> {
     match reply {
         CallResult::Proposed(Ok(durable::CommandReply::Done { .. })) => Ok(()),
         CallResult::Proposed(Ok(durable::CommandReply::Rejected(rejection))) => {

@@ -19,7 +19,7 @@ use super::client::subscribers;
 use super::config::own_listeners;
 use super::input::Input;
 use super::{Api, CallError, Outcome, instance, plugin, response, unexpected_reply};
-pub(super) use delivery::{WatchKind, query_delivery};
+pub(super) use delivery::{WatchKind, delivery_status};
 use nacre_proto::text::Pairs;
 use nacre_shards::auth::{Action, Resource};
 use nacre_shards::durable::naming::EditMode;

@@ -173,7 +173,7 @@ async fn authenticate_and_dispatch(
 ) -> Outcome {
     request.parse_query()?;
     request.authenticate(STARTUP_PATHS.contains(&route.path)).await?;
-    admission::check_lists_complete(request.api, route, false)?;
+    admission::reject_if_lists_incomplete(request.api, route, false)?;
     let parameter = request::decode_segment(parameter)?;
     let operation::Handler::Consul(handler) = route.operation.handler else {
         return Err(super::unexpected_reply());

@@ -1,7 +1,7 @@
 //! Reports which clients have the latest state of a config or service, and their push latency. A
 //! nacre extension for the console.
 
-use super::console_api::{WatchKind, query_delivery};
+use super::console_api::{WatchKind, delivery_status};
 use super::input::Input;
 use super::{Api, CallError, Outcome, response, unexpected_reply};
 use nacre_shards::key::{ConfigKey, ServiceKey};
@@ -45,7 +45,7 @@ pub(super) async fn get_service_delivery(api: &Api, input: &Input<'_>) -> Outcom
     let key = validated_key(&name, false)?;
     // Called only to reject invalid names and unknown services.
     api.call_shard(Call::Service { name, with_instances: false }).await?;
-    query_delivery(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
+    delivery_status(api, WatchKind::Service, [key.namespace(), key.group(), key.service()], false)
         .await
 }
 

@@ -1,6 +1,6 @@
 //! Large JSON responses, encoded one chunk at a time while they are sent.
 
-use super::unsent::UnsentBytes;
+use super::unsent::UnsentResponseGuard;
 use super::{CallError, Outcome};
 use bytes::Bytes;
 use futures_lite::{StreamExt, stream};
@@ -49,15 +49,15 @@ pub(super) struct Document {
 }
 
 impl Document {
-    pub fn text(mut self, text: impl Into<Bytes>) -> Self {
-        let text = text.into();
+    pub fn raw(mut self, raw: impl Into<Bytes>) -> Self {
+        let text = raw.into();
         self.held_bytes += text.len();
         self.parts.push_back(Part::Text(text));
         self
     }
 
-    pub fn value(mut self, value: Value) -> Self {
-        self.parts.push_back(Part::Value(value));
+    pub fn append_value(mut self, append_value: Value) -> Self {
+        self.parts.push_back(Part::Value(append_value));
         self
     }
 
@@ -89,8 +89,8 @@ impl Document {
         self
     }
 
-    pub fn in_envelope(self) -> Self {
-        self.prepend(r#"{"code":0,"message":"success","data":"#).text("}")
+    pub fn in_success_envelope(self) -> Self {
+        self.prepend(r#"{"code":0,"message":"success","data":"#).raw("}")
     }
 
     pub fn prepend(mut self, text: &'static str) -> Self {
@@ -98,8 +98,8 @@ impl Document {
         self
     }
 
-    pub fn in_envelope_if(self, has_envelope: bool) -> Self {
-        if has_envelope { self.in_envelope() } else { self }
+    pub fn in_success_envelope_if(self, has_envelope: bool) -> Self {
+        if has_envelope { self.in_success_envelope() } else { self }
     }
 
     /// Converts the document to a response. Each chunk that the client reads restarts `deadline`.
@@ -107,14 +107,14 @@ impl Document {
     /// # Errors
     /// 503 if there is no memory to keep the document until it is read.
     pub fn into_reply(mut self, deadline: Option<&DeadlineExtension>) -> Outcome {
-        let mut unsent = UnsentBytes::default();
-        unsent.resize(self.held_bytes)?;
+        let mut unsent = UnsentResponseGuard::default();
+        unsent.reserve_bytes(self.held_bytes)?;
         let length: Option<usize> = self.parts.iter().map(Part::length).sum();
         let first = self.next_chunk();
         if self.parts.is_empty() {
             return Ok(reply::json(StatusCode::OK, first));
         }
-        unsent.resize(length.unwrap_or(self.held_bytes + BUFFERED_BYTES))?;
+        unsent.reserve_bytes(length.unwrap_or(self.held_bytes + BUFFERED_BYTES))?;
         let state = (self, unsent, deadline.cloned());
         let rest = stream::unfold(state, |(mut document, unsent, deadline)| async {
             deadline.iter().for_each(DeadlineExtension::on_chunk_sent);
@@ -132,11 +132,11 @@ impl Document {
 
     /// Encodes the whole document, yielding between chunks. Fails with 503 if memory is short.
     pub async fn into_bytes(mut self) -> Result<Bytes, CallError> {
-        let (mut out, mut unsent) = (Vec::new(), UnsentBytes::default());
+        let (mut out, mut unsent) = (Vec::new(), UnsentResponseGuard::default());
         while !self.parts.is_empty() {
             yield_if_slice_ended().await;
             let chunk = self.next_chunk();
-            unsent.resize(out.len() + chunk.len())?;
+            unsent.reserve_bytes(out.len() + chunk.len())?;
             out.extend_from_slice(&chunk);
         }
         Ok(out.into())
@@ -206,7 +206,7 @@ impl Document {
 
 impl From<Value> for Document {
     fn from(value: Value) -> Self {
-        Self::default().value(value)
+        Self::default().append_value(value)
     }
 }
 
@@ -224,14 +224,14 @@ mod tests {
     fn chunked_encoding_equals_single_pass_encoding() {
         let odd = |number: u32| (number % 2 == 1).then(|| json!({ "number": number }));
         let value = json!({"a": [], "b": {}, "c\n": {"d": [1, [null]], "e": vec!["x"; 50_000]}});
-        let document = Document::default().text("[").value(value.clone()).text(",");
-        let document = document.array(0..20_001, odd).text(",").array(0..1, odd).text("]");
+        let document = Document::default().raw("[").append_value(value.clone()).raw(",");
+        let document = document.array(0..20_001, odd).raw(",").array(0..1, odd).raw("]");
         let expected = json!([value, (0..20_001).filter_map(odd).collect::<Value>(), []]);
         assert!(run(document.into_bytes()).unwrap().unwrap() == expected.to_string());
     }
 
     #[test]
-    fn large_element_is_split_into_chunks() {
+    fn large_array_element_is_split_into_chunks() {
         let item = json!({ "content": "é\n\"中".repeat(CHUNK_BYTES) });
         let document =
             || Document::default().array([item.clone()], Some).with_largest_item(1 << 20);
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn only_response_larger_than_a_chunk_is_streamed() {
+    fn only_responses_larger_than_a_chunk_are_streamed() {
         let reply = |items| Document::from(json!(vec![1; items])).into_reply(None).unwrap();
         assert_eq!(reply(2).body().bytes(), b"[1,1]");
         assert!(reply(CHUNK_BYTES).body().is_streamed());

@@ -5,7 +5,7 @@ pub use super::input::Input;
 pub use super::request::decodable_encodings;
 pub use super::response::{error_envelope, ok_envelope};
 
-use super::operation::{BoxedHandler, Handler, Requirement};
+use super::operation::{AuthRequirement, BoxedHandler, Handler};
 use super::route::{Route, Router, Scope};
 use super::{Api, CallError, NodeInfo, REJECT_DELAY, Reply, permissions, table};
 use nacre_auth::Authenticator;
@@ -30,7 +30,7 @@ struct InstalledRoutes {
     registry_rows: Vec<Route>,
 }
 
-/// A request that has met the [`Requirement`] of its route.
+/// A request that has met the [`AuthRequirement`] of its route.
 pub struct HttpRequest<'a> {
     pub backend: Backend,
     pub input: &'a Input<'a>,
@@ -55,7 +55,7 @@ impl Backend {
     }
 
     /// Fails while this node's instance lists are too incomplete to serve to clients.
-    pub fn check_lists_ready(&self) -> Result<(), CallError> {
+    pub fn check_instances_ready(&self) -> Result<(), CallError> {
         self.info.readiness.check_lists()
     }
 
@@ -88,7 +88,7 @@ pub(super) fn route_index(route: &'static Route) -> usize {
 }
 
 impl Api {
-    pub fn has_ai(&self) -> bool {
+    pub fn has_ai_routes(&self) -> bool {
         INSTALLED_ROUTES.get().is_some()
     }
 
@@ -102,19 +102,19 @@ impl Api {
         }
     }
 
-    pub fn for_registry(&self) -> Self {
+    pub fn for_registry_port(&self) -> Self {
         let rows = INSTALLED_ROUTES.get().map_or(&[][..], |installed| &installed.registry_rows);
         Self { routes: Rc::new(Router::new(rows, "")), is_registry: true, ..self.clone() }
     }
 }
 
-pub fn handler(
-    requirement: Requirement,
+pub fn make_handler(
+    requirement: AuthRequirement,
     scope: Scope,
     serve: impl Fn(HttpRequest<'_>) -> Pin<Box<dyn Future<Output = Reply>>> + Sync + 'static,
 ) -> Handler {
     let handler: Box<BoxedHandler> = Box::new(move |api, input| {
-        let is_anonymous = requirement == Requirement::Nothing
+        let is_anonymous = requirement == AuthRequirement::Nothing
             || input.claims.is_none() && permissions::requires_auth(api, scope);
         let reply = serve(HttpRequest { backend: api.backend(), input, is_anonymous });
         Box::pin(async move {

@@ -7,7 +7,7 @@ use nacre_runtime::executor::run_blocking;
 use nacre_transport::http1::{StatusCode, reply};
 use std::sync::Arc;
 
-pub(super) async fn export(api: &Api) -> Outcome {
+pub(super) async fn export_histograms(api: &Api) -> Outcome {
     let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
     match run_blocking(move || histogram_log::export(&metrics, epoch)).await {
         Ok(log) => Ok(reply::text(StatusCode::OK, log)),
@@ -18,7 +18,7 @@ pub(super) async fn export(api: &Api) -> Outcome {
     }
 }
 
-pub(super) async fn reset(api: &Api) -> Outcome {
+pub(super) async fn reset_histograms(api: &Api) -> Outcome {
     audit::describe_change("histograms.reset", "histograms".to_owned(), String::new());
     let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
     run_blocking(move || histogram_log::reset(&metrics, epoch)).await;

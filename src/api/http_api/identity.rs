@@ -38,7 +38,7 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
         // Log in again, with the password now cached, to bind the token to the new user row.
         login = issue().await.map_err(denial_to_error)?;
         if !login.is_stored {
-            check_case_conflict(api, &login.user)?;
+            reject_name_differing_in_case(api, &login.user)?;
         }
     }
     Ok(login_reply(&login))
@@ -46,7 +46,7 @@ pub(super) async fn login(api: &Api, input: &Input<'_>) -> Outcome {
 
 /// Rejects an LDAP user whose name differs from an existing one only in case. A case-insensitive
 /// database cannot store both, so the new user could never be given a role.
-fn check_case_conflict(api: &Api, user: &str) -> Result<(), CallError> {
+fn reject_name_differing_in_case(api: &Api, user: &str) -> Result<(), CallError> {
     let (all, lower) = (api.authenticator.identities().load_full(), user.to_lowercase());
     let Some((other, _)) =
         all.users().find(|(name, _)| *name != user && name.to_lowercase() == lower)
@@ -89,7 +89,7 @@ async fn create_ldap_user(api: &Api, user: &str) {
 /// token. Replacing the password of an existing user always requires the token.
 pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> Outcome {
     let has_token = input.get("token").is_some_and(|token| api.info.bootstrap_token.matches(token));
-    if !input.is_local() && !has_token {
+    if !input.is_direct_loopback() && !has_token {
         return Err(denial_to_error(Denial::Forbidden));
     }
     if !api.authenticator.policy().has_local_users() {
@@ -114,7 +114,7 @@ pub(super) async fn create_first_administrator(api: &Api, input: &Input<'_>) -> 
     match propose(api, IdentityChange::CreateFirstAdmin { hash: Secret(&hash) }).await {
         Ok(()) => {
             let body = json!({ "username": FIRST_ADMINISTRATOR, "password": chosen });
-            Ok(response::versioned_json(input.version, body.to_string().into()))
+            Ok(response::json_for_version(input.version, body.to_string().into()))
         }
         Err(rejection) if rejection.reason == ErrorKind::Conflict => {
             Ok(admin_exists_reply(input.version))
@@ -132,7 +132,7 @@ fn admin_exists_reply(version: Version) -> Reply {
     reply::json(status, body.to_string())
 }
 
-pub(super) async fn manage_users(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn handle_users_request(api: &Api, input: &Input<'_>) -> Outcome {
     let name = || input.required("username");
     match input.method {
         Method::GET | Method::HEAD => list_users(api, input),
@@ -143,7 +143,7 @@ pub(super) async fn manage_users(api: &Api, input: &Input<'_>) -> Outcome {
                             `/nacos/v1/auth/users/admin` API to init `nacos` users.";
                 return Err(CallError::new(ErrorKind::Conflict, Code::Conflict, text));
             }
-            check_names(&IdentityChange::CreateUser { name, hash: Secret("") })?;
+            validate_identity_names(&IdentityChange::CreateUser { name, hash: Secret("") })?;
             require_local_user(api, name)?;
             let hash = hash_password(api, input.required("password")?).await?;
             propose(api, IdentityChange::CreateUser { name, hash: Secret(&hash) }).await?;
@@ -152,7 +152,7 @@ pub(super) async fn manage_users(api: &Api, input: &Input<'_>) -> Outcome {
         Method::PUT => set_password(api, input).await,
         Method::DELETE => {
             let change = IdentityChange::DeleteUser { name: name()? };
-            check_names(&change)?;
+            validate_identity_names(&change)?;
             propose(api, change).await?;
             Ok(success_reply(input, "delete user ok!"))
         }
@@ -169,7 +169,7 @@ async fn set_password(api: &Api, input: &Input<'_>) -> Outcome {
     {
         return Err(denial_to_error(Denial::Forbidden));
     }
-    check_names(&IdentityChange::DeleteUser { name })?;
+    validate_identity_names(&IdentityChange::DeleteUser { name })?;
     require_local_user(api, name)?;
     let hash = hash_password(api, input.required("newPassword")?).await?;
     if let Some(claims) = &input.claims {
@@ -204,20 +204,20 @@ pub(super) fn search_users(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(names_reply(input, all.users().map(|(name, _)| name).filter(|name| name.contains(part))))
 }
 
-pub(super) async fn manage_roles(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn handle_roles_request(api: &Api, input: &Input<'_>) -> Outcome {
     match input.method {
         Method::GET | Method::HEAD => list_roles(api, input),
         Method::POST => {
             let (role, user) = (input.required("role")?, input.required("username")?);
             let change = IdentityChange::AddRole { role, user };
-            check_names(&change)?;
+            validate_identity_names(&change)?;
             propose(api, change).await?;
             Ok(success_reply(input, "add role ok!"))
         }
         Method::DELETE => {
             let (role, user) = (input.required("role")?, input.get("username"));
             let change = IdentityChange::RemoveRole { role, user: user.unwrap_or_default() };
-            check_names(&change)?;
+            validate_identity_names(&change)?;
             propose(api, change).await?;
             Ok(success_reply(
                 input,
@@ -249,7 +249,7 @@ pub(super) fn search_roles(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(names_reply(input, roles.into_iter()))
 }
 
-pub(super) async fn manage_permissions(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn handle_permissions_request(api: &Api, input: &Input<'_>) -> Outcome {
     let is_get = matches!(input.method, Method::GET | Method::HEAD);
     let is_list = input.get("search").is_some() || input.get("resource").is_none();
     if is_get && input.version == Version::V1 && is_list {
@@ -276,7 +276,7 @@ pub(super) async fn manage_permissions(api: &Api, input: &Input<'_>) -> Outcome 
         ),
         _ => return Err(unsupported_method()),
     };
-    check_names(&change)?;
+    validate_identity_names(&change)?;
     if input.method == Method::POST {
         ensure_oidc_role(api, role).await?;
     }
@@ -348,16 +348,16 @@ fn page_reply(input: &Input<'_>, filter: &ListFilter, rows: impl Iterator<Item =
         "pagesAvailable": total.div_ceil(filter.page_size),
         "pageItems": items,
     });
-    response::versioned_json(input.version, page.to_string().into())
+    response::json_for_version(input.version, page.to_string().into())
 }
 
 fn names_reply<'a>(input: &Input<'_>, names: impl Iterator<Item = &'a str>) -> Reply {
     let names: Vec<&str> = names.take(PAGE_ENTRIES_MAX).collect();
-    response::versioned_json(input.version, json!(names).to_string().into())
+    response::json_for_version(input.version, json!(names).to_string().into())
 }
 
 fn success_reply(input: &Input<'_>, text: &str) -> Reply {
-    response::in_envelope(input.version, &text.into())
+    response::wrap_in_envelope(input.version, &text.into())
 }
 
 fn unsupported_method() -> CallError {
@@ -368,8 +368,8 @@ fn unsupported_method() -> CallError {
     )
 }
 
-fn check_names(change: &IdentityChange<'_>) -> Result<(), CallError> {
-    identity_names::check(change).map_err(CallError::invalid)
+fn validate_identity_names(change: &IdentityChange<'_>) -> Result<(), CallError> {
+    identity_names::validate_names(change).map_err(CallError::invalid)
 }
 
 async fn hash_password(api: &Api, password: &str) -> Result<String, CallError> {

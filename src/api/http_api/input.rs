@@ -89,7 +89,7 @@ impl Input<'_> {
         self.files.iter().find(|part| part.name == name)
     }
 
-    pub fn is_local(&self) -> bool {
+    pub fn is_direct_loopback(&self) -> bool {
         self.source.is_loopback() && !self.forwarded
     }
 

@@ -45,7 +45,7 @@ fn instance_from_params(api: &Api, input: &Input<'_>) -> Result<Instance<'static
         weight: input.float("weight")?.unwrap_or(1.0),
         healthy: input.flag("healthy")?.unwrap_or(true),
         enabled: enabled.unwrap_or(true),
-        ephemeral: is_ephemeral(api, input)?,
+        ephemeral: ephemeral_param_or_default(api, input)?,
         cluster_name: Some(cluster_or_default(&cluster).to_owned().into()),
         metadata: input.metadata()?.unwrap_or_default(),
         ..Instance::default()
@@ -54,7 +54,7 @@ fn instance_from_params(api: &Api, input: &Input<'_>) -> Result<Instance<'static
 
 pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
-    let ephemeral = is_ephemeral(api, input)?;
+    let ephemeral = ephemeral_param_or_default(api, input)?;
     let call = match input.flag("mirrorOnly")? {
         Some(true) => Call::DeregisterMirror { name, address },
         _ => Call::Deregister { name, address, ephemeral },
@@ -64,7 +64,7 @@ pub(super) async fn deregister(api: &Api, input: &Input<'_>) -> Outcome {
 }
 
 /// Replaces an instance's weight, `enabled` and metadata; omitted fields get their defaults.
-pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn update_instance(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
     let Instance { weight, enabled, metadata, .. } = instance_from_params(api, input)?;
     let edit = Edit { weight: Some(weight), enabled: Some(enabled), metadata: Some(metadata) };
@@ -72,7 +72,7 @@ pub(super) async fn update(api: &Api, input: &Input<'_>) -> Outcome {
     Ok(response::ok_reply(input.version))
 }
 
-pub(super) async fn patch(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn patch_instance(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
     let enabled = match input.flag("enabled")? {
         Some(enabled) => Some(enabled),
@@ -96,10 +96,10 @@ pub(super) async fn get_instance(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V2 => host.write_detail_json("serviceName", &grouped, &mut out),
         Version::V3 => _ = host.write_json(&grouped, &mut out),
     }
-    Ok(response::versioned_json(input.version, out.into()))
+    Ok(response::json_for_version(input.version, out.into()))
 }
 
-pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_service_instances(api: &Api, input: &Input<'_>) -> Outcome {
     let clusters = match input.version {
         Version::V1 => input.string("clusters"),
         Version::V2 | Version::V3 => input.string("clusterName"),
@@ -111,7 +111,7 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     let list = api
         .encode_instances(call, |view, filter| view.grouped_body_with_quirks(filter, quirks))
         .await?;
-    Ok(response::versioned_json(input.version, list))
+    Ok(response::json_for_version(input.version, list))
 }
 
 /// Returns where a 1.x client wants UDP pushes: `udpPort` at the request's source address.
@@ -144,18 +144,18 @@ pub(super) async fn list_hosts(api: &Api, input: &Input<'_>) -> Outcome {
         poller: None,
     };
     let hosts = api.encode_instances(call, |view, filter| view.hosts_body(filter, true)).await?;
-    Ok(response::versioned_json(input.version, hosts))
+    Ok(response::json_for_version(input.version, hosts))
 }
 
 /// Like [`list_hosts`], but for v3 admins. Responds with 404 to an unknown service or cluster.
-pub(super) async fn list_all_hosts(api: &Api, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_hosts_with_disabled(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.service_name()?;
     let clusters = cluster_or_default(&input.string("clusterName")).to_owned();
     let healthy_only = input.flag("healthyOnly")?.unwrap_or(false);
     let (needs, poller) = (ExistenceCheck::Service, None);
     let call = Call::List { name, clusters, healthy_only, needs, poller };
     let hosts = api.encode_instances(call, |view, filter| view.hosts_body(filter, false)).await?;
-    Ok(response::versioned_json(input.version, hosts))
+    Ok(response::json_for_version(input.version, hosts))
 }
 
 /// Registers an instance for the v3 client API, or with `heartBeat=true` only renews it.
@@ -220,7 +220,7 @@ pub(super) fn require_quorum(api: &Api) -> Result<(), CallError> {
     }
 }
 
-fn is_ephemeral(api: &Api, input: &Input<'_>) -> Result<bool, CallError> {
+fn ephemeral_param_or_default(api: &Api, input: &Input<'_>) -> Result<bool, CallError> {
     let flag = input.flag("ephemeral")?;
     Ok(flag.unwrap_or_else(|| api.tables.switches().load().default_instance_ephemeral))
 }
@@ -276,7 +276,7 @@ pub(super) async fn edit_metadata(api: &Api, input: &Input<'_>, mode: EditMode) 
         let edit = Edit { metadata: Some(metadata), ..Edit::default() };
         api.call_write(Call::EditMany { name, instances: addresses, edit, mode }).await?;
     }
-    Ok(response::versioned_json(input.version, out.into()))
+    Ok(response::json_for_version(input.version, out.into()))
 }
 
 /// Parses the addresses in the `instances` parameter. An empty result means all instances.

@@ -29,12 +29,12 @@ const APP_LABEL: &str = "app_";
 pub(super) static OPERATIONS: &[Operation] = &[
     handler!(list_connections)
         .search()
-        .v2_format(Format::Json)
+        .with_v2_format(ReplyFormat::Json)
         .legacy_route(Get, "/v2/core/loader/current", Admin, READ)
         .route(Get, "/v3/admin/core/loader/current", READ_ADMIN),
     handler!(|api, input| json_response(input, &cluster_load_json(api, input)))
         .search()
-        .v2_format(Format::Json)
+        .with_v2_format(ReplyFormat::Json)
         .legacy_route(Get, "/v2/core/loader/cluster", Admin, READ)
         .route(Get, "/v3/admin/core/loader/cluster", READ_ADMIN),
     // As in Nacos, the v2 routes below use GET although they change state.
@@ -42,8 +42,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .await
         .map(|()| success_reply(input, "success")))
     .search()
-    .effect(Effect::Durable)
-    .v2_format(Format::Text)
+    .effect(AuditEffect::Durable)
+    .with_v2_format(ReplyFormat::Text)
     .takes(&["count!:i redirectAddress"])
     .legacy_route(Get, "/v2/core/loader/reloadCurrent", Admin, WRITE)
     .route(Post, "/v3/admin/core/loader/reloadCurrent", WRITE_ADMIN),
@@ -51,15 +51,15 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .await
         .map(|()| success_reply(input, "success")))
     .search()
-    .effect(Effect::Durable)
-    .v2_format(Format::Text)
+    .effect(AuditEffect::Durable)
+    .with_v2_format(ReplyFormat::Text)
     .takes(&["connectionId! redirectAddress"])
     .legacy_route(Get, "/v2/core/loader/reloadClient", Admin, WRITE)
     .route(Post, "/v3/admin/core/loader/reloadClient", WRITE_ADMIN),
     handler!(|_, input| smart_reload(input))
         .search()
-        .effect(Effect::Durable)
-        .v2_format(Format::Text)
+        .effect(AuditEffect::Durable)
+        .with_v2_format(ReplyFormat::Text)
         .takes(&["loaderFactor force"])
         .legacy_route(Get, "/v2/core/loader/smartReloadCluster", Admin, WRITE)
         .route(Post, "/v3/admin/core/loader/smartReloadCluster", WRITE_ADMIN),
@@ -95,7 +95,7 @@ async fn list_connections(api: &Api, input: &Input<'_>) -> Outcome {
         if all.len() <= CONNECTIONS_MAX {
             return Ok(());
         }
-        api.count_list_limit();
+        api.count_list_too_long_rejection();
         let text = format!(
             "the result exceeds {CONNECTIONS_MAX} connections; use `nacre inspect clients` to page \
              through it"
@@ -216,7 +216,7 @@ async fn redirect_excess_connections(api: &Api, input: &Input<'_>) -> Result<(),
         Ok(())
     })
     .await?;
-    reset_connections(api, &conns[keep.min(conns.len())..], to).await
+    redirect_connections(api, &conns[keep.min(conns.len())..], to).await
 }
 
 async fn redirect_connection(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
@@ -228,10 +228,10 @@ async fn redirect_connection(api: &Api, input: &Input<'_>) -> Result<(), CallErr
         Ok(())
     })
     .await?;
-    reset_connections(api, &conns, to).await
+    redirect_connections(api, &conns, to).await
 }
 
-async fn reset_connections(
+async fn redirect_connections(
     api: &Api,
     conns: &[ConnKey],
     to: Option<ServerAddr>,

@@ -4,7 +4,7 @@ use super::input::Input;
 use super::operation::{HandlerFuture, Operation};
 use super::request::header_str;
 use super::route::Route;
-use super::unsent::{UnsentBytes, out_of_memory_error};
+use super::unsent::{UnsentResponseGuard, out_of_memory_error};
 use super::{Api, CallError, Outcome, Reply, response};
 use futures_lite::future::poll_once;
 use http::request::Parts;
@@ -35,7 +35,7 @@ pub(super) fn always_exceeds_budget(head: &Parts) -> bool {
 
 /// Rejects a parameter with so many elements that parsing would stall the core. `instances` is
 /// exempt: it may list all instances of a service.
-pub(super) fn check_param_elements(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
+pub(super) fn check_param_element_count(api: &Api, input: &Input<'_>) -> Result<(), CallError> {
     let is_too_long = |(name, value): &(&str, &str)| {
         value.len() > heap::UNCHECKED_BYTES
             && !CONTENT_PARAMS.contains(name)
@@ -57,7 +57,7 @@ pub(super) fn reserve_copies(bytes: usize, copies: usize) -> Result<Reservation,
 }
 
 /// Fails if a list that is being collected is long, and the memory budget is exhausted.
-pub(super) fn check_list_memory(rows: usize) -> Result<(), CallError> {
+pub(super) fn check_memory_for_rows(rows: usize) -> Result<(), CallError> {
     const UNCHECKED_ROWS: usize = 512;
     if rows <= UNCHECKED_ROWS || heap::admit(0) { Ok(()) } else { Err(out_of_memory_error()) }
 }
@@ -107,8 +107,8 @@ pub(super) fn enforce_response_budget(mut reply: Reply, method: &Method, route: 
     if !is_large || route.operation.is_essential {
         return reply;
     }
-    let mut unsent = UnsentBytes::default();
-    if let Err(error) = unsent.resize(bytes) {
+    let mut unsent = UnsentResponseGuard::default();
+    if let Err(error) = unsent.reserve_bytes(bytes) {
         return response::rejection_reply(&error, route.version());
     }
     reply.body_mut().keep_until_sent(unsent);

@@ -3,7 +3,7 @@
 
 pub(super) mod sharing;
 
-use super::config::commit_result;
+use super::config::check_committed;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
@@ -36,12 +36,15 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .exceeds_target()
         .takes(&["show namespaceId checkNamespaceIdExist:b customNamespaceId"])
         .legacy_route(Get, "/v1/console/namespaces", Console, NO_PERMISSION),
-    handler!(|api, input| list_response(input.version, &list_masked(api, input).await?))
-        .on("console/namespaces")
-        .exceeds_target()
-        .legacy_route(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
-        .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
-        .with_resource("/v3/admin/core/namespace"),
+    handler!(|api, input| list_response(
+        input.version,
+        &list_with_masked_counts(api, input).await?
+    ))
+    .on("console/namespaces")
+    .exceeds_target()
+    .legacy_route(Get, "/v2/console/namespace/list", Console, NO_PERMISSION)
+    .route(Get, "/v3/admin/core/namespace/list", READ_ADMIN)
+    .auth_resource("/v3/admin/core/namespace"),
     handler!(list_readable).authenticated().exceeds_target().route(
         Get,
         "/v3/console/core/namespace/list",
@@ -53,7 +56,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .takes(&["namespaceId!"])
         .legacy_route(Get, "/v2/console/namespace", Console, READ)
         .route(Get, "/v3/admin/core/namespace", READ_ADMIN)
-        .with_resource("/v3/admin/core/namespace")
+        .auth_resource("/v3/admin/core/namespace")
         .route(Get, "/v3/console/core/namespace", READ_CONSOLE),
     handler!(create)
         .on("console/namespaces")
@@ -62,7 +65,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy_route(Post, "/v1/console/namespaces", Console, WRITE)
         .legacy_route(Post, "/v2/console/namespace", Console, WRITE)
         .route(Post, "/v3/admin/core/namespace", WRITE_ADMIN)
-        .with_resource("/v3/admin/core/namespace")
+        .auth_resource("/v3/admin/core/namespace")
         .route(Post, "/v3/console/core/namespace", WRITE_CONSOLE),
     handler!(update)
         .on("console/namespaces")
@@ -73,7 +76,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy_route(Put, "/v1/console/namespaces", Console, WRITE)
         .legacy_route(Put, "/v2/console/namespace", Console, WRITE)
         .route(Put, "/v3/admin/core/namespace", WRITE_ADMIN)
-        .with_resource("/v3/admin/core/namespace")
+        .auth_resource("/v3/admin/core/namespace")
         .route(Put, "/v3/console/core/namespace", WRITE_CONSOLE),
     handler!(delete)
         .on("console/namespaces")
@@ -82,7 +85,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         .legacy_route(Delete, "/v1/console/namespaces", Console, WRITE)
         .legacy_route(Delete, "/v2/console/namespace", Console, WRITE)
         .route(Delete, "/v3/admin/core/namespace", WRITE_ADMIN)
-        .with_resource("/v3/admin/core/namespace")
+        .auth_resource("/v3/admin/core/namespace")
         .route(Delete, "/v3/console/core/namespace", WRITE_CONSOLE),
     handler!(count_by_id)
         .on("/v3/admin/core/namespace")
@@ -98,7 +101,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
 
 /// Lists the namespaces in which the user may read something. Used by the console.
 async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
-    let mut all = list_masked(api, input).await?;
+    let mut all = list_with_masked_counts(api, input).await?;
     all.retain(|(id, ..)| input.namespace_access.may_read_in(id));
     if let Some(claims) = &input.claims {
         let granted = api.authenticator.identities().load().permissions_of(&claims.user);
@@ -109,10 +112,10 @@ async fn list_readable(api: &Api, input: &Input<'_>) -> Outcome {
 
 async fn get(api: &Api, input: &Input<'_>) -> Outcome {
     let id = input.required("namespaceId")?;
-    detail_response(&list_masked(api, input).await?, id, input.version)
+    detail_response(&list_with_masked_counts(api, input).await?, id, input.version)
 }
 
-async fn exists(api: &Api, id: &str) -> Result<bool, CallError> {
+async fn namespace_exists(api: &Api, id: &str) -> Result<bool, CallError> {
     Ok(contains_id(&load_namespaces(api).await?, id))
 }
 
@@ -121,12 +124,12 @@ async fn count_by_id(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     if input.form.get("namespaceId").is_some_and(|id| id.trim().is_empty()) {
         return Ok(0.into());
     }
-    Ok(u8::from(exists(api, input.required("namespaceId")?).await?).into())
+    Ok(u8::from(namespace_exists(api, input.required("namespaceId")?).await?).into())
 }
 
 async fn is_id_taken(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let Some(id) = input.get("customNamespaceId") else { return Ok(false.into()) };
-    Ok(exists(api, id).await?.into())
+    Ok(namespace_exists(api, id).await?.into())
 }
 
 fn list_response(version: Version, all: &NamespaceList) -> Reply {
@@ -148,13 +151,13 @@ async fn get_or_list_v1(api: &Api, input: &Input<'_>) -> Outcome {
     }
     if input.get("show") == Some("all") {
         let id = input.get("namespaceId").unwrap_or_default();
-        return detail_response(&list_masked(api, input).await?, id, input.version);
+        return detail_response(&list_with_masked_counts(api, input).await?, id, input.version);
     }
-    Ok(list_response(input.version, &list_masked(api, input).await?))
+    Ok(list_response(input.version, &list_with_masked_counts(api, input).await?))
 }
 
 /// Maps a blank ID to the default namespace, whose ID was the empty string in Nacos 1.x and 2.x.
-fn normalize_id(id: &str) -> &str {
+fn normalize_namespace_id(id: &str) -> &str {
     match id.trim() {
         "" => PUBLIC,
         id => id,
@@ -162,16 +165,16 @@ fn normalize_id(id: &str) -> &str {
 }
 
 fn detail_response(all: &NamespaceList, id: &str, version: Version) -> Outcome {
-    let entry = all.iter().find(|(other, ..)| **other == *normalize_id(id));
+    let entry = all.iter().find(|(other, ..)| **other == *normalize_namespace_id(id));
     let Some(entry) = entry else {
         let text = format!("namespaceId [ {id} ] not exist");
         return Err(CallError::new(ErrorKind::NotFound, Code::NamespaceNotExist, text));
     };
-    Ok(response::versioned_json(version, namespace_json(entry).to_string().into()))
+    Ok(response::json_for_version(version, namespace_json(entry).to_string().into()))
 }
 
 fn contains_id(all: &NamespaceList, id: &str) -> bool {
-    all.iter().any(|(other, ..)| **other == *normalize_id(id))
+    all.iter().any(|(other, ..)| **other == *normalize_namespace_id(id))
 }
 
 fn namespace_json((id, namespace, configs): &(Box<str>, Namespace, usize)) -> Value {
@@ -196,7 +199,7 @@ pub(super) async fn load_namespaces(api: &Api) -> Result<NamespaceList, CallErro
 }
 
 /// Lists all namespaces, but reports 0 configs for any that the user may not fully read.
-async fn list_masked(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
+async fn list_with_masked_counts(api: &Api, input: &Input<'_>) -> Result<NamespaceList, CallError> {
     let mut all = load_namespaces(api).await?;
     let Some(claims) = &input.claims else { return Ok(all) };
     let granted = api.authenticator.identities().load().permissions_of(&claims.user);
@@ -214,7 +217,7 @@ async fn create(api: &Api, input: &Input<'_>) -> Outcome {
     let id = input.get_or_alias("customNamespaceId", "namespaceId").map(str::trim);
     let new_id = match id {
         Some(id) => id.to_owned(),
-        None => random_id(),
+        None => random_namespace_id(),
     };
     let name = input.required("namespaceName");
     let outcome = match name {
@@ -240,7 +243,7 @@ async fn delete(api: &Api, input: &Input<'_>) -> Outcome {
         return write_response(input, Err(illegal));
     }
     let command = Command::DeleteNamespace { id }.encode();
-    write_response(input, commit_result(api.call_shard(Call::Propose(command)).await?))
+    write_response(input, check_committed(api.call_shard(Call::Propose(command)).await?))
 }
 
 async fn put_namespace(
@@ -258,7 +261,7 @@ async fn put_namespace(
         description: description.into(),
         exists,
     };
-    commit_result(api.call_shard(Call::Config(call)).await?)
+    check_committed(api.call_shard(Call::Config(call)).await?)
 }
 
 fn validate_namespace(id: &str, name: &str, description: &str) -> Result<(), CallError> {
@@ -301,7 +304,7 @@ fn is_missing_param(error: &CallError) -> bool {
 }
 
 /// A random UUID (RFC 9562, version 4).
-fn random_id() -> String {
+fn random_namespace_id() -> String {
     let mut bytes: [u8; 16] = rand::random();
     bytes[6] = bytes[6] & 0x0f | 0x40;
     bytes[8] = bytes[8] & 0x3f | 0x80;
@@ -335,9 +338,9 @@ mod tests {
     }
 
     #[test]
-    fn generated_ids_are_valid() {
-        let id = random_id();
+    fn generated_namespace_ids_are_valid() {
+        let id = random_namespace_id();
         assert_eq!((id.len(), id.as_bytes()[14]), (36, b'4'));
-        assert!(validate_namespace(&id, "n", "").is_ok() && id != random_id());
+        assert!(validate_namespace(&id, "n", "").is_ok() && id != random_namespace_id());
     }
 }

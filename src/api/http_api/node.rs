@@ -126,6 +126,6 @@ pub(super) async fn get_naming_metrics(api: &Api, input: &Input<'_>) -> Outcome 
     let json = Bytes::from(metrics.to_string());
     Ok(match input.version {
         Version::V1 => reply::json(StatusCode::OK, json),
-        version => response::versioned_json(version, json),
+        version => response::json_for_version(version, json),
     })
 }

@@ -22,7 +22,7 @@ pub struct Ports {
 
 /// Which groups of legacy HTTP routes are enabled (`http-api.md` 1.7).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Switches {
+pub struct LegacyApiSwitches {
     pub client: bool,
     pub admin: bool,
     pub console: bool,
@@ -34,7 +34,7 @@ pub struct NodeInfo {
     /// The path prefix: empty, or with a leading slash and no trailing one.
     pub context_path: Box<str>,
     pub ports: Ports,
-    pub switches: Switches,
+    pub switches: LegacyApiSwitches,
     /// Proxies whose `X-Forwarded-For` is trusted.
     pub trusted_proxies: Vec<IpAddr>,
     /// Allows creating the first administrator from another machine.
@@ -51,7 +51,7 @@ pub struct NodeInfo {
     pub hosts: Option<Vec<String>>,
     /// The cached result of the scan for services with health problems.
     pub problems: ProblemCache,
-    pub push_baseline: ops::PushBaseline,
+    pub push_baseline: ops::PushCountsAtReset,
     pub config: ConfigSettings,
     pub plugins: Arc<PluginSettings>,
     pub limits: Arc<RateLimits>,

@@ -20,7 +20,7 @@ pub type BoxedHandler = dyn for<'a> Fn(&'a Api, &'a Input<'a>) -> HandlerFuture<
 #[derive(Clone, Copy)]
 pub enum Handler {
     /// Runs in the request's own future, without an allocation.
-    Inline(Inline),
+    Inline(InlineHandler),
     /// Runs in a boxed future; inlining it would enlarge the future of every request and long poll.
     Boxed(&'static BoxedHandler),
     Consul(ConsulHandler),
@@ -30,15 +30,15 @@ pub enum Handler {
 
 /// The frequent operations, whose handlers are not boxed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Inline {
+pub enum InlineHandler {
     InstanceList,
     HostList,
     Heartbeat,
-    Config(ConfigRead),
+    Config(ConfigReadKind),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConfigRead {
+pub enum ConfigReadKind {
     /// The v1 config route, which returns the content unless a parameter selects another operation.
     Get,
     /// The v2 config route, which returns the content in a JSON envelope.
@@ -50,12 +50,12 @@ pub enum ConfigRead {
 
 /// The authorization that an operation requires while authentication is on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Requirement {
+pub enum AuthRequirement {
     /// No authentication is required; the caller is treated as anonymous.
     Nothing,
     /// Requires only authentication. The handler authorizes any resources that it returns.
     Authentication,
-    /// Requires the permission that the route declares, on the operation's [`Target`].
+    /// Requires the permission that the route declares, on the operation's [`AuthTarget`].
     Permission,
     /// Requires an administrator, or a local client while authentication is off.
     UserManagement,
@@ -65,7 +65,7 @@ pub enum Requirement {
 
 /// The resource that a route's permission is for (`auth.md` 3.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Target {
+pub enum AuthTarget {
     /// The permission is checked for the route's own path.
     Path,
     Named(&'static str),
@@ -88,7 +88,7 @@ pub enum Target {
 
 /// The kind of change that a request may make, for the audit log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Effect {
+pub enum AuditEffect {
     Read,
     /// An instance heartbeat, which never submits a Raft command.
     Heartbeat,
@@ -100,7 +100,7 @@ pub enum Effect {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Format {
+pub enum ReplyFormat {
     Text,
     Json,
     /// `{"code","message","data"}`, with code 0 for success.
@@ -127,15 +127,15 @@ pub struct Operation {
     pub handler: Handler,
     bindings: [Option<RouteBinding>; ROUTES_MAX],
     binding_count: usize,
-    pub requirement: Requirement,
-    pub target: Target,
+    pub requirement: AuthRequirement,
+    pub target: AuthTarget,
     /// Whether requests without credentials are exempt from `requirement`.
     pub allows_anonymous: bool,
     /// Whether a request accesses resources besides its `target`. If so, the external authorization
     /// service is asked which of them are permitted, and the handler sees only those.
     pub exceeds_target: fn(&Input<'_>) -> bool,
     /// The effect for the audit log. If `None`, it is derived from the method and the permission.
-    pub effect: Option<Effect>,
+    pub effect: Option<AuditEffect>,
     /// The module the operation belongs to; `None` if it is served whichever modules are enabled.
     pub module: Option<Module>,
     /// Whether the operation is enabled. If not, its paths respond with 404.
@@ -160,7 +160,7 @@ pub struct Operation {
     /// The parameters, in the notation of the `describe` module.
     pub parameters: &'static [&'static str],
     /// The response formats of v1, v2 and v3.
-    pub formats: [Format; 3],
+    pub formats: [ReplyFormat; 3],
 }
 
 macro_rules! setters {
@@ -177,8 +177,8 @@ impl Operation {
             handler,
             bindings: [None; ROUTES_MAX],
             binding_count: 0,
-            requirement: Requirement::Permission,
-            target: Target::Path,
+            requirement: AuthRequirement::Permission,
+            target: AuthTarget::Path,
             allows_anonymous: false,
             exceeds_target: |_| false,
             effect: None,
@@ -194,11 +194,11 @@ impl Operation {
             is_search: false,
             is_essential: false,
             parameters: &[],
-            formats: [Format::Json, Format::Envelope, Format::Envelope],
+            formats: [ReplyFormat::Json, ReplyFormat::Envelope, ReplyFormat::Envelope],
         }
     }
 
-    pub const fn inline(handler: Inline) -> Self {
+    pub const fn from_inline_handler(handler: InlineHandler) -> Self {
         Self::new(Handler::Inline(handler))
     }
 
@@ -208,16 +208,16 @@ impl Operation {
 
     setters! {
         anonymous(is_allowed: bool) { allows_anonymous: is_allowed }
-        naming() { module: Some(Module::Naming), target: Target::Service }
-        config() { module: Some(Module::Config), target: Target::Config }
-        public() { requirement: Requirement::Nothing }
-        authenticated() { requirement: Requirement::Authentication }
-        requires(requirement: Requirement) { requirement: requirement }
-        target(target: Target) { target: target }
-        on(resource: &'static str) { target: Target::Named(resource) }
+        naming() { module: Some(Module::Naming), target: AuthTarget::Service }
+        config() { module: Some(Module::Config), target: AuthTarget::Config }
+        public() { requirement: AuthRequirement::Nothing }
+        authenticated() { requirement: AuthRequirement::Authentication }
+        requires(requirement: AuthRequirement) { requirement: requirement }
+        target(target: AuthTarget) { target: target }
+        on(resource: &'static str) { target: AuthTarget::Named(resource) }
         exceeds_target() { exceeds_target: |_| true }
         exceeds_target_if(test: fn(&Input<'_>) -> bool) { exceeds_target: test }
-        effect(effect: Effect) { effect: Some(effect) }
+        effect(effect: AuditEffect) { effect: Some(effect) }
         enabled_if(test: fn(&NodeInfo) -> bool) { is_enabled: test }
         point(point: Point) { point: Some(point) }
         histogram(histogram: HttpRequestKind) { histogram: Some(histogram) }
@@ -229,15 +229,15 @@ impl Operation {
         search() { is_search: true }
         essential() { is_essential: true }
         takes(parameters: &'static [&'static str]) { parameters: parameters }
-        format(format: Format) { formats: [format; 3] }
+        format(format: ReplyFormat) { formats: [format; 3] }
     }
 
-    pub const fn v1_format(mut self, format: Format) -> Self {
+    pub const fn v1_format(mut self, format: ReplyFormat) -> Self {
         self.formats[0] = format;
         self
     }
 
-    pub const fn v2_format(mut self, format: Format) -> Self {
+    pub const fn with_v2_format(mut self, format: ReplyFormat) -> Self {
         self.formats[1] = format;
         self
     }
@@ -261,7 +261,7 @@ impl Operation {
     }
 
     /// Makes the last added route require the permission for `resource` instead of the target.
-    pub const fn with_resource(mut self, resource: &'static str) -> Self {
+    pub const fn auth_resource(mut self, resource: &'static str) -> Self {
         if let Some(binding) = &mut self.bindings[self.binding_count - 1] {
             binding.resource = Some(resource);
         }
@@ -271,7 +271,7 @@ impl Operation {
     pub fn routes(&'static self) -> impl Iterator<Item = Route> {
         self.bindings.iter().flatten().map(
             move |&RouteBinding { verb, path, label, access, resource }| {
-                let target = resource.map_or(self.target, Target::Named);
+                let target = resource.map_or(self.target, AuthTarget::Named);
                 Route { verb, path, label, access, target, operation: self }
             },
         )
@@ -279,7 +279,7 @@ impl Operation {
 
     /// Whether this is the config long poll, which some clients repeat immediately after an error.
     pub fn is_poll(&self) -> bool {
-        matches!(self.handler, Handler::Inline(Inline::Config(ConfigRead::Poll)))
+        matches!(self.handler, Handler::Inline(InlineHandler::Config(ConfigReadKind::Poll)))
     }
 }
 
@@ -308,7 +308,7 @@ impl IntoOutcome for Value {
 
 impl IntoOutcome for Document {
     fn into_outcome(self, input: &Input<'_>) -> Outcome {
-        self.in_envelope().into_reply(input.deadline)
+        self.in_success_envelope().into_reply(input.deadline)
     }
 }
 
@@ -347,7 +347,7 @@ macro_rules! config {
 
 pub(super) mod prelude {
     pub(in crate::http_api) use super::{
-        Effect, Format, Operation, Target, config, handler, naming,
+        AuditEffect, AuthTarget, Operation, ReplyFormat, config, handler, naming,
     };
     pub use crate::http_api::route::CompatibilityLabel::{Admin, Console, Inner, Open};
     pub use crate::http_api::route::Verb::{Any, Delete, Get, Patch, Post, Put};

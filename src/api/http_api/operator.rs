@@ -25,7 +25,7 @@ const PUSH_CACHE_MS: i64 = 10_000;
 
 pub(super) fn get_switches(api: &Api, input: &Input<'_>) -> Outcome {
     let all = switch_domain_json(&api.tables.switches().load());
-    Ok(response::versioned_json(input.version, all.to_string().into()))
+    Ok(response::json_for_version(input.version, all.to_string().into()))
 }
 
 /// Changes a switch: for all nodes, or with `debug` only for this process.
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn switch_domain_has_the_fields_of_nacos() {
+    fn switch_domain_json_has_the_same_fields_as_in_nacos() {
         let all = switch_domain_json(&switches_with(&[
             ("masters", "a,b"),
             ("pushVersion", "csharp:1.2.3"),
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn overridden_status_blocks_reads_or_writes() {
+    fn overridden_server_status_blocks_reads_or_writes() {
         let get = (&Method::GET, "/nacos/v1/ns/instance/list", Some("serviceName=a"));
         let post = (&Method::POST, "/nacos/v1/ns/instance", None);
         // Status, whether reads are allowed, whether writes are allowed.

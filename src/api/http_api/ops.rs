@@ -1,7 +1,7 @@
 //! Operator endpoints other than Nacos' runtime switches: log levels, Raft, push statistics, and
 //! stubs for Nacos' own storage (`http-api.md` 2.4, 3.2, 4.2, 4.3, 7, `ops.md` 7).
 
-use super::cluster::raft_address;
+use super::cluster::to_nacos_raft_address;
 use super::input::Input;
 use super::operation::prelude::*;
 use super::route::Version;
@@ -17,89 +17,91 @@ use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub(super) static OPERATIONS: &[Operation] = &[
-    naming!(|_, input| set_log_level(input))
-        .on("naming/switches")
-        .v1_format(Format::Text)
-        .takes(&["logName! logLevel!"])
-        .legacy_route(Put, "/v1/ns/operator/log", Admin, NO_PERMISSION)
-        .legacy_route(Put, "/v1/ns/ops/log", Admin, NO_PERMISSION)
-        .route(Put, "/v3/admin/ns/ops/log", WRITE_ADMIN)
-        .with_resource("/v3/admin/ns/ops"),
-    config!(|_, input| set_log_level(input))
+pub(super) static OPERATIONS: &[Operation] =
+    &[
+        naming!(|_, input| set_log_level(input))
+            .on("naming/switches")
+            .v1_format(ReplyFormat::Text)
+            .takes(&["logName! logLevel!"])
+            .legacy_route(Put, "/v1/ns/operator/log", Admin, NO_PERMISSION)
+            .legacy_route(Put, "/v1/ns/ops/log", Admin, NO_PERMISSION)
+            .route(Put, "/v3/admin/ns/ops/log", WRITE_ADMIN)
+            .auth_resource("/v3/admin/ns/ops"),
+        config!(|_, input| set_log_level(input))
+            .on("/v1/cs/ops")
+            .v1_format(ReplyFormat::Text)
+            .takes(&["logName! logLevel!"])
+            .legacy_route(Put, "/v1/cs/ops/log", Admin, WRITE)
+            .route(Put, "/v3/admin/cs/ops/log", WRITE_ADMIN)
+            .auth_resource("/v3/admin/cs/ops"),
+        handler!(|_, input| set_log_level(input))
+            .v1_format(ReplyFormat::Text)
+            .with_v2_format(ReplyFormat::RestResult)
+            .takes(&["1/logName! 1/logLevel! 23/{}"])
+            .legacy_route(Put, "/v1/core/ops/log", Admin, WRITE)
+            .legacy_route(Put, "/v2/core/ops/log", Admin, WRITE)
+            .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
+        handler!(run_raft_command)
+            .v1_format(ReplyFormat::RestResult)
+            .with_v2_format(ReplyFormat::RestResult)
+            .takes(&["{}"])
+            .legacy_route(Post, "/v1/core/ops/raft", Admin, WRITE)
+            .legacy_route(Post, "/v2/core/ops/raft", Admin, WRITE)
+            .route(Post, "/v3/admin/core/ops/raft", WRITE_ADMIN),
+        handler!(|_, input| get_id_generators(input))
+            .v1_format(ReplyFormat::RestResult)
+            .with_v2_format(ReplyFormat::RestResult)
+            .legacy_route(Get, "/v1/core/ops/idInfo", Admin, NO_PERMISSION)
+            .legacy_route(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
+            .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
+        naming!(|api, input| get_push_state(api, input))
+            .describes_node()
+            .on("naming/switches")
+            .takes(&["detail:b reset:b"])
+            .legacy_route(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)
+            .legacy_route(Any, "/v1/ns/ops/push/state", Admin, NO_PERMISSION),
+        handler!(|api, _| histograms::export_histograms(api).await)
+            .format(ReplyFormat::Text)
+            .route(Get, "/v3/admin/core/ops/histograms", READ_ADMIN),
+        handler!(|api, _| histograms::reset_histograms(api).await).route(
+            Delete,
+            "/v3/admin/core/ops/histograms",
+            WRITE_ADMIN,
+        ),
+        config!(|_, input| reject_derby_query(input))
+            .on("/v1/cs/ops")
+            .v1_format(ReplyFormat::RestResult)
+            .takes(&["sql!"])
+            .legacy_route(Get, "/v1/cs/ops/derby", Admin, READ)
+            .route(Get, "/v3/admin/cs/ops/derby", WRITE_ADMIN)
+            .auth_resource("/v3/admin/cs/ops"),
+        config!(|_, input| response::error_reply_with_200(
+            input.version,
+            "Limited to embedded storage mode"
+        ))
         .on("/v1/cs/ops")
-        .v1_format(Format::Text)
-        .takes(&["logName! logLevel!"])
-        .legacy_route(Put, "/v1/cs/ops/log", Admin, WRITE)
-        .route(Put, "/v3/admin/cs/ops/log", WRITE_ADMIN)
-        .with_resource("/v3/admin/cs/ops"),
-    handler!(|_, input| set_log_level(input))
-        .v1_format(Format::Text)
-        .v2_format(Format::RestResult)
-        .takes(&["1/logName! 1/logLevel! 23/{}"])
-        .legacy_route(Put, "/v1/core/ops/log", Admin, WRITE)
-        .legacy_route(Put, "/v2/core/ops/log", Admin, WRITE)
-        .route(Put, "/v3/admin/core/ops/log", WRITE_ADMIN),
-    handler!(run_raft_command)
-        .v1_format(Format::RestResult)
-        .v2_format(Format::RestResult)
-        .takes(&["{}"])
-        .legacy_route(Post, "/v1/core/ops/raft", Admin, WRITE)
-        .legacy_route(Post, "/v2/core/ops/raft", Admin, WRITE)
-        .route(Post, "/v3/admin/core/ops/raft", WRITE_ADMIN),
-    handler!(|_, input| get_id_generators(input))
-        .v1_format(Format::RestResult)
-        .v2_format(Format::RestResult)
-        .legacy_route(Get, "/v1/core/ops/idInfo", Admin, NO_PERMISSION)
-        .legacy_route(Get, "/v2/core/ops/ids", Admin, NO_PERMISSION)
-        .route(Get, "/v3/admin/core/ops/ids", WRITE_ADMIN),
-    naming!(|api, input| get_push_state(api, input))
-        .describes_node()
-        .on("naming/switches")
-        .takes(&["detail:b reset:b"])
-        .legacy_route(Any, "/v1/ns/operator/push/state", Admin, NO_PERMISSION)
-        .legacy_route(Any, "/v1/ns/ops/push/state", Admin, NO_PERMISSION),
-    handler!(|api, _| histograms::export(api).await).format(Format::Text).route(
-        Get,
-        "/v3/admin/core/ops/histograms",
-        READ_ADMIN,
-    ),
-    handler!(|api, _| histograms::reset(api).await).route(
-        Delete,
-        "/v3/admin/core/ops/histograms",
-        WRITE_ADMIN,
-    ),
-    config!(|_, input| reject_derby_query(input))
-        .on("/v1/cs/ops")
-        .v1_format(Format::RestResult)
-        .takes(&["sql!"])
-        .legacy_route(Get, "/v1/cs/ops/derby", Admin, READ)
-        .route(Get, "/v3/admin/cs/ops/derby", WRITE_ADMIN)
-        .with_resource("/v3/admin/cs/ops"),
-    config!(|_, input| response::error_in_body(input.version, "Limited to embedded storage mode"))
-        .on("/v1/cs/ops")
-        .v1_format(Format::RestResult)
+        .v1_format(ReplyFormat::RestResult)
         .takes(&["%file"])
         .legacy_route(Post, "/v1/cs/ops/data/removal", Admin, WRITE)
         .route(Post, "/v3/admin/cs/ops/derby/import", WRITE_ADMIN)
-        .with_resource("/v3/admin/cs/ops"),
-    // The announcement and the guide are public, because the login page shows them.
-    handler!(|_, input| get_announcement(input))
-        .public()
-        .v1_format(Format::RestResult)
-        .takes(&["language"])
-        .legacy_route(Get, "/v1/console/server/announcement", Console, NO_PERMISSION)
-        .route(Get, "/v3/console/server/announcement", NO_PERMISSION),
-    handler!(|_, input| empty_result(input))
-        .public()
-        .v1_format(Format::RestResult)
-        .legacy_route(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
-        .route(Get, "/v3/console/server/guide", NO_PERMISSION),
-    handler!(|_, input| get_cmdb_label(input))
-        .v1_format(Format::Text)
-        .takes(&["entry! label!"])
-        .route(Any, "/v1/cmdb/ops/label", NO_PERMISSION),
-];
+        .auth_resource("/v3/admin/cs/ops"),
+        // The announcement and the guide are public, because the login page shows them.
+        handler!(|_, input| get_announcement(input))
+            .public()
+            .v1_format(ReplyFormat::RestResult)
+            .takes(&["language"])
+            .legacy_route(Get, "/v1/console/server/announcement", Console, NO_PERMISSION)
+            .route(Get, "/v3/console/server/announcement", NO_PERMISSION),
+        handler!(|_, input| empty_result(input))
+            .public()
+            .v1_format(ReplyFormat::RestResult)
+            .legacy_route(Get, "/v1/console/server/guide", Console, NO_PERMISSION)
+            .route(Get, "/v3/console/server/guide", NO_PERMISSION),
+        handler!(|_, input| get_cmdb_label(input))
+            .v1_format(ReplyFormat::Text)
+            .takes(&["entry! label!"])
+            .route(Any, "/v1/cmdb/ops/label", NO_PERMISSION),
+    ];
 
 fn get_id_generators(input: &Input<'_>) -> Reply {
     match input.version {
@@ -112,7 +114,7 @@ fn get_id_generators(input: &Input<'_>) -> Reply {
 /// Rejects a query to Derby, Nacos' embedded database.
 fn reject_derby_query(input: &Input<'_>) -> Outcome {
     input.required("sql")?;
-    Ok(response::error_in_body(input.version, "The current storage mode is not Derby"))
+    Ok(response::error_reply_with_200(input.version, "The current storage mode is not Derby"))
 }
 
 fn get_announcement(input: &Input<'_>) -> Outcome {
@@ -132,7 +134,7 @@ fn get_cmdb_label(input: &Input<'_>) -> Outcome {
 
 /// An empty success response, because nacre has no announcements or guides.
 fn empty_result(input: &Input<'_>) -> Reply {
-    response::in_envelope(input.version, &Value::Null)
+    response::wrap_in_envelope(input.version, &Value::Null)
 }
 
 /// The JSON body of `/core/ops/log` in v2 and v3.
@@ -205,14 +207,14 @@ async fn run_raft_command(api: &Api, input: &Input<'_>) -> Outcome {
         None => input.json_body()?,
     };
     let failed = |text: &str| match input.version {
-        Version::V3 => response::error_in_body(Version::V3, text),
+        Version::V3 => response::error_reply_with_200(Version::V3, text),
         // On this route, API v2 reports errors in the response format of v1.
         Version::V1 | Version::V2 => response::rest_failure(500, text),
     };
     if let Some(group) = body.group_id.as_deref()
         && !GROUPS.contains(&group)
     {
-        return Ok(failed(&format!("not this raft group : {}", response::truncate_echo(group))));
+        return Ok(failed(&format!("not this raft group : {}", response::truncate_path(group))));
     }
     let value = body.value.as_deref().unwrap_or_default().trim();
     let command = body.command.as_deref().unwrap_or_default();
@@ -235,7 +237,7 @@ async fn run_raft_command(api: &Api, input: &Input<'_>) -> Outcome {
         "doSnapshot" => Ok(failed(
             "checkpoints are written automatically; use `nacre backup` to take a snapshot",
         )),
-        other => Ok(failed(&format!("Not support command : {}", response::truncate_echo(other)))),
+        other => Ok(failed(&format!("Not support command : {}", response::truncate_path(other)))),
     }
 }
 
@@ -243,12 +245,12 @@ async fn run_raft_command(api: &Api, input: &Input<'_>) -> Outcome {
 async fn transfer_leader(api: &Api, input: &Input<'_>, peer: &str) -> Result<(), String> {
     const POLL_INTERVAL: Duration = Duration::from_millis(10);
     let members = api.info.members.snapshot();
-    let named = members.iter().find(|member| raft_address(&member.address) == peer);
+    let named = members.iter().find(|member| to_nacos_raft_address(&member.address) == peer);
     let local = members
         .iter()
         .find(|candidate| candidate.status == MemberStatus::Local && is_local_peer(input, peer));
     let unknown =
-        || format!("{} is not the Raft address of a member", response::truncate_echo(peer));
+        || format!("{} is not the Raft address of a member", response::truncate_path(peer));
     let address = named.or(local).ok_or_else(unknown)?.address.clone();
     let request = api.info.transfers.submit(address).ok_or("another transfer is in progress")?;
     // This loop ends: the Raft core sets the outcome at the latest when its requests time out.
@@ -266,7 +268,7 @@ fn is_local_peer(input: &Input<'_>, peer: &str) -> bool {
 }
 
 #[derive(Debug, Default)]
-pub struct PushBaseline {
+pub struct PushCountsAtReset {
     total: AtomicU64,
     failed: AtomicU64,
 }

@@ -2,7 +2,7 @@
 
 use super::Api;
 use super::input::Input;
-use super::operation::{Requirement, Target};
+use super::operation::{AuthRequirement, AuthTarget};
 use super::route::{self, Route, Version};
 use nacre_auth::Scope;
 use nacre_auth::ext_authz::{NamespaceAccess, Protocol};
@@ -38,7 +38,9 @@ pub(super) async fn authorize(
         }
         // While authentication is off, only local clients may manage users: otherwise any client
         // could create an administrator before it is turned on.
-        false if is_user_management(route) && !input.is_local() => return Err(Denial::Forbidden),
+        false if is_user_management(route) && !input.is_direct_loopback() => {
+            return Err(Denial::Forbidden);
+        }
         false => None,
     };
     if let RequiredAuth::Permission(_, action) = required {
@@ -115,7 +117,7 @@ pub(super) fn is_public(route: &Route, method: &Method) -> bool {
 }
 
 fn is_user_management(route: &Route) -> bool {
-    use Requirement::{UserManagement, UserManagementOrOwnPassword};
+    use AuthRequirement::{UserManagement, UserManagementOrOwnPassword};
     matches!(route.operation.requirement, UserManagement | UserManagementOrOwnPassword)
 }
 
@@ -128,14 +130,14 @@ fn required_auth(route: &Route, method: &Method) -> RequiredAuth {
         )
     });
     match (route.operation.requirement, declared) {
-        (Requirement::Nothing, _) => RequiredAuth::Nothing,
-        (Requirement::UserManagementOrOwnPassword, _) if method == Method::PUT => {
+        (AuthRequirement::Nothing, _) => RequiredAuth::Nothing,
+        (AuthRequirement::UserManagementOrOwnPassword, _) if method == Method::PUT => {
             RequiredAuth::Login(Scope::Admin)
         }
         _ if is_user_management(route) => {
             RequiredAuth::Permission(Scope::Admin, action_for_method(method))
         }
-        (Requirement::Authentication, Some((_, scope))) => RequiredAuth::Login(scope),
+        (AuthRequirement::Authentication, Some((_, scope))) => RequiredAuth::Login(scope),
         (_, Some((action, scope))) => RequiredAuth::Permission(scope, action),
         // Nacos requires nothing here; nacre requires a login to read, a permission to write.
         (_, None) => match action_for_method(method) {
@@ -168,27 +170,27 @@ pub(super) fn target_resource<'a>(route: &Route, input: &'a Input<'_>) -> Resour
         name: text("dataId"),
     };
     match route.target {
-        Target::Path => Resource::Named(route.path),
-        Target::Named(name) => Resource::Named(name),
-        Target::Service if route.version() != Version::V1 => {
+        AuthTarget::Path => Resource::Named(route.path),
+        AuthTarget::Named(name) => Resource::Named(name),
+        AuthTarget::Service if route.version() != Version::V1 => {
             service((group(), text("serviceName")))
         }
-        Target::Service | Target::GroupedService => {
+        AuthTarget::Service | AuthTarget::GroupedService => {
             let name = text("serviceName");
             service(name.split_once("@@").unwrap_or_else(|| (group(), name)))
         }
-        Target::ServicesOfGroup => service((group(), "")),
-        Target::ServicesOfNamespace => service(("", "")),
-        Target::Domain => service((DEFAULT_GROUP, text("dom"))),
+        AuthTarget::ServicesOfGroup => service((group(), "")),
+        AuthTarget::ServicesOfNamespace => service(("", "")),
+        AuthTarget::Domain => service((DEFAULT_GROUP, text("dom"))),
         // The permission is checked again for each imported config, by its new name.
-        Target::ImportedConfigs => config(input.get("namespace")),
-        Target::ConfigOrImport if input.get("import") == Some("true") => {
+        AuthTarget::ImportedConfigs => config(input.get("namespace")),
+        AuthTarget::ConfigOrImport if input.get("import") == Some("true") => {
             config(input.get("namespace"))
         }
-        Target::Config | Target::ConfigOrImport => config(None),
-        Target::ClonedConfigs => config(input.get("targetNamespaceId")),
-        Target::Ai("") => for_ai(text("namespaceId").trim(), ""),
-        Target::Ai(name) => for_ai(text("namespaceId").trim(), text(name)),
+        AuthTarget::Config | AuthTarget::ConfigOrImport => config(None),
+        AuthTarget::ClonedConfigs => config(input.get("targetNamespaceId")),
+        AuthTarget::Ai("") => for_ai(text("namespaceId").trim(), ""),
+        AuthTarget::Ai(name) => for_ai(text("namespaceId").trim(), text(name)),
     }
 }
 

@@ -90,31 +90,31 @@ pub(super) fn plugin_states(api: &Api) -> Value {
 }
 
 pub(super) static OPERATIONS: &[Operation] = &[
-    handler!(list)
+    handler!(list_plugins)
         .takes(&["pluginType"])
         .route(Get, "/v3/admin/core/plugin/list", READ_ADMIN)
         .route(Get, "/v3/console/plugin/list", READ_CONSOLE)
-        .with_resource("console/plugins"),
+        .auth_resource("console/plugins"),
     handler!(|api, input| get_plugin(api, input))
         .takes(&["pluginType! pluginName!"])
         .route(Get, "/v3/admin/core/plugin/detail", READ_ADMIN)
         .route(Get, "/v3/console/plugin", READ_CONSOLE)
-        .with_resource("console/plugins"),
+        .auth_resource("console/plugins"),
     handler!(get_availability)
         .takes(&["pluginType! pluginName!"])
         .route(Get, "/v3/admin/core/plugin/availability", READ_ADMIN)
         .route(Get, "/v3/console/plugin/availability", READ_CONSOLE)
-        .with_resource("console/plugins"),
-    handler!(|api, input| set_status(api, input))
+        .auth_resource("console/plugins"),
+    handler!(|api, input| set_plugin_status(api, input))
         .takes(&["pluginType! pluginName! enabled!:b"])
         .route(Put, "/v3/admin/core/plugin/status", WRITE_ADMIN)
         .route(Put, "/v3/console/plugin/status", WRITE_CONSOLE)
-        .with_resource("console/plugins"),
-    handler!(|api, input| set_config(api, input))
+        .auth_resource("console/plugins"),
+    handler!(|api, input| set_plugin_config(api, input))
         .takes(&["pluginType! pluginName! config!"])
         .route(Put, "/v3/admin/core/plugin/config", WRITE_ADMIN)
         .route(Put, "/v3/console/plugin/config", WRITE_CONSOLE)
-        .with_resource("console/plugins"),
+        .auth_resource("console/plugins"),
 ];
 
 fn get_plugin(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
@@ -132,7 +132,7 @@ async fn get_availability(api: &Api, input: &Input<'_>) -> Result<Value, CallErr
     Ok(Value::Object(states.collect::<Map<_, _>>()))
 }
 
-fn set_config(api: &Api, input: &Input<'_>) -> Outcome {
+fn set_plugin_config(api: &Api, input: &Input<'_>) -> Outcome {
     input.required("config")?;
     let id = find_plugin(api, input)?.id();
     Err(CallError::invalid(format!(
@@ -141,7 +141,7 @@ fn set_config(api: &Api, input: &Input<'_>) -> Outcome {
     )))
 }
 
-async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+async fn list_plugins(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let (type_filter, members) = (input.get("pluginType"), member_states(api, input).await?);
     let matches = |plugin: &Plugin| type_filter.is_none_or(|name| name == plugin.plugin_type.name);
     let rows = plugins(api).into_iter().filter(matches).map(|plugin| {
@@ -155,7 +155,7 @@ async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 }
 
 /// Plugins cannot be toggled at run time, so this succeeds only if the status is unchanged.
-fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+fn set_plugin_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let enabled =
         input.flag("enabled")?.ok_or_else(|| input::missing_param("enabled", input.version))?;
     let plugin = find_plugin(api, input)?;
@@ -172,7 +172,7 @@ fn set_status(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
 fn find_plugin(api: &Api, input: &Input<'_>) -> Result<Plugin, CallError> {
     let id = format!("{}:{}", input.required("pluginType")?, input.required("pluginName")?);
     plugins(api).into_iter().find(|plugin| plugin.id() == id).ok_or_else(|| {
-        let text = format!("Plugin not found: {}", response::truncate_echo(&id));
+        let text = format!("Plugin not found: {}", response::truncate_path(&id));
         CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text)
     })
 }
@@ -182,7 +182,7 @@ async fn member_states(api: &Api, input: &Input<'_>) -> Result<Vec<(String, Valu
     if api.info.members.snapshot().is_empty() {
         return Ok(vec![(input.local.to_string(), plugin_states(api))]);
     }
-    let responses = nodes::query_all(api, &NodeQuery::Plugins).await?;
+    let responses = nodes::query_nodes(api, &NodeQuery::Plugins).await?;
     let unreachable = responses.unreachable.into_iter().map(|address| (address, Value::Null));
     Ok(responses.replies.into_iter().chain(unreachable).collect())
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// of that address, plus the revision and last renewal of its persistent registration.
 pub(super) fn get_provenance(api: &Api, input: &Input<'_>) -> Outcome {
     let name = input.service_name()?;
-    api.check_names(&Params { ip: input.get("ip"), ..name.params() })?;
+    api.validate_name_params(&Params { ip: input.get("ip"), ..name.params() })?;
     let key = name.required_key()?;
     let address = input.get("ip").map(|_| input.instance_address()).transpose()?;
     let is_selected = |ip: &str, port: i32| {

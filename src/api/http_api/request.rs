@@ -40,7 +40,7 @@ pub(super) async fn collect_parameters<'a>(
 ) -> Result<Form<'a>, CallError> {
     let malformed = |malformed: form::FormError| CallError::invalid(malformed.to_string());
     let (mut form, rest) =
-        collect_short_parameters(head, route, content_type, body, files).map_err(malformed)?;
+        collect_cheap_parameters(head, route, content_type, body, files).map_err(malformed)?;
     if !rest.is_empty() {
         // Decoding precedes authentication, because the body may contain the credentials. That is
         // safe: the decoded form is flat and no larger than the text.
@@ -51,7 +51,7 @@ pub(super) async fn collect_parameters<'a>(
 }
 
 /// Collects the parameters that are cheap to decode. A long urlencoded body is returned undecoded.
-fn collect_short_parameters<'a>(
+fn collect_cheap_parameters<'a>(
     head: &'a Parts,
     route: &Route,
     content_type: &str,

@@ -29,14 +29,14 @@ pub fn ok_reply(version: Version) -> Reply {
     }
 }
 
-pub fn versioned_json(version: Version, json: bytes::Bytes) -> Reply {
+pub fn json_for_version(version: Version, json: bytes::Bytes) -> Reply {
     match version {
         Version::V1 => reply::json(StatusCode::OK, json),
         Version::V2 | Version::V3 => ok_envelope(&json),
     }
 }
 
-pub fn in_envelope(version: Version, data: &serde_json::Value) -> Reply {
+pub fn wrap_in_envelope(version: Version, data: &serde_json::Value) -> Reply {
     let data = data.to_string();
     match version {
         Version::V1 => rest_result(data.as_bytes()),
@@ -53,7 +53,7 @@ pub fn ok_envelope(data: &[u8]) -> Reply {
     reply::json(StatusCode::OK, out)
 }
 
-pub fn page(count: usize, page_no: i64, page_size: i64, items: &[u8]) -> Reply {
+pub fn page_reply(count: usize, page_no: i64, page_size: i64, items: &[u8]) -> Reply {
     let pages = (count as i64 + page_size - 1).checked_div(page_size).unwrap_or(0);
     let mut out = Vec::with_capacity(items.len() + 96);
     let numbers = [("{\"totalCount\":", count as i64), (",\"pageNumber\":", page_no)];
@@ -83,7 +83,7 @@ pub fn rest_failure(code: u16, text: &str) -> Reply {
 }
 
 /// Reports an error in the body of an HTTP 200 response: a `RestResult` in v1, else a `Result`.
-pub fn error_in_body(version: Version, text: &str) -> Reply {
+pub fn error_reply_with_200(version: Version, text: &str) -> Reply {
     audit::mark_failed();
     match version {
         Version::V1 => rest_failure(500, text),
@@ -137,12 +137,12 @@ pub fn framework_error(status: StatusCode, message: &str, path: &str) -> Reply {
     out.extend_from_slice(b",\"message\":");
     json::write_string(&mut out, message);
     out.extend_from_slice(b",\"path\":");
-    json::write_string(&mut out, truncate_echo(path));
+    json::write_string(&mut out, truncate_path(path));
     out.push(b'}');
     reply::json(status, out)
 }
 
-pub fn truncate_echo(path: &str) -> &str {
+pub fn truncate_path(path: &str) -> &str {
     &path[..path.floor_char_boundary(ECHO_BYTES_MAX)]
 }
 
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn rejections_use_the_format_of_their_version() {
+    fn rejections_use_the_error_format_of_their_api_version() {
         let weight = CallError::new(ErrorKind::Invalid, Code::WeightError, "too heavy");
         let reply = rejection_reply(&weight, Version::V1);
         assert_eq!((reply.status().as_u16(), reply.body().bytes()), (400, &b"too heavy"[..]));

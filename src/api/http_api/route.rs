@@ -6,7 +6,7 @@
 //! rest of the path, if no other route does. One route is at the root instead of below the context
 //! path; it is tried last.
 
-use super::operation::{Operation, Target};
+use super::operation::{AuthTarget, Operation};
 use nacre_shards::config::function_mode::Module;
 use nacre_transport::http1::Method;
 use std::collections::HashMap;
@@ -95,11 +95,11 @@ pub enum Version {
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
     pub verb: Verb,
-    /// The path, relative to the context path unless the route [is at the root](Route::is_at_root).
+    /// The path, relative to the context path unless the route [is at the root](Route::ignores_context_path).
     pub path: &'static str,
     pub label: CompatibilityLabel,
     pub access: Access,
-    pub target: Target,
+    pub target: AuthTarget,
     pub operation: &'static Operation,
 }
 
@@ -126,12 +126,12 @@ impl Route {
             || matches!(self.access, Some((_, Scope::Admin | Scope::Console)))
     }
 
-    pub fn is_at_root(&self) -> bool {
+    pub fn ignores_context_path(&self) -> bool {
         self.path == PRODUCT_LIST
     }
 
     pub fn full_path(&self, context_path: &str) -> String {
-        let before = if self.is_at_root() { "" } else { context_path };
+        let before = if self.ignores_context_path() { "" } else { context_path };
         format!("{before}{}", self.path)
     }
 
@@ -222,18 +222,22 @@ pub struct Router {
 
 impl Router {
     pub fn new(rows: &'static [Route], context_path: &str) -> Self {
-        Self::filtered(rows, context_path, |_| true)
+        Self::with_filter(rows, context_path, |_| true)
     }
 
     pub fn for_console(rows: &'static [Route], context_path: &str) -> Self {
-        Self::filtered(rows, context_path, Route::is_console_route)
+        Self::with_filter(rows, context_path, Route::is_console_route)
     }
 
-    fn filtered(rows: &'static [Route], context_path: &str, include: fn(&Route) -> bool) -> Self {
+    fn with_filter(
+        rows: &'static [Route],
+        context_path: &str,
+        include: fn(&Route) -> bool,
+    ) -> Self {
         let mut by_path: HashMap<_, Vec<usize>, _> = HashMap::default();
         let (mut parameterized, mut at_root) = (Vec::new(), Vec::new());
         for (at, row) in rows.iter().enumerate().filter(|(_, row)| include(row)) {
-            if row.is_at_root() {
+            if row.ignores_context_path() {
                 at_root.push(at);
                 continue;
             }
@@ -273,7 +277,7 @@ impl Router {
     }
 }
 
-pub fn allow_header(rows: &[Route], at: &[usize]) -> String {
+pub fn allow_header_value(rows: &[Route], at: &[usize]) -> String {
     let mut allowed: Vec<&str> = at.iter().map(|at| rows[*at].verb.allowed_methods()).collect();
     allowed.dedup();
     allowed.push("OPTIONS");

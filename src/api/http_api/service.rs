@@ -53,7 +53,7 @@ pub(super) async fn get_service(api: &Api, input: &Input<'_>) -> Outcome {
         Version::V3 => ServiceFormat::Full,
     };
     let json = fetch_service_json(api, input, form).await?;
-    Ok(response::versioned_json(input.version, json.into()))
+    Ok(response::json_for_version(input.version, json.into()))
 }
 
 pub(super) async fn fetch_service_json(
@@ -92,7 +92,7 @@ pub(super) fn hide_passwords(api: &Api, input: &Input<'_>, service: &mut Service
 
 /// Restores the stored password of a MySQL checker whose `pwd` is null or absent, so that clients
 /// can send back a response in which it was hidden.
-fn with_stored_password(api: &Api, name: &RawName, cluster: &str, checker: &str) -> Option<String> {
+fn restore_password(api: &Api, name: &RawName, cluster: &str, checker: &str) -> Option<String> {
     let Checker::Mysql { user, command, .. } = Checker::parse(checker)? else { return None };
     if HealthChecker::parse(checker).ok()??.password.is_some() {
         return None;
@@ -121,9 +121,9 @@ pub(super) async fn list(api: &Api, input: &Input<'_>) -> Outcome {
     match api.call_shard(Call::Names { name, page_no, page_size, hidden }).await? {
         CallResult::Services { count, services } => {
             let key = if input.version == Version::V1 { "doms" } else { "services" };
-            let document = Document::default().text(format!(r#"{{"count":{count},"{key}":"#));
-            let document = document.array(services, |it| Some(it.service().into())).text("}");
-            document.in_envelope_if(input.version != Version::V1).into_reply(input.deadline)
+            let document = Document::default().raw(format!(r#"{{"count":{count},"{key}":"#));
+            let document = document.array(services, |it| Some(it.service().into())).raw("}");
+            document.in_success_envelope_if(input.version != Version::V1).into_reply(input.deadline)
         }
         other => Err(super::unexpected_result(&other)),
     }
@@ -188,7 +188,7 @@ pub(super) async fn update_cluster(api: &Api, input: &Input<'_>) -> Outcome {
         checker: input.required("healthChecker")?.to_owned(),
         metadata: metadata_param(input)?,
     };
-    if let Some(checker) = with_stored_password(api, &name, &cluster.name, &cluster.checker) {
+    if let Some(checker) = restore_password(api, &name, &cluster.name, &cluster.checker) {
         cluster.checker = checker;
     }
     api.call_write(Call::SetCluster { name, cluster }).await?;
@@ -201,5 +201,5 @@ pub(super) fn list_health_checkers(input: &Input<'_>) -> Reply {
         r#""expectedResponseCode":200},"MYSQL":{"type":"MYSQL","user":null,"pwd":null,"#,
         r#""cmd":null},"NONE":{"type":"NONE"}}"#
     );
-    response::versioned_json(input.version, Bytes::from_static(CHECKERS.as_bytes()))
+    response::json_for_version(input.version, Bytes::from_static(CHECKERS.as_bytes()))
 }

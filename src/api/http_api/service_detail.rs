@@ -41,17 +41,17 @@ impl ServiceFormat {
     }
 }
 
-fn put_field(out: &mut Vec<u8>, key: &str, value: &str) {
+fn write_field(out: &mut Vec<u8>, key: &str, value: &str) {
     out.extend_from_slice(key.as_bytes());
     json::write_string(out, value);
 }
 
-fn write_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
+fn write_service_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
     let settings = service.settings.as_ref();
     out.extend_from_slice(b",\"protectThreshold\":");
     json::write_f64(
         out,
-        settings.map_or(0.0, |settings| widen_decimal(settings.protect_threshold)),
+        settings.map_or(0.0, |settings| f32_to_decimal_f64(settings.protect_threshold)),
     );
     out.extend_from_slice(b",\"metadata\":");
     out.extend_from_slice(settings.map_or("{}", |settings| &settings.metadata).as_bytes());
@@ -60,7 +60,7 @@ fn write_settings(out: &mut Vec<u8>, service: &ServiceDetail) {
 }
 
 /// Converts an `f32` to the `f64` with the same decimal text: 0.8, not 0.800000011920929.
-fn widen_decimal(value: f32) -> f64 {
+fn f32_to_decimal_f64(value: f32) -> f64 {
     value.to_string().parse().unwrap_or(0.0)
 }
 
@@ -71,7 +71,7 @@ fn write_checker(out: &mut Vec<u8>, cluster: &Cluster) {
     out.extend_from_slice(cluster.metadata.as_bytes());
 }
 
-fn write_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
+fn write_cluster_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
     let grouped = EscapedName::new(&service.key);
     out.extend_from_slice(b",\"hosts\":[");
     for (at, host) in service.hosts.iter().filter(|host| host.cluster() == cluster).enumerate() {
@@ -85,13 +85,13 @@ fn write_hosts(out: &mut Vec<u8>, service: &ServiceDetail, cluster: &str) {
 
 fn v1_service_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
-    put_field(&mut out, "{\"namespaceId\":", service.key.namespace());
-    put_field(&mut out, ",\"groupName\":", service.key.group());
-    put_field(&mut out, ",\"name\":", service.key.service());
-    write_settings(&mut out, service);
+    write_field(&mut out, "{\"namespaceId\":", service.key.namespace());
+    write_field(&mut out, ",\"groupName\":", service.key.group());
+    write_field(&mut out, ",\"name\":", service.key.service());
+    write_service_settings(&mut out, service);
     out.extend_from_slice(b",\"clusters\":[");
     for (at, cluster) in service.clusters.iter().enumerate() {
-        put_field(&mut out, if at > 0 { ",{\"name\":" } else { "{\"name\":" }, &cluster.name);
+        write_field(&mut out, if at > 0 { ",{\"name\":" } else { "{\"name\":" }, &cluster.name);
         write_checker(&mut out, cluster);
         out.push(b'}');
     }
@@ -102,26 +102,26 @@ fn v1_service_json(service: &ServiceDetail) -> Vec<u8> {
 fn cluster_map_service_json(service: &ServiceDetail, with_hosts_list: bool) -> Vec<u8> {
     let mut out = Vec::new();
     let namespace = if with_hosts_list { "{\"namespaceId\":" } else { "{\"namespace\":" };
-    put_field(&mut out, namespace, service.key.namespace());
-    put_field(&mut out, ",\"serviceName\":", service.key.service());
-    put_field(&mut out, ",\"groupName\":", service.key.group());
+    write_field(&mut out, namespace, service.key.namespace());
+    write_field(&mut out, ",\"serviceName\":", service.key.service());
+    write_field(&mut out, ",\"groupName\":", service.key.group());
     out.extend_from_slice(b",\"clusterMap\":{");
     for (at, cluster) in service.clusters.iter().enumerate() {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
         json::write_string(&mut out, &cluster.name);
-        put_field(&mut out, ":{\"clusterName\":", &cluster.name);
+        write_field(&mut out, ":{\"clusterName\":", &cluster.name);
         write_checker(&mut out, cluster);
         out.extend_from_slice(b",\"healthyCheckPort\":");
         json::write_i64(&mut out, i64::from(cluster.check_port));
         out.extend_from_slice(b",\"useInstancePortForCheck\":");
         json::write_bool(&mut out, cluster.use_instance_port);
         if with_hosts_list {
-            write_hosts(&mut out, service, &cluster.name);
+            write_cluster_hosts(&mut out, service, &cluster.name);
         }
         out.push(b'}');
     }
     out.push(b'}');
-    write_settings(&mut out, service);
+    write_service_settings(&mut out, service);
     out.extend_from_slice(b",\"ephemeral\":");
     json::write_bool(&mut out, !service.persistent);
     out.push(b'}');
@@ -131,8 +131,8 @@ fn cluster_map_service_json(service: &ServiceDetail, with_hosts_list: bool) -> V
 /// Encodes a service list item. `triggerFlag` tells whether the protection threshold is reached.
 fn summary_json(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
     let mut out = Vec::new();
-    put_field(&mut out, "{\"name\":", service.key.service());
-    put_field(&mut out, ",\"groupName\":", service.key.group());
+    write_field(&mut out, "{\"name\":", service.key.service());
+    write_field(&mut out, ",\"groupName\":", service.key.group());
     let standard = [
         (",\"clusterCount\":", service.clusters.len()),
         (",\"ipCount\":", service.instances),
@@ -146,21 +146,25 @@ fn summary_json(service: &ServiceDetail, for_console: bool) -> Vec<u8> {
         out.extend_from_slice(name.as_bytes());
         json::write_i64(&mut out, number as i64);
     }
-    put_field(&mut out, ",\"triggerFlag\":", if service.is_protected() { "true" } else { "false" });
+    write_field(
+        &mut out,
+        ",\"triggerFlag\":",
+        if service.is_protected() { "true" } else { "false" },
+    );
     out.push(b'}');
     out
 }
 
 fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
-    put_field(&mut out, "{\"service\":{\"name\":", service.key.service());
-    put_field(&mut out, ",\"groupName\":", service.key.group());
-    write_settings(&mut out, service);
+    write_field(&mut out, "{\"service\":{\"name\":", service.key.service());
+    write_field(&mut out, ",\"groupName\":", service.key.group());
+    write_service_settings(&mut out, service);
     out.extend_from_slice(b"},\"clusters\":[");
     for (at, cluster) in service.clusters.iter().enumerate() {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
-        put_field(&mut out, "{\"serviceName\":", service.key.grouped());
-        put_field(&mut out, ",\"name\":", &cluster.name);
+        write_field(&mut out, "{\"serviceName\":", service.key.grouped());
+        write_field(&mut out, ",\"name\":", &cluster.name);
         write_checker(&mut out, cluster);
         out.extend_from_slice(b",\"defaultPort\":80,\"defaultCheckPort\":");
         json::write_i64(&mut out, i64::from(cluster.check_port));
@@ -174,15 +178,15 @@ fn catalog_json(service: &ServiceDetail) -> Vec<u8> {
 
 fn catalog_with_hosts_json(service: &ServiceDetail) -> Vec<u8> {
     let mut out = Vec::new();
-    put_field(&mut out, "{\"serviceName\":", service.key.service());
-    put_field(&mut out, ",\"groupName\":", service.key.group());
+    write_field(&mut out, "{\"serviceName\":", service.key.service());
+    write_field(&mut out, ",\"groupName\":", service.key.group());
     out.extend_from_slice(b",\"clusterMap\":{");
     for (at, cluster) in service.clusters.iter().enumerate() {
         out.extend_from_slice(if at > 0 { b"," } else { b"" });
         json::write_string(&mut out, &cluster.name);
-        put_field(&mut out, ":{\"clusterName\":", &cluster.name);
+        write_field(&mut out, ":{\"clusterName\":", &cluster.name);
         write_checker(&mut out, cluster);
-        write_hosts(&mut out, service, &cluster.name);
+        write_cluster_hosts(&mut out, service, &cluster.name);
         out.push(b'}');
     }
     out.extend_from_slice(b"},\"metadata\":");
@@ -219,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn each_format_uses_the_field_names_of_its_api_version() {
+    fn each_service_format_uses_the_field_names_of_its_api_version() {
         let cases = [
             (ServiceFormat::List, "/clusters/1/name", json!("we\"st")),
             (ServiceFormat::List, "/protectThreshold", json!(0.8)),

@@ -37,7 +37,7 @@ impl ServicePattern {
         size: usize,
     ) -> Result<(usize, Vec<ServiceKey>), CallError> {
         let filter = move |deadline: Deadline| {
-            let regexes = self.patterns.each_ref().map(|text| compile(text, self.case));
+            let regexes = self.patterns.each_ref().map(|text| compile_pattern(text, self.case));
             let matches = |part: usize, name: &str| {
                 self.case.contains(name, &self.patterns[part])
                     || regexes[part].as_ref().is_some_and(|regex| regex.is_match(name.as_bytes()))
@@ -53,7 +53,7 @@ impl ServicePattern {
 }
 
 /// Compiles a pattern. A leading `*` wildcard is dropped, because the search is unanchored.
-fn compile(text: &str, case: CaseSensitivity) -> Option<Regex> {
+fn compile_pattern(text: &str, case: CaseSensitivity) -> Option<Regex> {
     RegexBuilder::new(
         Some(text).filter(|it| it.len() <= PATTERN_BYTES_MAX)?.trim_start_matches('*'),
     )
@@ -66,7 +66,7 @@ fn compile(text: &str, case: CaseSensitivity) -> Option<Regex> {
     .ok()
 }
 
-pub async fn fetch_candidates(
+pub async fn fetch_substring_matches(
     api: &Api,
     name: &RawName,
     case: CaseSensitivity,

@@ -64,7 +64,7 @@ pub(super) fn handle_callback(input: &Input<'_>) -> Outcome {
 
 pub(super) async fn finish_login(api: &Api, oidc: &OidcProvider, input: &Input<'_>) -> Outcome {
     let (code, state) = (input.required("code")?, input.required("state")?);
-    let name = cookie_name(oidc);
+    let name = login_cookie_name(oidc);
     let cookies = input.headers.get_all(header::COOKIE).iter();
     let mut cookies = cookies.filter_map(|line| line.to_str().ok()).flat_map(|it| it.split(';'));
     let value = cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='));
@@ -93,7 +93,7 @@ fn redirect(address: &str) -> Reply {
 }
 
 /// With the `__Host-` prefix, browsers accept the cookie only from this host and over TLS.
-fn cookie_name(oidc: &OidcProvider) -> &'static str {
+fn login_cookie_name(oidc: &OidcProvider) -> &'static str {
     if is_over_tls(oidc) { "__Host-nacre-login" } else { "nacre-login" }
 }
 
@@ -103,7 +103,7 @@ fn is_over_tls(oidc: &OidcProvider) -> bool {
 
 fn with_login_cookie(mut reply: Reply, oidc: &OidcProvider, value: &str, seconds: u32) -> Reply {
     let secure = if is_over_tls(oidc) { "; Secure" } else { "" };
-    let name = cookie_name(oidc);
+    let name = login_cookie_name(oidc);
     let cookie =
         format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
     if let Ok(cookie) = HeaderValue::from_str(&cookie) {

@@ -4,7 +4,7 @@
 //! are omitted; if nothing else remains, the request is denied.
 
 use super::input::Input;
-use super::unsent::UnsentBytes;
+use super::unsent::UnsentResponseGuard;
 use super::{Api, CallError, Outcome, identity, unexpected_result};
 use bytes::{Buf, Bytes};
 use futures_lite::{StreamExt, stream};
@@ -43,7 +43,7 @@ pub enum TargetScope {
     Service,
 }
 
-pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Outcome {
+pub(super) async fn list_targets(api: &Api, scope: TargetScope, input: &Input<'_>) -> Outcome {
     // An empty list before the log is replayed would remove all of Prometheus' targets.
     if api.info.readiness.state() != ReadinessState::Up {
         return Err(CallError::busy("server is STARTING now, please try again later!"));
@@ -60,7 +60,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
     };
     // Buffer all targets before responding, because a later shard query can still cause an error.
     let (mut chunks, mut bytes) = (Vec::<Bytes>::new(), 0);
-    let (mut unsent, mut is_denied) = (UnsentBytes::default(), false);
+    let (mut unsent, mut is_denied) = (UnsentResponseGuard::default(), false);
     for core in 0..api.info.cores {
         let mut from = Some((0, 0));
         while let Some(cursor) = from {
@@ -78,7 +78,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             };
             let mut list = Vec::new();
             for (service, hosts) in rows {
-                match may_read(api, input, &service) {
+                match may_read_service(api, input, &service) {
                     true => hosts.iter().for_each(|host| write_target(&mut list, host)),
                     // Deny only if the whole namespace is unreadable, so that the status does not
                     // reveal what other groups contain.
@@ -87,7 +87,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
             }
             bytes += list.len();
             chunks.extend((!list.is_empty()).then(|| list.into_boxed_slice().into()));
-            unsent.resize(bytes)?;
+            unsent.reserve_bytes(bytes)?;
             if bytes > LIST_BYTES_MAX {
                 let text = "too many instances for one response; filter by namespace or service";
                 return Err(CallError::busy(text));
@@ -113,7 +113,7 @@ pub(super) async fn list(api: &Api, scope: TargetScope, input: &Input<'_>) -> Ou
     Ok(gzip::mark_compressible(reply::streamed(StatusCode::OK, CONTENT_TYPE, chunks)))
 }
 
-fn may_read(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
+fn may_read_service(api: &Api, input: &Input<'_>, service: &ServiceKey) -> bool {
     api.is_allowed(input, Action::Read, &for_service(service))
 }
 
@@ -156,12 +156,12 @@ fn write_target(out: &mut Vec<u8>, host: &Host) {
 fn metadata_to_labels(metadata: &str) -> BTreeMap<String, String> {
     // Parsing fails only for the empty text of an instance without metadata.
     let metadata: BTreeMap<String, String> = serde_json::from_str(metadata).unwrap_or_default();
-    let named = metadata.into_iter().map(|(key, value)| (label_name(&key), value));
+    let named = metadata.into_iter().map(|(key, value)| (to_label_name(&key), value));
     named.filter(|(name, _)| name != CLUSTER_LABEL).collect()
 }
 
 /// Converts a key to a valid label name. One invalid name makes Prometheus reject the list.
-fn label_name(key: &str) -> String {
+fn to_label_name(key: &str) -> String {
     let mut name = String::with_capacity(key.len() + 1);
     // A label name cannot begin with a digit.
     if key.is_empty() || key.starts_with(|first: char| first.is_ascii_digit()) {
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn each_instance_is_one_target_group() {
+    fn each_instance_becomes_one_prometheus_target_group() {
         let group = |target: &str, cluster: &str| json!([{"targets": [target], "labels": {"__meta_clusterName": cluster}}]);
         let none = json!({});
         let actual = render_target(Some("10.0.0.1"), None, none.clone());

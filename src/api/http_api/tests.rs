@@ -2,7 +2,7 @@ use super::*;
 use route::Verb;
 use std::net::IpAddr;
 
-fn request_head(query: &str, headers: &[(&'static str, &str)]) -> Parts {
+fn request_parts(query: &str, headers: &[(&'static str, &str)]) -> Parts {
     let mut request = http::Request::builder().uri(format!("/x?{query}"));
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -58,7 +58,7 @@ fn only_console_routes_match_without_the_context_path() {
 }
 
 #[test]
-fn two_segment_paths_fall_back_to_the_address_server() {
+fn unmatched_two_segment_paths_are_routed_to_the_address_server_api() {
     let list = Some((Verb::Any, route::PRODUCT_LIST));
     for (context_path, path, expected) in [
         ("/nacos", "/shop/east", list),
@@ -137,7 +137,7 @@ fn console_port_serves_only_console_routes() {
 }
 
 #[test]
-fn paths_are_not_decoded_or_normalized() {
+fn request_paths_are_routed_without_decoding_or_normalizing() {
     for path in [
         "/",
         "",
@@ -166,7 +166,7 @@ fn paths_are_not_decoded_or_normalized() {
 }
 
 #[test]
-fn routes_match_by_method() {
+fn routes_match_by_http_method() {
     let instance = "/nacos/v1/ns/instance";
     let table = [
         (Method::GET, Some(Verb::Get)),
@@ -191,7 +191,7 @@ fn routes_match_by_method() {
     let RouteMatch::OtherMethods(rows, at) = routes.find(&Method::OPTIONS, instance) else {
         panic!("there")
     };
-    let allowed = route::allow_header(rows, &at);
+    let allowed = route::allow_header_value(rows, &at);
     assert_eq!(allowed, "POST, DELETE, PUT, PATCH, GET, HEAD, OPTIONS");
 }
 
@@ -199,8 +199,9 @@ fn routes_match_by_method() {
 fn forwarded_addresses_require_a_trusted_proxy() {
     let ip = |text: &str| text.parse::<IpAddr>().unwrap();
     let trusted = [ip("10.0.0.1"), ip("10.0.0.2")];
-    type TestCase = (&'static str, &'static [(&'static str, &'static str)], &'static str);
-    let table: &[TestCase] = &[
+    type ForwardedAddressCase =
+        (&'static str, &'static [(&'static str, &'static str)], &'static str);
+    let table: &[ForwardedAddressCase] = &[
         ("9.9.9.9", &[("x-forwarded-for", "1.1.1.1")], "9.9.9.9"),
         ("10.0.0.1", &[], "10.0.0.1"),
         ("10.0.0.1", &[("x-forwarded-for", "1.1.1.1")], "1.1.1.1"),
@@ -214,7 +215,7 @@ fn forwarded_addresses_require_a_trusted_proxy() {
         ("9.9.9.9", &[("x-real-ip", "1.1.1.1")], "9.9.9.9"),
     ];
     for (peer, headers, expected) in table {
-        let head = request_head("", headers);
+        let head = request_parts("", headers);
         assert_eq!(client_ip(ip(peer), &head, &trusted), ip(expected), "{peer} {headers:?}");
     }
 }
@@ -222,7 +223,7 @@ fn forwarded_addresses_require_a_trusted_proxy() {
 #[test]
 fn parses_query_form_and_multipart_parameters() {
     let parse = |query: &str, kind: &str, body: &'static str| {
-        let head = request_head(query, &[]);
+        let head = request_parts(query, &[]);
         let body = bytes::Bytes::from_static(body.as_bytes());
         let mut files = Vec::new();
         let form = collect_parameters(&head, &table::ROWS[0], kind, &body, &mut files);
@@ -247,10 +248,10 @@ fn parses_query_form_and_multipart_parameters() {
 const FUTURE_BYTES_MAX: usize = 3 * 1024;
 
 #[test]
-fn response_future_is_small() {
-    fn future_size<F>(_: impl FnOnce(Rc<Api>, ConnectionInfo, Request) -> F) -> usize {
+fn response_future_stays_within_its_size_limit() {
+    fn size_of_future<F>(_: impl FnOnce(Rc<Api>, ConnectionInfo, Request) -> F) -> usize {
         size_of::<F>()
     }
-    let bytes = future_size(|api, conn, request| api.handle(conn, request));
+    let bytes = size_of_future(|api, conn, request| api.handle(conn, request));
     assert!(bytes <= FUTURE_BYTES_MAX, "{bytes}");
 }

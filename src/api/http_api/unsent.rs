@@ -15,11 +15,11 @@ static UNSENT_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// A guard that charges a response's size to the memory budget until it is dropped.
 #[derive(Default)]
-pub(super) struct UnsentBytes(u64);
+pub(super) struct UnsentResponseGuard(u64);
 
-impl UnsentBytes {
+impl UnsentResponseGuard {
     /// Charges the response's size to the memory budget unless it is small. Fails if memory is low.
-    pub fn resize(&mut self, bytes: usize) -> Result<(), CallError> {
+    pub fn reserve_bytes(&mut self, bytes: usize) -> Result<(), CallError> {
         if bytes <= heap::UNCHECKED_BYTES {
             return Ok(());
         }
@@ -36,7 +36,7 @@ impl UnsentBytes {
     }
 }
 
-impl Drop for UnsentBytes {
+impl Drop for UnsentResponseGuard {
     fn drop(&mut self) {
         UNSENT_BYTES.fetch_sub(self.0, Relaxed);
     }

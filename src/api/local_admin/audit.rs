@@ -42,7 +42,7 @@ pub(super) fn start_record(request: &Request, peer: PeerCredentials) -> Option<R
     Some(audited)
 }
 
-pub(super) fn describe_member_change(change: &MemberChange) {
+pub(super) fn audit_member_change(change: &MemberChange) {
     let (operation, address, replaces) = match change {
         MemberChange::Add { address, replaces } => ("member.add", address, replaces.as_ref()),
         MemberChange::Remove { address } => ("member.remove", address, None),

@@ -94,7 +94,7 @@ pub enum ManifestError {
 
 impl Manifest {
     /// Returns each table's record count and digest. Fails if a digest is not hexadecimal.
-    pub fn totals(&self) -> Result<Totals, ManifestError> {
+    pub fn table_totals(&self) -> Result<Totals, ManifestError> {
         let mut totals = Totals::default();
         for (number, table) in &self.families {
             let digest = u64::from_str_radix(&table.digest, 16);
@@ -107,8 +107,8 @@ impl Manifest {
 
     pub fn to_file_text(&self) -> Result<String, serde_json::Error> {
         let manifest = serde_json::to_value(self)?;
-        let mut sealed = json!({ "manifest": manifest, "sha256": checksum(self)? });
-        if let Some(sum) = self.stale_checksum() {
+        let mut sealed = json!({ "manifest": manifest, "sha256": manifest_checksum(self)? });
+        if let Some(sum) = self.stale_reason_checksum() {
             sealed["stale_sha256"] = sum.into();
         }
         Ok(format!("{sealed:#}\n"))
@@ -121,15 +121,15 @@ impl Manifest {
             return Err(ManifestError::Format(format.clone()));
         }
         let manifest: Self = serde_json::from_value(sealed["manifest"].take())?;
-        if sealed["sha256"] != checksum(&manifest)?
-            || sealed["stale_sha256"].as_str() != manifest.stale_checksum().as_deref()
+        if sealed["sha256"] != manifest_checksum(&manifest)?
+            || sealed["stale_sha256"].as_str() != manifest.stale_reason_checksum().as_deref()
         {
             return Err(ManifestError::Checksum);
         }
         Ok(manifest)
     }
 
-    fn stale_checksum(&self) -> Option<String> {
+    fn stale_reason_checksum(&self) -> Option<String> {
         self.stale.as_ref().map(|reason| hex::encode(Sha256::digest(reason)))
     }
 
@@ -149,7 +149,7 @@ pub(super) fn read_manifest(backup: &Path) -> io::Result<String> {
     Ok(text)
 }
 
-fn checksum(manifest: &Manifest) -> Result<String, serde_json::Error> {
+fn manifest_checksum(manifest: &Manifest) -> Result<String, serde_json::Error> {
     let covered = Manifest { database: None, stale: None, clock: None, ..manifest.clone() };
     Ok(hex::encode(Sha256::digest(serde_json::to_vec(&covered)?)))
 }
@@ -213,7 +213,7 @@ impl BackupWriter {
         let key_store = envelope.and_then(|envelope| envelope.map(create).transpose());
         let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
         let mut writer = Self::new(target, key_store.map_err(no_backup)?)?;
-        writer.clock = super::restore::read_clock(data);
+        writer.clock = super::restore::read_clock_file(data);
         Ok(writer)
     }
 
@@ -466,7 +466,7 @@ mod tests {
     fn manifest_round_trips_and_detects_tampering() {
         let sealed = sample_manifest().to_file_text().unwrap();
         assert_eq!(Manifest::parse(&sealed).unwrap(), sample_manifest());
-        assert_eq!(sample_manifest().totals().unwrap().0[&1].digest, 0xff);
+        assert_eq!(sample_manifest().table_totals().unwrap().0[&1].digest, 0xff);
         for (from, to) in [("\"index\": 9", "\"index\": 8"), ("config", "gonfig")] {
             assert!(sealed.contains(from));
             let error = Manifest::parse(&sealed.replace(from, to)).unwrap_err().to_string();

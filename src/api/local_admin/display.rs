@@ -6,7 +6,7 @@ use std::fmt::Display;
 /// Formats a time, given in Unix ms, as UTC.
 pub use nacre_transport::http1::date::plain_date as time;
 
-pub fn escape(text: &str) -> String {
+pub fn escape_line(text: &str) -> String {
     nacre_runtime::escape::one_line(text).into_owned()
 }
 
@@ -14,7 +14,7 @@ pub fn cell_text(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
         Value::String(text) if text.is_empty() => "-".to_owned(),
-        Value::String(text) => escape(text),
+        Value::String(text) => escape_line(text),
         Value::Bool(flag) => if *flag { "yes" } else { "no" }.to_owned(),
         other => other.to_string(),
     }

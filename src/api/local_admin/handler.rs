@@ -48,11 +48,11 @@ pub struct AdminContext {
     pub replica: Rc<ReplicaHandle>,
     pub locks: Rc<LockService>,
     /// `None` if the Kubernetes sync is disabled.
-    pub confirm_deletions: Option<ConfirmDeletions>,
+    pub confirm_deletions: Option<ConfirmDeletionsFn>,
 }
 
 /// Resumes the paused deletions of the Kubernetes sync, and returns their number.
-pub type ConfirmDeletions = Box<dyn Fn() -> usize>;
+pub type ConfirmDeletionsFn = Box<dyn Fn() -> usize>;
 
 /// Handles admin requests on the Raft core; cheap to clone.
 #[derive(Clone)]
@@ -76,34 +76,35 @@ impl AdminHandler {
     pub async fn handle(&self, request: Request, out: &mut impl ResponseWriter) -> CommandResult {
         match request {
             Request::Status => Ok(status::collect_status(self).await),
-            Request::Store => Ok(status::store_json(&self.group()?.status())),
+            Request::Store => Ok(status::store_json(&self.raft_group()?.status())),
             Request::Services(listing) => lists::list_services(self, &listing, out).await,
             Request::Clients(listing) => lists::list_clients(self, &listing, out).await,
             Request::Configs(listing) => {
                 let tables = self.context.replica.tables.clone();
-                self.group()?;
+                self.raft_group()?;
                 lists::list_configs(&tables, Some(self), &listing, out).await
             }
             Request::Users => {
-                self.group()?;
+                self.raft_group()?;
                 users::list_users(&self.context.replica.tables, out).await
             }
             Request::User(change) => {
-                self.group()?;
+                self.raft_group()?;
                 let replica = &self.context.replica;
                 let put = async |command| replica.execute(command).await;
                 users::apply_change(&replica.tables, put, &change).await
             }
             Request::Member(change) => {
-                audit::describe_member_change(&change);
-                change_members(&self.group()?, &change).await
+                audit::audit_member_change(&change);
+                change_members(&self.raft_group()?, &change).await
             }
             Request::UnblockLocks => unblock_locks(&self.context).await,
             Request::ConfirmKubernetesDeletions => confirm_deletions(&self.context),
             Request::Backup => {
                 let (group, AdminContext { readiness, settings, .. }) =
-                    (self.group()?, &*self.context);
-                let stale = staleness::check_running(&group, readiness, &settings.data).await;
+                    (self.raft_group()?, &*self.context);
+                let stale =
+                    staleness::running_node_stale_reason(&group, readiness, &settings.data).await;
                 backup::send_backup(&group, stale, out).await
             }
             Request::Trace(target) => trace::trace_subscribers(self, &target, out).await,
@@ -112,7 +113,7 @@ impl AdminHandler {
     }
 
     /// Returns the Raft group. Fails while the node is still replaying its log.
-    pub fn group(&self) -> Result<Group<Replica>, CommandError> {
+    pub fn raft_group(&self) -> Result<Group<Replica>, CommandError> {
         let starting =
             || CommandError::cannot_run("the node is still replaying its log; retry shortly");
         self.context.replica.group().ok_or_else(starting)

@@ -162,7 +162,7 @@ pub async fn list_configs(
         }
         let entries = scan_config_batch(tables, listing, &mut at, left);
         left -= entries.len();
-        let mut rows: Vec<Value> = entries.iter().map(|entry| config_json(entry)).collect();
+        let mut rows: Vec<Value> = entries.iter().map(|entry| config_entry_json(entry)).collect();
         if let Some(handler) = handler {
             executor::yield_now().await;
             if !rows.is_empty() {
@@ -211,7 +211,7 @@ fn scan_config_batch(
     matched
 }
 
-fn config_json(entry: &Entry) -> Value {
+fn config_entry_json(entry: &Entry) -> Value {
     let name = entry.key.name();
     let formal = entry.formal.as_ref();
     let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex_bytes()).into_owned());
@@ -228,7 +228,7 @@ fn config_json(entry: &Entry) -> Value {
 }
 
 /// Formats a list as a table, followed by a hint on how to get the remaining rows.
-pub fn format_text(noun: &str, parts: &[Value], done: &Value) -> String {
+pub fn format_table(noun: &str, parts: &[Value], done: &Value) -> String {
     let mut rows: Vec<Value> =
         parts.iter().flat_map(|part| part.as_array().cloned()).flatten().collect();
     let heads: &[(&str, &str)] = match noun {
@@ -288,7 +288,7 @@ pub fn format_text(noun: &str, parts: &[Value], done: &Value) -> String {
     text
 }
 
-pub fn format_json(noun: &str, parts: Vec<Value>, done: &Value) -> Value {
+pub fn format_list_json(noun: &str, parts: Vec<Value>, done: &Value) -> Value {
     let rows: Vec<Value> = parts
         .into_iter()
         .flat_map(|part| match part {

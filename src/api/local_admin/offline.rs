@@ -2,7 +2,7 @@
 //! opened as a node would open it, for the duration of the request. Read-only requests do not
 //! change the files. Requests for a running node's in-memory state are rejected.
 
-use super::wire::{CommandError, CommandResult, DirectWriter, Request, Sink};
+use super::wire::{CommandError, CommandResult, Request, Sink, SinkWriter};
 use super::{backup, database_marker, lists, staleness, status, users};
 use nacre_node::kms::open_files;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
@@ -52,15 +52,15 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         Request::Events(_) => only_running("events require a running node"),
         Request::Configs(listing) => with_read_only_store(data, async |group| {
             let tables = group.with_machine(|replica| replica.state().tables().clone());
-            lists::list_configs(&tables, None, listing, &mut DirectWriter(sink)).await
+            lists::list_configs(&tables, None, listing, &mut SinkWriter(sink)).await
         }),
         Request::Users => with_read_only_store(data, async |group| {
             let tables = group.with_machine(|replica| replica.state().tables().clone());
-            users::list_users(&tables, &mut DirectWriter(sink)).await
+            users::list_users(&tables, &mut SinkWriter(sink)).await
         }),
         Request::Backup => with_read_only_store(data, async |group| {
-            let stale = staleness::check_stopped(group, data).await;
-            backup::send_backup(group, stale, &mut DirectWriter(sink)).await
+            let stale = staleness::stale_reason(group, data).await;
+            backup::send_backup(group, stale, &mut SinkWriter(sink)).await
         }),
         Request::Store => {
             with_read_only_store(data, async |group| Ok(status::store_json(&group.status())))

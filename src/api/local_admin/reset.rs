@@ -28,12 +28,12 @@ const NEW_STORE: &str = "raft.reset";
 const NEEDS_KEY: &str = "needs-key";
 
 /// Whether a reset has marked the store as encrypted, so that the node needs a key service.
-pub fn needs_key(data: &Path) -> bool {
+pub fn needs_key_service(data: &Path) -> bool {
     data.join(DIR).join(NEEDS_KEY).exists()
 }
 
 /// Whether the reset of an encrypted node was interrupted, leaving the node without its key.
-pub fn is_interrupted(data: &Path) -> bool {
+pub fn is_reset_interrupted(data: &Path) -> bool {
     data.join(NEW_STORE).exists() && !data.join(DIR).exists()
 }
 

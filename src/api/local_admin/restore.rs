@@ -30,7 +30,7 @@ const IGNORED_ENTRIES: [&str; 5] = ["conf", "lost+found", LOCK_FILE, STAGING_DIR
 pub(super) const STAGING_DIR: &str = "raft.new";
 
 /// Whether a restore into this directory was interrupted, so that a node would start with no data.
-pub fn is_interrupted(data: &Path) -> bool {
+pub fn is_restore_interrupted(data: &Path) -> bool {
     data.join(STAGING_DIR).exists() && nacre_storage::raft::is_new_store(&data.join(DIR))
 }
 
@@ -46,7 +46,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
     let corrupt =
         |reason: String| CommandError::rejected(format!("WRONG {}: {reason}", backup.display()));
     let manifest = Manifest::parse(&text).map_err(|error| corrupt(error.to_string()))?;
-    let expected = manifest.totals().map_err(|error| corrupt(error.to_string()))?;
+    let expected = manifest.table_totals().map_err(|error| corrupt(error.to_string()))?;
     let mut actual = Totals::default();
     let key = decrypt_backup_key(&manifest, kms)
         .map_err(|error| CommandError::cannot_run(error.to_string()))?;
@@ -120,12 +120,12 @@ pub fn restore(
             )));
         }
     }
-    let key_store = new_key_store(manifest, data, &options);
+    let key_store = create_store_key(manifest, data, &options);
     let key_store = key_store.map_err(|error| CommandError::cannot_run(error.to_string()))?;
     // The existing data stays in place until the new store is complete.
     let staged = stage_store(backup, (manifest, key), data, (options.address, key_store.as_ref()))?;
     let previous = reset::move_state_aside(data, &[], options.now_ms).map_err(write_error)?;
-    restore_clock(manifest, data).map_err(write_error)?;
+    restore_clock_file(manifest, data).map_err(write_error)?;
     fs::rename(staged, data.join(DIR)).map_err(write_error)?;
     File::open(data).and_then(|directory| directory.sync_all()).map_err(write_error)?;
     Ok(format!(
@@ -141,7 +141,7 @@ pub fn restore(
 
 /// Creates the new store's data key with the key service of the settings, else of the replaced
 /// store, else of the backup. Returns `None` if the store is not to be encrypted.
-fn new_key_store(
+fn create_store_key(
     manifest: &Manifest,
     data: &Path,
     options: &RestoreOptions<'_>,
@@ -161,14 +161,14 @@ fn new_key_store(
 }
 
 /// Reads the clock file of a data directory. An unreadable one is ignored, as at startup.
-pub(super) fn read_clock(data: &Path) -> Option<Value> {
+pub(super) fn read_clock_file(data: &Path) -> Option<Value> {
     serde_json::from_slice(&fs::read(data.join(CLOCK_FILE)).ok()?).ok()
 }
 
 /// Writes the backup's clock file, unless the directory has one with a higher revision.
-fn restore_clock(manifest: &Manifest, data: &Path) -> io::Result<()> {
+fn restore_clock_file(manifest: &Manifest, data: &Path) -> io::Result<()> {
     let revision = |clock: &Value| clock["revisions_to"].as_u64();
-    let present = read_clock(data).as_ref().and_then(revision);
+    let present = read_clock_file(data).as_ref().and_then(revision);
     let Some(clock) = manifest.clock.as_ref().filter(|clock| revision(clock) > present) else {
         return Ok(());
     };
@@ -193,7 +193,8 @@ pub(super) fn stage_store(
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(write_error(error)),
         _ => {}
     }
-    let totals = manifest.totals().map_err(|error| CommandError::rejected(error.to_string()))?;
+    let totals =
+        manifest.table_totals().map_err(|error| CommandError::rejected(error.to_string()))?;
     let seed = RestoreMeta { term: manifest.term, index: manifest.index, totals, address };
     let store = files(Directory::new(&staged).map_err(write_error)?, key_store);
     if let Some(key_store) = key_store {

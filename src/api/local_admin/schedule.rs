@@ -61,7 +61,7 @@ impl BackupSchedule {
         nacre_transport::http1::lower_priority();
         // Only the first delay is computed from the wall clock; later delays use monotonic time.
         let mut is_resuming = true;
-        while self.wait_until_started() {
+        while self.wait_until_node_is_up() {
             let job = BackupJob { schedule: self, is_resuming };
             let overdue = || self.report_outcome(Some(&BackupError::Overdue(DURATION_MAX)));
             let result = run_with_watchdog(DURATION_MAX, || job.run(), overdue);
@@ -90,7 +90,7 @@ impl BackupSchedule {
     /// Waits while the node is starting, as it may have no data yet. Returns false if it is
     /// stopping. An impaired node is still backed up: it may hold the only copy of its data, and a
     /// stale backup never displaces a current one.
-    fn wait_until_started(&self) -> bool {
+    fn wait_until_node_is_up(&self) -> bool {
         loop {
             match self.readiness.state() {
                 ReadinessState::Stopping => return false,
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hung_job_is_reported_while_running() {
+    fn hung_backup_is_reported_while_it_is_still_running() {
         let (release, released) = sync_channel(1);
         let hung = move || released.recv().unwrap();
         let result = run_with_watchdog(Duration::from_millis(1), hung, || release.send(7).unwrap());

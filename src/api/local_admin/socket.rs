@@ -129,7 +129,7 @@ fn serve_client(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<C
             )))
         } else {
             match conn.read_request().await {
-                Ok(request) => handle_audited(&handler, request, &mut conn).await,
+                Ok(request) => handle_and_audit(&handler, request, &mut conn).await,
                 Err(error) => Err(error),
             }
         };
@@ -143,7 +143,7 @@ fn serve_client(stream: UnixStream, handler: &AdminHandler, admin_clients: &Rc<C
     .detach();
 }
 
-async fn handle_audited(
+async fn handle_and_audit(
     handler: &AdminHandler,
     request: Request,
     conn: &mut AdminConnection,

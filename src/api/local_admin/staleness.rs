@@ -19,7 +19,7 @@ pub const STOPPED: &str = "the node was stopped, so it may be behind the other m
 
 /// Returns why a running node's backup may be stale. Call it before the state is copied. Uses a
 /// read index round rather than readiness, because a node notices a partition only after a timeout.
-pub async fn check_running(
+pub async fn running_node_stale_reason(
     group: &Group<Replica>,
     readiness: &Readiness,
     data: &Path,
@@ -45,7 +45,7 @@ pub async fn check_running(
     Some(if readiness.has(Impairment::Behind) { BEHIND } else { UNCONFIRMED })
 }
 
-pub async fn check_stopped(group: &Group<Replica>, data: &Path) -> Option<&'static str> {
+pub async fn stale_reason(group: &Group<Replica>, data: &Path) -> Option<&'static str> {
     if has_diverged(group, data) {
         return Some(DIVERGED);
     }

@@ -247,10 +247,10 @@ pub fn format_text(status: &Value) -> String {
     lines.push(vec!["cluster version".to_owned(), version_line(status)]);
     lines.push(vec!["store".to_owned(), store_line(store)]);
     if let Some(reason) = store["why"].as_str() {
-        lines.push(vec![String::new(), display::escape(reason)]);
+        lines.push(vec![String::new(), display::escape_line(reason)]);
     }
     if let Some(database) = status["database"].as_str() {
-        lines.push(vec!["database".to_owned(), display::escape(database)]);
+        lines.push(vec!["database".to_owned(), display::escape_line(database)]);
     }
     lines.extend(member_lines(status));
     for core in status["cores"].as_array().into_iter().flatten() {
@@ -297,7 +297,7 @@ fn alert_lines(status: &Value) -> String {
 fn engine_line(status: &Value) -> String {
     let engine = display::cell_text(&status["engine"]);
     match status["engine_why"].as_str() {
-        Some(reason) => format!("{engine}: {}", display::escape(reason)),
+        Some(reason) => format!("{engine}: {}", display::escape_line(reason)),
         None => engine,
     }
 }
@@ -364,7 +364,7 @@ fn member_lines(status: &Value) -> Vec<Vec<String>> {
         let state = format!("not a voter yet{}", replaces.unwrap_or_default());
         vec![
             format!("invited {}", display::cell_text(&invitation["address"])),
-            display::escape(&state),
+            display::escape_line(&state),
         ]
     };
     let members = members.map(|member| vec![name(member), member_line(member)]);

@@ -25,12 +25,12 @@ pub async fn trace_subscribers(
     let invalid = |_| CommandError::cannot_run(NameError::MESSAGE);
     let (topic, mut head) = match target {
         TraceTarget::Service { namespace, group, name } => {
-            check_name([namespace, group, name])?;
+            check_name_parts([namespace, group, name])?;
             let key = ServiceKey::new(namespace, group, name).map_err(invalid)?;
             (Topic::Service(key.clone()), describe_service(handler, key).await?)
         }
         TraceTarget::Config { namespace, group, data_id } => {
-            check_name([namespace, group, data_id])?;
+            check_name_parts([namespace, group, data_id])?;
             let name = ConfigName { data_id, group, namespace };
             (Topic::Config(ConfigKey::new(name).map_err(invalid)?), describe_config(handler, name)?)
         }
@@ -63,7 +63,7 @@ pub async fn trace_subscribers(
     Ok(head)
 }
 
-fn check_name(parts: [&String; 3]) -> Result<(), CommandError> {
+fn check_name_parts(parts: [&String; 3]) -> Result<(), CommandError> {
     let is_long = parts.iter().any(|part| part.is_empty() || part.len() > NAME_BYTES_MAX);
     if is_long { Err(CommandError::cannot_run("the name is blank or too long")) } else { Ok(()) }
 }
@@ -93,7 +93,7 @@ async fn describe_service(handler: &AdminHandler, key: ServiceKey) -> CommandRes
 }
 
 fn describe_config(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResult {
-    handler.group()?;
+    handler.raft_group()?;
     let entry = handler.context.replica.tables.config_for_default_client(name);
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     Ok(json!({
@@ -163,7 +163,7 @@ fn push_json(push: &PushTrace) -> Value {
     })
 }
 
-pub fn format_text(parts: &[Value], head: &Value) -> String {
+pub fn format_trace(parts: &[Value], head: &Value) -> String {
     let mut text = String::new();
     let field = |name: &str| display::cell_text(&head[name]);
     let _ = write!(
@@ -190,15 +190,15 @@ pub fn format_text(parts: &[Value], head: &Value) -> String {
         let _ =
             writeln!(text, "also waiting: {}", display::plural(&head["long_polls"], "long poll"));
     }
-    for one in array_items(parts, "subscribers") {
-        write_subscriber(&mut text, one, head);
+    for one in member_array_items(parts, "subscribers") {
+        write_subscriber_text(&mut text, one, head);
     }
-    let disconnected: Vec<&Value> = array_items(parts, "gone").collect();
+    let disconnected: Vec<&Value> = member_array_items(parts, "gone").collect();
     if !disconnected.is_empty() {
         text.push_str("disconnected clients (by id prefix):\n");
         for push in disconnected {
             let _ = write!(text, "  {}_… ", push["id_ms"]);
-            write_push(&mut text, push);
+            write_push_line(&mut text, push);
         }
     }
     if head["events_overwritten"].as_u64() > Some(0) {
@@ -214,11 +214,11 @@ pub fn format_text(parts: &[Value], head: &Value) -> String {
     text
 }
 
-fn array_items<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Value> {
+fn member_array_items<'a>(parts: &'a [Value], member: &'a str) -> impl Iterator<Item = &'a Value> {
     parts.iter().filter_map(move |part| part[member].as_array()).flatten()
 }
 
-fn write_subscriber(text: &mut String, client: &Value, head: &Value) {
+fn write_subscriber_text(text: &mut String, client: &Value, head: &Value) {
     let is_service = head["kind"] == "service";
     let version = match (is_service, &client["revision"], &client["md5"]) {
         (true, Value::Null, _) => "has received no instance list".to_owned(),
@@ -256,11 +256,11 @@ fn write_subscriber(text: &mut String, client: &Value, head: &Value) {
     let _ = writeln!(text, "{id}  {ip}  {app}: {version}, {state}{more}");
     for push in client["tellings"].as_array().into_iter().flatten() {
         text.push_str("  ");
-        write_push(text, push);
+        write_push_line(text, push);
     }
 }
 
-fn write_push(text: &mut String, push: &Value) {
+fn write_push_line(text: &mut String, push: &Value) {
     let at = push["at_ms"].as_u64().map(display::time).unwrap_or_default();
     let action = if push["outcome"] == "answer" { "responded" } else { "pushed" };
     let _ = write!(text, "{at}  {action}");
@@ -277,9 +277,9 @@ fn write_push(text: &mut String, push: &Value) {
     };
 }
 
-pub fn format_json(parts: &[Value], head: &Value) -> Value {
+pub fn trace_json(parts: &[Value], head: &Value) -> Value {
     let mut output = head.clone();
-    output["told"] = array_items(parts, "subscribers").cloned().collect();
-    output["gone"] = array_items(parts, "gone").cloned().collect();
+    output["told"] = member_array_items(parts, "subscribers").cloned().collect();
+    output["gone"] = member_array_items(parts, "gone").cloned().collect();
     output
 }

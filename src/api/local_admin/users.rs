@@ -55,7 +55,7 @@ pub async fn apply_change<E: Display>(
         ),
         UserChange::Remove { name } => {
             if !user_exists(tables, name) {
-                return Err(not_found(name));
+                return Err(user_not_found(name));
             }
             (IdentityChange::DeleteUser { name }, (name.as_str(), "removed"))
         }
@@ -80,7 +80,7 @@ fn user_exists(tables: &Tables, name: &str) -> bool {
     tables.identities().load().user(name).is_some()
 }
 
-fn not_found(name: &str) -> CommandError {
+fn user_not_found(name: &str) -> CommandError {
     CommandError::rejected(format!("user {name} does not exist"))
 }
 
@@ -95,13 +95,13 @@ fn rejection_error(
         UserChange::Add { name, .. } if user_exists(tables, name) => {
             CommandError::rejected(format!("user {name} already exists"))
         }
-        UserChange::Password { name, .. } if !user_exists(tables, name) => not_found(name),
+        UserChange::Password { name, .. } if !user_exists(tables, name) => user_not_found(name),
         _ => CommandError::rejected(&*rejection.text),
     }
 }
 
 fn validate_change(change: &IdentityChange<'_>) -> Result<(), CommandError> {
-    identity_names::check(change).map_err(CommandError::rejected)?;
+    identity_names::validate_names(change).map_err(CommandError::rejected)?;
     let (IdentityChange::CreateFirstAdmin { hash }
     | IdentityChange::CreateUser { hash, .. }
     | IdentityChange::SetPassword { hash, .. }) = change

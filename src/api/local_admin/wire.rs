@@ -172,9 +172,9 @@ impl Sink for Vec<Value> {
     }
 }
 
-pub struct DirectWriter<'a>(pub &'a mut dyn Sink);
+pub struct SinkWriter<'a>(pub &'a mut dyn Sink);
 
-impl ResponseWriter for DirectWriter<'_> {
+impl ResponseWriter for SinkWriter<'_> {
     async fn write_part(&mut self, part: Value) -> io::Result<()> {
         self.0.on_part(part)
     }

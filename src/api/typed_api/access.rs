@@ -24,12 +24,12 @@ pub struct Caller<'a> {
     pub metadata: &'a CallMetadata,
     pub peer: IpAddr,
     /// The permission to recheck later; `None` for calls that do not wait, or if auth is off.
-    pub grant: Option<&'a Grant>,
+    pub grant: Option<&'a StreamGrant>,
 }
 
 /// What a stream was authorized to do, kept for revocation checks. Empty until it is authorized.
 #[derive(Default)]
-pub struct Grant(OnceCell<GrantDetails>);
+pub struct StreamGrant(OnceCell<GrantDetails>);
 
 /// The user, the action, and the kind, namespace, group and name of the resource.
 type GrantDetails = (Rc<Claims>, Action, ResourceKind, [Box<str>; 3]);
@@ -37,7 +37,7 @@ type GrantDetails = (Rc<Claims>, Action, ResourceKind, [Box<str>; 3]);
 impl Caller<'_> {
     /// Fails when the stream's user is revoked or loses the permission; never completes otherwise.
     pub async fn until_revoked<T>(&self) -> RpcResult<T> {
-        let Some(Grant(grant)) = self.grant else { return std::future::pending().await };
+        let Some(StreamGrant(grant)) = self.grant else { return std::future::pending().await };
         let authenticator = &self.api.authenticator;
         loop {
             let epoch = authenticator.identities().load().epoch();
@@ -51,8 +51,8 @@ impl Caller<'_> {
     }
 
     /// Fails when the token that first authorized the call expires; never completes otherwise.
-    pub async fn until_expired<T>(&self) -> RpcResult<T> {
-        let Some((claims, ..)) = self.grant.and_then(|Grant(grant)| grant.get()) else {
+    pub async fn fail_at_token_expiry<T>(&self) -> RpcResult<T> {
+        let Some((claims, ..)) = self.grant.and_then(|StreamGrant(grant)| grant.get()) else {
             return std::future::pending().await;
         };
         loop {
@@ -111,7 +111,7 @@ impl Caller<'_> {
         let (authenticator, claims) = (&self.api.authenticator, self.verify_credentials().await?);
         if let Some(claims) = &claims {
             authenticator.check_permission(&claims.user, action, resource)?;
-            if let (Some(Grant(grant)), &Resource::Item { namespace, group, kind, name }) =
+            if let (Some(StreamGrant(grant)), &Resource::Item { namespace, group, kind, name }) =
                 (self.grant, resource)
             {
                 grant.get_or_init(|| {

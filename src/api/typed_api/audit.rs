@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 /// Starts the audit record of a call. Returns `None` if the call is not audited.
-pub(super) fn start_request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
+pub(super) fn start_audit_record(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
     let is_durable = match op {
         Op::Publish | Op::Remove | Op::Batch | Op::SaveChange | Op::ActOnChange => true,
         Op::Register | Op::Deregister | Op::Renew | Op::Hold => false,
@@ -33,7 +33,7 @@ pub(super) fn start_request(op: Op, peer: IpAddr) -> Option<Rc<Request>> {
 }
 
 /// Writes the audit record of a call, unless its commands have already been audited.
-pub(super) fn finish_request<T>(request: &Request, outcome: &RpcResult<T>) {
+pub(super) fn finish_audit_record<T>(request: &Request, outcome: &RpcResult<T>) {
     request.finish(match outcome.as_ref().map_err(|error| error.status) {
         Ok(_) => 200,
         Err(Status::PermissionDenied | Status::Unauthenticated) => 403,

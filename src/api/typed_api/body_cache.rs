@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cache_is_bounded_but_returns_bodies_in_use() {
+    fn cache_evicts_to_stay_within_its_limit_but_keeps_bodies_in_use() {
         let cache = BodyCache::default();
         let get = |key: usize| cache.get(&key, |()| true).map(|body| body.as_ptr());
         let small = cache.insert(0, 0, (), vec![0; 10]);
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn new_version_replaces_old_one() {
+    fn caching_a_new_version_of_a_key_replaces_the_old_body() {
         let cache = BodyCache::default();
         for version in 1..=2 {
             cache.insert("key", 3, version, vec![version]);

@@ -2,8 +2,8 @@
 
 use super::access::Caller;
 use super::config::{parse_key, to_batch_item};
-use super::{RpcError, RpcResult, decode, decode_flat, required};
-use crate::changes::{self, ChangeDraft, ChangeSession, is_stale, parse_action, parse_digest};
+use super::{RpcError, RpcResult, decode_request, decode_without_lists, require_field};
+use crate::changes::{self, ChangeDraft, ChangeSession, is_item_stale, parse_action, parse_digest};
 use nacre_auth::ext_authz::Protocol;
 use nacre_node::jobs::Tenant;
 use nacre_proto::standard::Message;
@@ -19,7 +19,7 @@ use nacre_shards::message::config::ConfigBatchRequest;
 use nacre_transport::grpc::Status;
 use std::pin::pin;
 
-async fn session<'a>(
+async fn open_change_session<'a>(
     caller: &Caller<'a>,
     namespace: &'a str,
     action: Action,
@@ -42,19 +42,20 @@ async fn session<'a>(
 }
 
 fn config_key(session: &ChangeSession<'_>, key: Option<Key>) -> RpcResult<ConfigKey> {
-    let key = required("key", key)?;
+    let key = require_field("key", key)?;
     if !["", session.namespace].contains(&key.namespace.trim()) {
         return Err(RpcError::invalid("key.namespace", "a key is not in the change's namespace"));
     }
     parse_key(Some(Key { namespace: session.namespace.to_owned(), ..key }))
 }
 
-pub async fn save(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let size: DraftSize = decode_flat(message)?;
-    let session = session(caller, &size.namespace, Action::Write).await?;
+pub async fn save_change(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let size: DraftSize = decode_without_lists(message)?;
+    let session = open_change_session(caller, &size.namespace, Action::Write).await?;
     let plan_size = size.plan.as_ref().map(|plan| (plan.stages.len(), plan.services.len()));
-    session.check_size(size.writes.len(), plan_size)?;
-    let wire::SaveChangeRequest { id, digest, comment, writes, plan, .. } = decode_flat(message)?;
+    session.check_limits(size.writes.len(), plan_size)?;
+    let wire::SaveChangeRequest { id, digest, comment, writes, plan, .. } =
+        decode_without_lists(message)?;
     let mut items = Vec::new();
     for mut write in writes {
         let key = config_key(&session, write.key.take())?;
@@ -77,9 +78,9 @@ pub async fn save(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
         .encode_to_vec())
 }
 
-pub async fn get(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let wire::GetChangeRequest { namespace, id, item } = decode(message)?;
-    let session = session(caller, &namespace, Action::Read).await?;
+pub async fn get_change(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let wire::GetChangeRequest { namespace, id, item } = decode_request(message)?;
+    let session = open_change_session(caller, &namespace, Action::Read).await?;
     let stored = session.get(id).await?;
     let change = Some(to_detail_message(&session, &stored.change));
     let mut response = wire::GetChangeResponse { change, ..Default::default() };
@@ -97,8 +98,9 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
 }
 
 pub async fn list(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let wire::ListChangesRequest { namespace, open_only } = decode(message)?;
-    let (session, mut changes) = (session(caller, &namespace, Action::Read).await?, Vec::new());
+    let wire::ListChangesRequest { namespace, open_only } = decode_request(message)?;
+    let (session, mut changes) =
+        (open_change_session(caller, &namespace, Action::Read).await?, Vec::new());
     for_each(session.list(open_only).await, |it| {
         changes.push(to_summary_message(&session, &it.change))
     })
@@ -106,13 +108,14 @@ pub async fn list(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     Ok(wire::ListChangesResponse { changes }.encode_to_vec())
 }
 
-pub async fn act(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let wire::ActOnChangeRequest { namespace, id, digest, comment, action } = decode(message)?;
+pub async fn act_on_change(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let wire::ActOnChangeRequest { namespace, id, digest, comment, action } =
+        decode_request(message)?;
     let action = parse_action(&action);
     let permission = if action == Ok(ChangeAction::Approve) { Action::Read } else { Action::Write };
-    let session = session(caller, &namespace, permission).await?;
+    let session = open_change_session(caller, &namespace, permission).await?;
     let digest = (!digest.is_empty()).then(|| parse_digest(&digest)).transpose()?;
-    let stored = session.apply(id, action?, (digest, None), &comment).await?;
+    let stored = session.apply_action(id, action?, (digest, None), &comment).await?;
     let change = stored.map(|stored| to_detail_message(&session, &stored.change));
     Ok(wire::ActOnChangeResponse { change }.encode_to_vec())
 }
@@ -163,7 +166,7 @@ fn to_detail_message(session: &ChangeSession<'_>, change: &Change) -> wire::Chan
         }),
         base_md5: item.base.map(|md5| md5.to_hex()).unwrap_or_default(),
         md5: item.md5.map(|md5| md5.to_hex()).unwrap_or_default(),
-        stale: is_stale(session.tables, change, item),
+        stale: is_item_stale(session.tables, change, item),
     };
     let event = |event: &ChangeEvent| wire::change::Event {
         unix_ms: event.at_ms,

@@ -4,7 +4,7 @@ use super::access::Caller;
 use super::contents::plain_content;
 use super::error::RpcError;
 use super::updates::send_latest;
-use super::{RpcResult, decode, required};
+use super::{RpcResult, decode_request, require_field};
 use nacre_node::audit;
 use nacre_node::jobs::Tenant;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
@@ -43,7 +43,7 @@ const STALE_SERVER_ERROR: &str = "this server cannot confirm that its config is 
 
 /// Validates a config key and applies Nacos' default namespace and group.
 pub(super) fn parse_key(key: Option<Key>) -> RpcResult<ConfigKey> {
-    let Key { namespace, group, data_id } = required("key", key)?;
+    let Key { namespace, group, data_id } = require_field("key", key)?;
     if data_id.trim().is_empty() {
         return Err(RpcError::invalid("key.data_id", "key.data_id is required"));
     }
@@ -96,7 +96,7 @@ fn check_committed(reply: CallResult) -> RpcResult<()> {
 }
 
 pub async fn publish(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let request: PublishConfigRequest = super::decode_flat(message)?;
+    let request: PublishConfigRequest = super::decode_without_lists(message)?;
     let key = parse_key(request.key)?;
     let author = caller.authorize_write(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
@@ -124,7 +124,7 @@ fn content_md5(request: &ConfigPublishRequest<'_>) -> String {
 }
 
 pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let key = parse_key(decode::<RemoveConfigRequest>(message)?.key)?;
+    let key = parse_key(decode_request::<RemoveConfigRequest>(message)?.key)?;
     let author = caller.authorize_write(&key).await?;
     let ConfigName { data_id, group, namespace } = key.name();
     let request = ConfigRemoveRequest {
@@ -138,7 +138,7 @@ pub async fn remove(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     Ok(Vec::new())
 }
 
-pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+pub async fn write_batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
     let api = caller.api;
     let rejected = |error: CallError| match error.reason {
         ErrorKind::TooLarge => {
@@ -148,9 +148,11 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
         _ => error.into(),
     };
     // Decoding as `WriteCount` counts the batch's writes without allocating them.
-    validate::batch::check_item_count(super::decode_flat::<WriteCount>(message)?.writes.len())
-        .map_err(rejected)?;
-    let BatchWriteConfigsRequest { writes, validate_only } = super::decode_flat(message)?;
+    validate::batch::check_item_count(
+        super::decode_without_lists::<WriteCount>(message)?.writes.len(),
+    )
+    .map_err(rejected)?;
+    let BatchWriteConfigsRequest { writes, validate_only } = super::decode_without_lists(message)?;
     let (mut items, mut first) = (Vec::new(), None);
     for write in writes {
         let key = parse_key(write.key.clone())?;
@@ -161,7 +163,7 @@ pub async fn batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
         }
         items.push(to_batch_item(write, key.name()));
     }
-    let (namespace, author) = required("writes", first)?;
+    let (namespace, author) = require_field("writes", first)?;
     let operation = if validate_only { "config.batch.check" } else { "config.batch" };
     audit::describe_change(
         operation,
@@ -224,7 +226,7 @@ pub async fn get(
     message: &[u8],
     client: &ClientHandle,
 ) -> RpcResult<EncodedMessage> {
-    let key = parse_key(decode::<GetConfigRequest>(message)?.key)?;
+    let key = parse_key(decode_request::<GetConfigRequest>(message)?.key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.wait_for_read_barrier().await?;
     let bytes = |lookup: &RpcResult<ReadResult>| lookup.as_ref().ok().map(content_bytes);
@@ -245,7 +247,7 @@ fn md5_of(lookup: &ReadResult) -> String {
 }
 
 /// Returns the encoded `WatchConfigResponse` and the MD5 of its content.
-fn watch_response(lookup: ReadResult) -> RpcResult<(EncodedMessage, String)> {
+fn encode_watch_response(lookup: ReadResult) -> RpcResult<(EncodedMessage, String)> {
     let config_type = lookup.variant().map(|variant| variant.details().config_type);
     let response = WatchConfigResponse {
         absent: config_type.is_none(),
@@ -258,7 +260,7 @@ fn watch_response(lookup: ReadResult) -> RpcResult<(EncodedMessage, String)> {
 
 /// Returns whether the config differs from the client's copy, or changes within `hold_ms`. Like any
 /// long poll, it reports no change while the client's copy may be newer than this node's.
-async fn poll_changed(
+async fn poll_for_change(
     caller: &Caller<'_>,
     key: &ConfigKey,
     md5: &str,
@@ -281,14 +283,15 @@ pub async fn watch(
     message: &[u8],
     client: &ClientHandle,
 ) -> RpcResult<Vec<u8>> {
-    let WatchConfigRequest { key, after_md5: mut client_md5, cached_md5 } = decode(message)?;
+    let WatchConfigRequest { key, after_md5: mut client_md5, cached_md5 } =
+        decode_request(message)?;
     let key = parse_key(key)?;
     caller.authorize(Action::Read, &for_config(&key)).await?;
     caller.wait_for_read_barrier().await?;
     let is_cached = || caller.find_config(&key).map(|lookup| md5_of(&lookup) == cached_md5);
     if !cached_md5.is_empty()
         && !is_cached()?
-        && !poll_changed(caller, &key, &cached_md5, None).await?
+        && !poll_for_change(caller, &key, &cached_md5, None).await?
         && !is_cached()?
     {
         return Err(CallError::busy(STALE_SERVER_ERROR).into());
@@ -303,14 +306,17 @@ pub async fn watch(
             let bytes = content_bytes(&lookup);
             Ok((is_due || md5_of(&lookup) != client_md5).then_some((lookup, bytes)))
         };
-        let sent =
-            if may_send { send_latest(client, changed, watch_response).await? } else { None };
+        let sent = if may_send {
+            send_latest(client, changed, encode_watch_response).await?
+        } else {
+            None
+        };
         may_send = match sent {
             Some(md5) => {
                 (client_md5, is_due) = (md5, false);
                 true
             }
-            None => poll_changed(caller, &key, &client_md5, Some(POLL_MS_MAX)).await?,
+            None => poll_for_change(caller, &key, &client_md5, Some(POLL_MS_MAX)).await?,
         };
         // The permission may be revoked, or the token expire, during the watch.
         caller.authorize(Action::Read, &for_config(&key)).await?;

@@ -4,7 +4,7 @@
 //! subscribers at the same revision share one message. A subscriber that lags gets the steps that
 //! it has missed merged into one delta, or the full list if they were dropped.
 
-use super::lists::instance;
+use super::lists::to_proto;
 use ahash::RandomState;
 use bytes::Bytes;
 use nacre_proto::client::Instance as Listed;
@@ -33,21 +33,21 @@ pub struct DeltaLogs(RefCell<HashMap<Filter, Rc<RefCell<DeltaLog>>, RandomState>
 struct DeltaLog {
     /// The service's instances after the last logged delta. `end` is the position of this view.
     view: Arc<View>,
-    end: Rc<Position>,
+    end: Rc<DeltaPosition>,
     /// The deltas between consecutive logged revisions, oldest first.
     steps: VecDeque<DeltaStep>,
     bytes: usize,
 }
 
 /// A revision that subscribers have received. Deltas before the oldest such revision are dropped.
-pub struct Position {
+pub struct DeltaPosition {
     revision: u64,
     /// The cached delta message that starts at this position, and the revision that it leads to.
     message: RefCell<Option<(u64, Bytes)>>,
 }
 
 struct DeltaStep {
-    base: Weak<Position>,
+    base: Weak<DeltaPosition>,
     changes: Vec<AddressChange>,
     bytes: usize,
 }
@@ -78,9 +78,9 @@ impl DeltaSubscriber<'_> {
     /// response from `base` to that position. Without a delta, the subscriber needs the full list.
     pub fn advance(
         &mut self,
-        base: Option<&Rc<Position>>,
+        base: Option<&Rc<DeltaPosition>>,
         view: &Arc<View>,
-    ) -> (Rc<Position>, Option<Bytes>) {
+    ) -> (Rc<DeltaPosition>, Option<Bytes>) {
         let log = self.log.get_or_insert_with(|| {
             let mut logs = self.logs.0.borrow_mut();
             let new_log = || Rc::new(RefCell::new(DeltaLog::new(Arc::clone(view))));
@@ -91,7 +91,7 @@ impl DeltaSubscriber<'_> {
         if view.revision != log.view.revision {
             log.append(view, self.filter);
         }
-        (Rc::clone(&log.end), base.and_then(|base| log.message(base)))
+        (Rc::clone(&log.end), base.and_then(|base| log.delta_message(base)))
     }
 }
 
@@ -104,7 +104,7 @@ impl Drop for DeltaSubscriber<'_> {
     }
 }
 
-impl Position {
+impl DeltaPosition {
     fn new(revision: u64) -> Rc<Self> {
         Rc::new(Self { revision, message: RefCell::default() })
     }
@@ -112,7 +112,7 @@ impl Position {
 
 impl DeltaLog {
     fn new(view: Arc<View>) -> Self {
-        Self { end: Position::new(view.revision), view, steps: VecDeque::new(), bytes: 0 }
+        Self { end: DeltaPosition::new(view.revision), view, steps: VecDeque::new(), bytes: 0 }
     }
 
     fn append(&mut self, view: &Arc<View>, filter: &Filter) {
@@ -123,7 +123,7 @@ impl DeltaLog {
         };
         self.bytes += step.bytes;
         self.steps.push_back(step);
-        (self.view, self.end) = (Arc::clone(view), Position::new(view.revision));
+        (self.view, self.end) = (Arc::clone(view), DeltaPosition::new(view.revision));
         while let Some(oldest) = self.steps.front()
             && (self.bytes > bytes_max || oldest.base.strong_count() == 0)
         {
@@ -141,10 +141,10 @@ impl DeltaLog {
         // Ignore parse errors here: the full list is then sent instead, which reports them.
         let parse = |json: &[u8]| serde_json::from_slice::<Vec<Listed>>(json).ok();
         let mut deltas = BTreeMap::<_, Delta>::new();
-        for updated in parse(&diff.updated)?.into_iter().map(instance) {
+        for updated in parse(&diff.updated)?.into_iter().map(to_proto) {
             deltas.entry(address(&updated).encode_to_vec()).or_default().updated.push(updated);
         }
-        for removed in parse(&diff.removed)?.into_iter().map(|host| address(&instance(host))) {
+        for removed in parse(&diff.removed)?.into_iter().map(|host| address(&to_proto(host))) {
             deltas.entry(removed.encode_to_vec()).or_default().removed.push(removed);
         }
         let change =
@@ -154,7 +154,7 @@ impl DeltaLog {
     }
 
     /// The `SubscribeResponse` from `base` to the end of the log, if the log reaches back to it.
-    fn message(&self, base: &Rc<Position>) -> Option<Bytes> {
+    fn delta_message(&self, base: &Rc<DeltaPosition>) -> Option<Bytes> {
         let (revision, mut cached) = (self.end.revision, base.message.borrow_mut());
         if let Some((_, message)) = cached.as_ref().filter(|(target, _)| *target == revision) {
             return Some(message.clone());

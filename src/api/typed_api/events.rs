@@ -3,7 +3,7 @@
 use super::access::Caller;
 use super::error::RpcError;
 use super::reader::StreamAccess;
-use super::{RpcResult, decode};
+use super::{RpcResult, decode_request};
 use futures_lite::future;
 use nacre_node::reactor::events::{EventBatch, EventReader};
 use nacre_node::reactor::task_calls::ClientHandle;
@@ -26,12 +26,12 @@ use nacre_shards::naming::host::Host;
 const FILTER_ENTRIES_MAX: usize = 256;
 const NAMESPACE_BYTES_MAX: usize = 128;
 
-pub async fn watch(
+pub async fn watch_events(
     caller: &Caller<'_>,
     message: &[u8],
     client: &ClientHandle,
 ) -> RpcResult<Vec<u8>> {
-    let request: WatchEventsRequest = decode(message)?;
+    let request: WatchEventsRequest = decode_request(message)?;
     check_filter_limits(&request)
         .inspect_err(|_| caller.api.metrics.inc(Counter::LimitEventFilter))?;
     let filter = parse_filter(&request)?;
@@ -56,9 +56,9 @@ pub async fn watch(
         if batch.events.is_empty() || !response.events.is_empty() {
             client.push(response.encode_to_vec()).await;
         }
-        batch = future::or(reader.until_revoked(), async { Ok(events.next().await?) }).await?;
+        batch = future::or(reader.fail_when_revoked(), async { Ok(events.next().await?) }).await?;
         // A permission may be revoked, or the token expire, during the watch.
-        reader.recheck()?;
+        reader.poll_permission_change()?;
     }
 }
 

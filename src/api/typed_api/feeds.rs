@@ -21,7 +21,7 @@ use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-pub struct Feeds {
+pub struct ServiceFeeds {
     shard_client: ShardClient,
     watched: RefCell<HashMap<ServiceKey, Weak<Feed>, RandomState>>,
 }
@@ -33,11 +33,11 @@ pub struct Feed {
     wakers: RefCell<Slab<Waker>>,
     /// The task that watches the service. Dropping it cancels the watch.
     task: RefCell<Option<Task<()>>>,
-    feeds: Weak<Feeds>,
+    feeds: Weak<ServiceFeeds>,
     pub delta_logs: DeltaLogs,
 }
 
-impl Feeds {
+impl ServiceFeeds {
     pub fn new(shard_client: ShardClient) -> Rc<Self> {
         Rc::new(Self { shard_client, watched: RefCell::default() })
     }
@@ -48,7 +48,7 @@ impl Feeds {
     }
 
     /// Gets or creates a service's feed. Fails if [`SUBSCRIBED_SERVICES_MAX`] others are watched.
-    pub fn watch(self: &Rc<Self>, key: ServiceKey) -> RpcResult<Rc<Feed>> {
+    pub fn get_or_create_feed(self: &Rc<Self>, key: ServiceKey) -> RpcResult<Rc<Feed>> {
         let existing = self.watched.borrow().get(&key).and_then(Weak::upgrade);
         if let Some(feed) = existing.filter(|feed| !feed.has_ended()) {
             return Ok(feed);
@@ -83,7 +83,7 @@ impl Feed {
     }
 
     /// Returns `None` until the core that owns the service has responded.
-    pub fn latest(&self) -> Result<Option<Arc<View>>, CallError> {
+    pub fn latest_view(&self) -> Result<Option<Arc<View>>, CallError> {
         self.latest.borrow().clone().transpose()
     }
 
@@ -187,9 +187,9 @@ mod tests {
         let waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
         let shard_client = ShardClient::new(waker);
         let run = executor::run(async {
-            let feeds = Feeds::new(shard_client.clone());
+            let feeds = ServiceFeeds::new(shard_client.clone());
             let key = |number: usize| ServiceKey::new("public", "g", &number.to_string()).unwrap();
-            let subscribe = |number| feeds.watch(key(number));
+            let subscribe = |number| feeds.get_or_create_feed(key(number));
             let all: RpcResult<Vec<_>> = (0..SUBSCRIBED_SERVICES_MAX).map(subscribe).collect();
             let all = all.expect("below the limit");
             let error = subscribe(SUBSCRIBED_SERVICES_MAX).err().expect("one too many");

@@ -37,7 +37,7 @@ impl ListCache {
     }
 }
 
-pub(super) fn instance(host: Listed) -> Instance {
+pub(super) fn to_proto(host: Listed) -> Instance {
     Instance {
         ip: host.ip,
         port: u32::try_from(host.port).unwrap_or_default(),
@@ -58,7 +58,7 @@ fn parse_list(list: &[u8]) -> RpcResult<QueryInstancesResponse> {
     })?;
     let revision = u64::try_from(info.last_ref_time).unwrap_or_default();
     Ok(QueryInstancesResponse {
-        instances: info.hosts.into_iter().map(instance).collect(),
+        instances: info.hosts.into_iter().map(to_proto).collect(),
         revision,
     })
 }
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn caches_the_latest_message_of_each_filter() {
+    fn list_cache_keeps_the_latest_encoded_list_per_filter() {
         let lists = ListCache::default();
         let east = Filter { clusters: Some("east".into()), healthy_only: false };
         let summary = |view: &View, filter: &Filter| {

@@ -1,8 +1,8 @@
 //! Distributed locks.
 
-use super::access::{Caller, Grant};
+use super::access::{Caller, StreamGrant};
 use super::error::RpcError;
-use super::{RpcResult, decode_flat, required};
+use super::{RpcResult, decode_without_lists, require_field};
 use futures_lite::future;
 use nacre_proto::standard::Message;
 use nacre_proto::typed::lock::{
@@ -21,10 +21,10 @@ use nacre_shards::message::result::CallResult;
 use nacre_transport::grpc::Status;
 
 pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let AcquireLockRequest { key, owner, lease_ms, wait_ms } = decode_flat(message)?;
+    let AcquireLockRequest { key, owner, lease_ms, wait_ms } = decode_without_lists(message)?;
     let action =
         LockAction::Acquire { lease_ms: validate_lease(lease_ms)?, wait_ms, is_retry: false };
-    let grant = (wait_ms > 0 && caller.api.is_auth_enabled()).then(Grant::default);
+    let grant = (wait_ms > 0 && caller.api.is_auth_enabled()).then(StreamGrant::default);
     let caller = Caller { grant: grant.as_ref(), ..*caller };
     let response = match caller.request_lock(key, owner, action).await? {
         LockOutcome::Held { token, lease_ms, .. } => {
@@ -38,7 +38,7 @@ pub async fn acquire(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> 
 }
 
 pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let RenewLockRequest { key, owner, fencing_token, lease_ms } = decode_flat(message)?;
+    let RenewLockRequest { key, owner, fencing_token, lease_ms } = decode_without_lists(message)?;
     let action = LockAction::Renew { token: fencing_token, lease_ms: validate_lease(lease_ms)? };
     match caller.request_lock(key, owner, action).await? {
         LockOutcome::Held { token, lease_ms, .. } => {
@@ -49,7 +49,7 @@ pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
 }
 
 pub async fn release(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let ReleaseLockRequest { key, owner, fencing_token } = decode_flat(message)?;
+    let ReleaseLockRequest { key, owner, fencing_token } = decode_without_lists(message)?;
     let action = LockAction::Release { token: fencing_token };
     let outcome = caller.request_lock(key, owner, action).await?;
     let released = matches!(outcome, LockOutcome::Released { .. });
@@ -57,8 +57,9 @@ pub async fn release(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> 
 }
 
 pub async fn get(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let key =
-        caller.authorize_lock(Action::Read, decode_flat::<GetLockRequest>(message)?.key).await?;
+    let key = caller
+        .authorize_lock(Action::Read, decode_without_lists::<GetLockRequest>(message)?.key)
+        .await?;
     let call = LockCall::Describe { keys: vec![key], waiters_max: usize::MAX };
     let result = caller.api.shard_client.call(Call::Lock(Box::new(call))).await;
     let LockReply::Locks(mut locks) = lock_reply(result)? else { return Err(unexpected_reply()) };
@@ -78,7 +79,7 @@ pub async fn get(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
 
 impl Caller<'_> {
     async fn authorize_lock(&self, action: Action, key: Option<wire::Key>) -> RpcResult<LockKey> {
-        let key = required("key", key)?;
+        let key = require_field("key", key)?;
         let lock_type = match wire::LockType::try_from(key.r#type) {
             Ok(wire::LockType::Unspecified | wire::LockType::Mutex) => LockType::Mutex,
             Ok(wire::LockType::Reentrant) => LockType::Reentrant,
@@ -104,7 +105,7 @@ impl Caller<'_> {
                 let waited =
                     async { Ok(self.api.shard_client.call_cancellable(call, cancel).await) };
                 // Stop waiting if the caller loses access: it could not renew or release the lock.
-                let denied = future::or(self.until_revoked(), self.until_expired());
+                let denied = future::or(self.until_revoked(), self.fail_at_token_expiry());
                 future::or(waited, denied).await?
             }
             _ => self.api.shard_client.call(call).await,

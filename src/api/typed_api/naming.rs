@@ -1,11 +1,11 @@
 //! The typed API's handlers for services and their instances.
 
 use super::access::Caller;
-use super::deltas::Position;
+use super::deltas::DeltaPosition;
 use super::error::RpcError;
 use super::feeds::Feed;
 use super::updates::send_latest;
-use super::{RpcResult, TypedApi, decode, required};
+use super::{RpcResult, TypedApi, decode_request, require_field};
 use bytes::Bytes;
 use futures_lite::future;
 use nacre_node::reactor::task_calls::{ClientHandle, EncodedMessage};
@@ -51,12 +51,12 @@ struct InstanceRequest {
 }
 
 fn parse_name(service: Option<Service>) -> RpcResult<RawName> {
-    let Service { namespace, group, name } = required("service", service)?;
+    let Service { namespace, group, name } = require_field("service", service)?;
     Ok(RawName { namespace, group, service: name })
 }
 
 impl InstanceRequest {
-    async fn extract(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Self> {
+    async fn parse_and_authorize(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Self> {
         let request = Self::parse(message)?;
         caller.authorize_service(Action::Write, &request.name).await?;
         Ok(request)
@@ -64,9 +64,9 @@ impl InstanceRequest {
 
     fn parse(message: &[u8]) -> RpcResult<Self> {
         // Deregister, renew and hold requests are register requests without `lease_ms`.
-        let request: RegisterInstanceRequest = decode(message)?;
+        let request: RegisterInstanceRequest = decode_request(message)?;
         let name = parse_name(request.service)?;
-        let instance = required("instance", request.instance)?;
+        let instance = require_field("instance", request.instance)?;
         if instance.ip.trim().is_empty() {
             return Err(RpcError::invalid("instance.ip", "instance.ip is required"));
         }
@@ -125,7 +125,7 @@ impl InstanceRequest {
 }
 
 /// Maps the reply of an instance write to a result. Persistent instances go through the Raft log.
-fn check_committed(reply: CallResult) -> RpcResult<()> {
+fn check_write(reply: CallResult) -> RpcResult<()> {
     match reply {
         CallResult::Done | CallResult::Proposed(Ok(Decision::Done { .. })) => Ok(()),
         CallResult::Proposed(Ok(Decision::Rejected(rejection))) => {
@@ -151,7 +151,7 @@ impl ReplyEncoder {
         match (self, reply) {
             (_, CallResult::Rejected(rejection)) => Err(rejection.into()),
             (Self::Registered { lease_ms }, reply) => {
-                check_committed(reply)?;
+                check_write(reply)?;
                 Ok(RegisterInstanceResponse { lease_ms: *lease_ms }.encode_to_vec().into())
             }
             (Self::Listed, CallResult::Instances { view, filter }) => {
@@ -168,21 +168,22 @@ pub fn parse_register_call(message: &[u8]) -> RpcResult<(Call, ReplyEncoder)> {
 }
 
 pub async fn register(caller: &Caller<'_>, message: &[u8]) -> RpcResult<EncodedMessage> {
-    let (call, lease_ms) = InstanceRequest::extract(caller, message).await?.into_register_call()?;
+    let (call, lease_ms) =
+        InstanceRequest::parse_and_authorize(caller, message).await?.into_register_call()?;
     let reply = caller.api.call_shard(call).await?;
     ReplyEncoder::Registered { lease_ms }.encode(caller.api, reply)
 }
 
 pub async fn deregister(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let request = InstanceRequest::extract(caller, message).await?;
+    let request = InstanceRequest::parse_and_authorize(caller, message).await?;
     let (address, ephemeral) = (request.address(), !request.instance.persistent);
     let call = Call::Deregister { name: request.name, address, ephemeral };
-    check_committed(caller.api.call_shard(call).await?)?;
+    check_write(caller.api.call_shard(call).await?)?;
     Ok(Vec::new())
 }
 
-pub async fn renew(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let request = InstanceRequest::extract(caller, message).await?;
+pub async fn renew_lease(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let request = InstanceRequest::parse_and_authorize(caller, message).await?;
     match send_heartbeat(caller, &request).await? {
         true => Ok(Vec::new()),
         false => Err(RpcError::new(Status::NotFound, "no such instance: register it again")),
@@ -201,36 +202,36 @@ async fn send_heartbeat(caller: &Caller<'_>, request: &InstanceRequest) -> RpcRe
 }
 
 /// Keeps an instance registered as long as the stream is open.
-pub async fn hold(
+pub async fn hold_instance(
     caller: &Caller<'_>,
     message: &[u8],
     client: &ClientHandle,
 ) -> RpcResult<Vec<u8>> {
-    let request = InstanceRequest::extract(caller, message).await?;
+    let request = InstanceRequest::parse_and_authorize(caller, message).await?;
     if request.instance.persistent {
         let text = "a persistent instance cannot be held by a stream: use RegisterInstance";
         return Err(RpcError::invalid("instance.persistent", text));
     }
     let (call, lease_ms) = request.clone().into_register_call()?;
-    check_committed(caller.api.call_shard(call).await?)?;
-    let _held = HoldGuard { caller, request: &request };
+    check_write(caller.api.call_shard(call).await?)?;
+    let _held = DeregisterGuard { caller, request: &request };
     client.push(EncodedMessage::default()).await;
     loop {
         sleep(Duration::from_millis(u64::from(lease_ms / 6))).await;
         // The instance may have been removed while this process was paused, or by another client.
         if !send_heartbeat(caller, &request).await? {
-            check_committed(caller.api.call_shard(request.clone().into_register_call()?.0).await?)?;
+            check_write(caller.api.call_shard(request.clone().into_register_call()?.0).await?)?;
         }
     }
 }
 
 /// Deregisters an instance when the stream that holds it has ended.
-struct HoldGuard<'a> {
+struct DeregisterGuard<'a> {
     caller: &'a Caller<'a>,
     request: &'a InstanceRequest,
 }
 
-impl Drop for HoldGuard<'_> {
+impl Drop for DeregisterGuard<'_> {
     fn drop(&mut self) {
         let api = self.caller.api;
         // Do not deregister on shutdown: the client is alive and will register on another node.
@@ -241,13 +242,13 @@ impl Drop for HoldGuard<'_> {
     }
 }
 
-fn filter(request: &SubscribeRequest) -> Filter {
+fn subscription_filter(request: &SubscribeRequest) -> Filter {
     let clusters = Some(request.clusters.join(",").into());
     Filter { clusters, healthy_only: request.healthy_only }
 }
 
 pub fn parse_list_call(message: &[u8]) -> RpcResult<(Call, ReplyEncoder)> {
-    let request: QueryInstancesRequest = decode(message)?;
+    let request: QueryInstancesRequest = decode_request(message)?;
     let name = parse_name(request.service)?;
     let clusters = request.clusters.join(",");
     let (needs, healthy_only) = (ExistenceCheck::Nothing, request.healthy_only);
@@ -255,7 +256,7 @@ pub fn parse_list_call(message: &[u8]) -> RpcResult<(Call, ReplyEncoder)> {
     Ok((call, ReplyEncoder::Listed))
 }
 
-pub async fn query(
+pub async fn query_instances(
     caller: &Caller<'_>,
     message: &[u8],
     client: &ClientHandle,
@@ -270,11 +271,11 @@ pub async fn query(
 }
 
 /// The next message for a subscriber: a delta, or else the full instance list.
-struct Update {
+struct SubscriberUpdate {
     view: Arc<View>,
     delta: Option<Bytes>,
     /// The view's position in the delta log, if the subscriber accepts deltas.
-    position: Option<Rc<Position>>,
+    position: Option<Rc<DeltaPosition>>,
 }
 
 pub async fn subscribe(
@@ -282,7 +283,7 @@ pub async fn subscribe(
     message: &[u8],
     client: &ClientHandle,
 ) -> RpcResult<Vec<u8>> {
-    Box::pin(confirm_current(caller, message)).await?;
+    Box::pin(wait_until_up_to_date(caller, message)).await?;
     let (feed, filter, mut after, accepts_deltas) = open_feed(caller, message)?;
     let mut subscriber = accepts_deltas.then(|| feed.delta_logs.subscribe(&filter));
     let mut position = None;
@@ -298,16 +299,16 @@ pub async fn subscribe(
             Box::pin(wait_for_instances(caller, &feed, empty)).await?;
         }
         let read = || {
-            let Some(view) = feed.latest()?.filter(|view| !is_withheld(view)) else {
+            let Some(view) = feed.latest_view()?.filter(|view| !is_withheld(view)) else {
                 return Ok(None);
             };
             let advanced = subscriber.as_mut().map(|it| it.advance(position.as_ref(), &view));
             let (position, delta) = advanced.unzip();
             let delta = delta.flatten();
             let bytes = delta.as_ref().map_or(view.json_len(), Bytes::len);
-            Ok(Some((Update { view, delta, position }, bytes)))
+            Ok(Some((SubscriberUpdate { view, delta, position }, bytes)))
         };
-        let encode = |Update { view, delta, position }| {
+        let encode = |SubscriberUpdate { view, delta, position }| {
             let is_full = delta.is_none();
             let message =
                 delta.map_or_else(|| caller.api.lists.get_or_encode(&view, &filter), Ok)?;
@@ -324,10 +325,10 @@ pub async fn subscribe(
 
 /// Parses a subscribe request, and returns (service feed, filter, `after_revision`, `deltas`).
 fn open_feed(caller: &Caller<'_>, message: &[u8]) -> RpcResult<(Rc<Feed>, Filter, u64, bool)> {
-    let request: SubscribeRequest = decode(message)?;
-    let filter = filter(&request);
+    let request: SubscribeRequest = decode_request(message)?;
+    let filter = subscription_filter(&request);
     let key = validated_key(&parse_name(request.service)?, true)?;
-    let feed = caller.api.feeds.watch(key).inspect_err(|_| {
+    let feed = caller.api.feeds.get_or_create_feed(key).inspect_err(|_| {
         caller.api.metrics.inc(Counter::LimitSubscribedServices);
     })?;
     Ok((feed, filter, request.after_revision, request.deltas))
@@ -335,9 +336,9 @@ fn open_feed(caller: &Caller<'_>, message: &[u8]) -> RpcResult<(Rc<Feed>, Filter
 
 /// Implements `require_current`: waits until this node has applied all committed changes, unless
 /// the service has only ephemeral instances, which do not depend on the Raft log.
-async fn confirm_current(caller: &Caller<'_>, message: &[u8]) -> RpcResult<()> {
+async fn wait_until_up_to_date(caller: &Caller<'_>, message: &[u8]) -> RpcResult<()> {
     let Some(barrier) = &caller.api.read_barrier else { return Ok(()) };
-    let request: SubscribeRequest = decode(message)?;
+    let request: SubscribeRequest = decode_request(message)?;
     if !request.require_current {
         return Ok(());
     }
@@ -378,8 +379,8 @@ async fn wait_for_instances(
     }
 }
 
-pub async fn list(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let ListServicesRequest { namespace, group, page, page_size } = decode(message)?;
+pub async fn list_services(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
+    let ListServicesRequest { namespace, group, page, page_size } = decode_request(message)?;
     if page_size > PAGE_SIZE_MAX {
         let text = format!("page_size must be at most {PAGE_SIZE_MAX}");
         return Err(RpcError::invalid("page_size", text));

@@ -91,11 +91,11 @@ impl StreamAccess {
         self.authenticator.is_enabled_for(Scope::Clients)
     }
 
-    pub async fn until_revoked<T>(&self) -> Result<T, RpcError> {
+    pub async fn fail_when_revoked<T>(&self) -> Result<T, RpcError> {
         Err(self.authenticator.wait_until_revoked(self.user.as_ref()).await.into())
     }
 
-    /// Completes when users or permissions have changed since the last [`StreamAccess::recheck`].
+    /// Completes when users or permissions have changed since the last [`StreamAccess::poll_permission_change`].
     pub async fn identities_changed(&self) {
         match self.is_restricted() {
             true => self.authenticator.identities_changed(self.epoch).await,
@@ -104,7 +104,7 @@ impl StreamAccess {
     }
 
     /// Whether permissions changed since the last call. Fails if the token is expired or revoked.
-    pub fn recheck(&mut self) -> Result<bool, RpcError> {
+    pub fn poll_permission_change(&mut self) -> Result<bool, RpcError> {
         let epoch = self.authenticator.identities().load().epoch();
         if let Some(user) = &self.user {
             self.authenticator.check_not_revoked(user)?;
@@ -116,7 +116,7 @@ impl StreamAccess {
         Ok(std::mem::replace(&mut self.epoch, epoch) != epoch && self.is_restricted())
     }
 
-    pub fn is_hidden(&self, service: &ServiceKey) -> bool {
+    pub fn is_hidden_from_user(&self, service: &ServiceKey) -> bool {
         let identities = self.authenticator.identities().load();
         self.is_restricted() && private::is_service_hidden(&identities, self.user.as_ref(), service)
     }

@@ -51,14 +51,14 @@ async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<RolloutGate>)
     let now_ms = api.authenticator.now().tick_ms;
     let mut gate = gate.unwrap_or_else(|| RolloutGate::new(change, now_ms));
     let Some((step, text)) = gate.next_step(change, &observed, now_ms) else { return gate };
-    let mut result = submit(api, change, step, text).await;
+    let mut result = propose_step(api, change, step, text).await;
     // Pause the rollout if the write was rejected: a quota or memory error would only recur.
     if let Err(error) = &result
         && (error.reason == ErrorKind::Invalid
             || matches!(error.cause, Some(UnavailableCause::Write(CommitError::Rejected(_)))))
     {
         let pause = Step::Pause { reason: Reason::WriteRejected };
-        result = submit(api, change, pause, error.text.to_string()).await;
+        result = propose_step(api, change, pause, error.text.to_string()).await;
     }
     if let Err(error) = result {
         tracing::info!(
@@ -72,7 +72,12 @@ async fn evaluate_rollout(api: &Api, change: &Change, gate: Option<RolloutGate>)
     gate
 }
 
-async fn submit(api: &Api, change: &Change, step: Step, text: String) -> Result<(), CallError> {
+async fn propose_step(
+    api: &Api,
+    change: &Change,
+    step: Step,
+    text: String,
+) -> Result<(), CallError> {
     let alert = match step {
         Step::RollBack => Some((Counter::RolloutsRolledBack, "rolled back")),
         Step::Pause { .. } => Some((Counter::RolloutsPaused, "paused")),

@@ -1,4 +1,4 @@
-use crate::changes::{ChangeSession, is_stale};
+use crate::changes::{ChangeSession, is_item_stale};
 use nacre_shards::config::change::gate::Observation;
 use nacre_shards::config::change::plan::{Plan, ServiceName, Stage};
 use nacre_shards::config::change::{Approval, Change, ChangeEvent, ChangeItem};
@@ -12,15 +12,15 @@ const CLIENT_ROWS_MAX: usize = 200;
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct PlanJson {
-    stages: Vec<StageJson>,
+pub struct RolloutPlanJson {
+    stages: Vec<RolloutStageJson>,
     #[serde(default)]
-    services: Vec<ServiceJson>,
+    services: Vec<ServiceNameJson>,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct StageJson {
+struct RolloutStageJson {
     #[serde(skip_serializing_if = "Option::is_none")]
     clients: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -30,18 +30,18 @@ struct StageJson {
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ServiceJson {
+struct ServiceNameJson {
     #[serde(default)]
     group_name: String,
     service_name: String,
 }
 
-impl PlanJson {
+impl RolloutPlanJson {
     pub fn into_plan(self) -> Result<Plan, String> {
-        let stage = |it: &StageJson| {
+        let stage = |it: &RolloutStageJson| {
             Stage::new(it.clients.unwrap_or(0), it.percent.unwrap_or(0), it.bake_seconds)
         };
-        let service = |it: &ServiceJson| ServiceName::new(&it.group_name, &it.service_name);
+        let service = |it: &ServiceNameJson| ServiceName::new(&it.group_name, &it.service_name);
         let stages = self.stages.iter().map(stage).collect::<Result<_, _>>()?;
         Ok(Plan { stages, services: self.services.iter().map(service).collect() })
     }
@@ -49,9 +49,9 @@ impl PlanJson {
     fn from_plan(plan: &Plan) -> Self {
         let stage = |it: &Stage| {
             let (clients, percent) = it.size.clients_or_percent();
-            StageJson { clients, percent, bake_seconds: it.bake_seconds }
+            RolloutStageJson { clients, percent, bake_seconds: it.bake_seconds }
         };
-        let service = |it: &ServiceName| ServiceJson {
+        let service = |it: &ServiceName| ServiceNameJson {
             group_name: it.group.clone(),
             service_name: it.name.clone(),
         };
@@ -60,7 +60,7 @@ impl PlanJson {
     }
 }
 
-pub fn summary_json(tables: &Tables, change: &Change, actions: &[&str]) -> Value {
+pub fn change_summary_json(tables: &Tables, change: &Change, actions: &[&str]) -> Value {
     let changes = tables.changes();
     let review = changes.review(change);
     let item = |item: &ChangeItem| {
@@ -70,7 +70,7 @@ pub fn summary_json(tables: &Tables, change: &Change, actions: &[&str]) -> Value
             "dataId": item.data_id,
             "baseMd5": item.base.map(|md5| md5.to_hex()).unwrap_or_default(),
             "md5": item.md5.map(|md5| md5.to_hex()).unwrap_or_default(),
-            "stale": is_stale(tables, change, item),
+            "stale": is_item_stale(tables, change, item),
         })
     };
     let approval = |it: &Approval| json!({ "user": it.approver.user, "time": it.at_ms });
@@ -85,7 +85,7 @@ pub fn summary_json(tables: &Tables, change: &Change, actions: &[&str]) -> Value
         "createTime": change.events.first().map(|event| event.at_ms),
         "modifyTime": change.events.last().map(|event| event.at_ms),
         "digest": hex::encode(change.digest),
-        "plan": change.plan.as_ref().map(PlanJson::from_plan),
+        "plan": change.plan.as_ref().map(RolloutPlanJson::from_plan),
         "items": change.items.iter().map(item).collect::<Value>(),
         "approvals": change.approvals.iter().map(approval).collect::<Value>(),
         "approvalsMissing": review.approvals_missing(),
@@ -96,7 +96,7 @@ pub fn summary_json(tables: &Tables, change: &Change, actions: &[&str]) -> Value
     })
 }
 
-pub fn detail_json(session: &ChangeSession<'_>, change: &Change) -> Value {
+pub fn change_detail_json(session: &ChangeSession<'_>, change: &Change) -> Value {
     let event = |event: &ChangeEvent| {
         json!({
             "time": event.at_ms,
@@ -107,7 +107,7 @@ pub fn detail_json(session: &ChangeSession<'_>, change: &Change) -> Value {
             "text": event.text,
         })
     };
-    let mut json = summary_json(session.tables, change, &session.permitted_actions(change));
+    let mut json = change_summary_json(session.tables, change, &session.permitted_actions(change));
     json["events"] = change.events.iter().map(event).collect();
     json
 }

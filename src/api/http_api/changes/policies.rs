@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct PolicyBody {
+struct ApprovalPolicyBody {
     name: String,
     group_name: Option<String>,
     data_id: Option<String>,
@@ -34,14 +34,14 @@ fn to_json(policy: &Policy) -> Value {
     })
 }
 
-pub async fn list(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn list_policies(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Read).await?;
     Ok(api.tables.changes().policies(session.namespace).iter().map(to_json).collect())
 }
 
-pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn set_policy(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Write).await?;
-    let body = input.json_body::<PolicyBody>()?;
+    let body = input.json_body::<ApprovalPolicyBody>()?;
     let policy = Policy {
         name: body.name,
         group: body.group_name.unwrap_or_else(|| "*".to_owned()),
@@ -65,7 +65,7 @@ pub async fn set(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     session.submit(ChangeOperation::SetPolicy { policy }, "", &[]).await.map(|_| json)
 }
 
-pub async fn delete(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
+pub async fn delete_policy(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let session = open_session(api, input, Action::Write).await?;
     let name = input.required("name")?.to_owned();
     if name.len() > NAME_BYTES_MAX {

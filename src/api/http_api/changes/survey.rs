@@ -1,7 +1,7 @@
 //! Collects the listeners and instances on which a rollout's health gates are evaluated.
 
 use crate::http_api::config::visit_listeners;
-use crate::http_api::console_api::nodes::{NodeQuery, local_address, query_all};
+use crate::http_api::console_api::nodes::{NodeQuery, local_address, query_nodes};
 use crate::http_api::{Api, CallError, memory, unexpected_reply};
 use nacre_runtime::executor::for_each;
 use nacre_shards::config::change::Change;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A client address, its number of listeners, and how many of them have the new content.
-type AddressRow = (String, u32, u32);
+type ListenerCountRow = (String, u32, u32);
 
 /// Returns this node's listeners of a change's staged configs, as [`ListenerCountRow`]s.
 pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Value, CallError> {
@@ -47,12 +47,12 @@ pub async fn local_listeners(api: &Api, namespace: &str, id: u64) -> Result<Valu
 
 pub async fn observe_cluster_listeners(api: &Api, change: &Change) -> Observation {
     let query = NodeQuery::ChangeListeners { namespace: change.namespace.clone(), id: change.id };
-    let Ok(responses) = query_all(api, &query).await else {
+    let Ok(responses) = query_nodes(api, &query).await else {
         return Observation { unreachable: vec![local_address(api)], ..Observation::default() };
     };
     let mut observed = Observation { unreachable: responses.unreachable, ..Observation::default() };
     for (node, reply) in responses.replies {
-        let Ok(rows) = Vec::<AddressRow>::deserialize(reply) else {
+        let Ok(rows) = Vec::<ListenerCountRow>::deserialize(reply) else {
             observed.unreachable.push(node);
             continue;
         };
@@ -99,7 +99,7 @@ pub async fn count_healthy_instances(
             for host in hosts.filter(|host| host.healthy() && host.enabled()) {
                 *healthy.entry(host.ip().to_owned()).or_default() += 1;
             }
-            memory::check_list_memory(healthy.len())?;
+            memory::check_memory_for_rows(healthy.len())?;
             cursor = next;
         }
     }

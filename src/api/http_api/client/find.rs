@@ -121,12 +121,12 @@ pub struct AddressScan {
 }
 
 impl AddressScan {
-    pub fn all() -> Self {
+    pub fn all_addresses() -> Self {
         Self { address: None, core: 0, cursor: Cursor::default() }
     }
 
     fn for_address(address: Address) -> Self {
-        Self { address: Some(address), ..Self::all() }
+        Self { address: Some(address), ..Self::all_addresses() }
     }
 
     pub async fn next(&mut self, api: &Api) -> Result<Option<Vec<AddressRow>>, CallError> {
@@ -259,7 +259,7 @@ pub async fn subscriptions(api: &Api, conn: ConnKey) -> Result<Vec<SubscriberRow
 }
 
 /// Returns each connection's ID (blank if it has closed meanwhile) and last activity in Unix ms.
-pub async fn fetch_connection_ids(
+pub async fn fetch_ids_and_activity(
     api: &Api,
     conns: &[ConnKey],
 ) -> Result<HashMap<ConnKey, (String, u64)>, CallError> {

@@ -67,7 +67,7 @@ pub async fn list_publishers(api: &Api, input: &Input<'_>) -> Result<Document, C
         })
         .collect();
     conns.dedup();
-    let ids = find::fetch_connection_ids(api, &conns).await?;
+    let ids = find::fetch_ids_and_activity(api, &conns).await?;
     let version = input.version;
     let encode = move |row: PublisherRow| {
         let id = match row.client {
@@ -164,12 +164,12 @@ impl ServiceNames {
     /// Responds with an object that has the names under `member` and their number under `count`.
     pub fn into_reply(self, member: &str, input: &Input<'_>) -> Outcome {
         let count: usize = self.0.values().map(BTreeSet::len).sum();
-        let mut document = Document::default().text(format!(r#"{{"count":{count},"{member}":{{"#));
+        let mut document = Document::default().raw(format!(r#"{{"count":{count},"{member}":{{"#));
         for (index, (namespace, names)) in self.0.into_iter().enumerate() {
             let key = format!("{}{}:", if index > 0 { "," } else { "" }, Value::from(namespace));
-            document = document.text(key).array(names, |name| Some(name.into()));
+            document = document.raw(key).array(names, |name| Some(name.into()));
         }
-        document.text("}}").into_reply(input.deadline)
+        document.raw("}}").into_reply(input.deadline)
     }
 }
 

@@ -129,7 +129,7 @@ pub async fn list_subscribers(api: &Api, input: &Input<'_>) -> Outcome {
     let rows: Vec<Value> = page.rows.iter().map(|row| row.to_json(input.version)).collect();
     if input.version != Version::V1 {
         let items = Value::from(rows).to_string();
-        return Ok(response::page(page.count as usize, page_no, page_size, items.as_bytes()));
+        return Ok(response::page_reply(page.count as usize, page_no, page_size, items.as_bytes()));
     }
     let body = json!({ "subscribers": rows, "count": page.count });
     Ok(reply::json(StatusCode::OK, body.to_string()))

@@ -68,11 +68,11 @@ pub struct UnpackedArchive {
 pub struct UnrecognizedEntry {
     pub name: String,
     pub reason: String,
-    pub missing_from: Option<MissingFrom>,
+    pub missing_from: Option<MissingPart>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum MissingFrom {
+pub enum MissingPart {
     Metadata,
     File,
 }
@@ -147,7 +147,7 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
         let Some(zip) = &mut self.zip else { return Ok(()) };
         let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated);
         if let Some(item) = self.contents.next() {
-            zip.start_file(path::encode(&item.group, &item.data_id), options)?;
+            zip.start_file(path::encode_path(&item.group, &item.data_id), options)?;
             zip.write_all(item.content.as_bytes())?;
             return Ok(());
         }
@@ -157,7 +157,7 @@ impl<I: Iterator<Item = Item> + Clone> ArchiveWriter<I> {
         };
         let next_item = self.metadata_items.next();
         let text = next_item.as_ref().map_or(String::new(), |item| match self.format {
-            MetadataFormat::New => metadata::encode_item(item),
+            MetadataFormat::New => metadata::encode_metadata_entry(item),
             MetadataFormat::Old => metadata::encode_app_name(item),
         });
         // `.meta.yml` is omitted if it would be empty.
@@ -195,7 +195,7 @@ pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveE
         Some(text.map_err(|reason| ArchiveError::Metadata(format!("{name}: {reason}"))))
     };
     if let Some(text) = text_of(METADATA).transpose()? {
-        let listed = metadata::parse(&text)?;
+        let listed = metadata::parse_metadata(&text)?;
         return Ok(join_with_metadata(entries, listed));
     }
     if !allow_old {
@@ -214,7 +214,8 @@ pub fn unpack(bytes: &[u8], allow_old: bool) -> Result<UnpackedArchive, ArchiveE
                 unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: None })
             }
             Ok((content, (group, data_id))) => {
-                let (group, data_id) = (path::decode(group), path::decode(data_id));
+                let (group, data_id) =
+                    (path::decode_component(group), path::decode_component(data_id));
                 let app_name =
                     applications.get(&*metadata::app_name_key(&group, &data_id)).copied();
                 unpacked.items.push(Item {
@@ -235,7 +236,7 @@ fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchiv
     let mut unpacked = UnpackedArchive::default();
     for mut item in listed {
         let path = format!("{}/{}", item.group, item.data_id);
-        let encoded = path::encode(&item.group, &item.data_id);
+        let encoded = path::encode_path(&item.group, &item.data_id);
         let path = if entries.contains_key(&encoded) { encoded } else { path };
         let (name, reason, missing) = match entries.remove(&path) {
             Some(entry) if split_path(&path).is_none() => {
@@ -249,14 +250,14 @@ fn join_with_metadata(mut entries: Entries, listed: Vec<Item>) -> UnpackedArchiv
             }
             None => {
                 let reason = format!("listed in {METADATA}, but missing from the archive");
-                (path, reason, Some(MissingFrom::File))
+                (path, reason, Some(MissingPart::File))
             }
         };
         unpacked.unrecognized.push(UnrecognizedEntry { name, reason, missing_from: missing });
     }
     let unlisted = |ZipEntry { name, .. }| UnrecognizedEntry {
         // As in Nacos, entries nested deeper than configs are reported by name only.
-        missing_from: split_path(&name).map(|_| MissingFrom::Metadata),
+        missing_from: split_path(&name).map(|_| MissingPart::Metadata),
         reason: format!("not listed in {METADATA}"),
         name,
     };
@@ -296,7 +297,7 @@ fn invalid_zip_error(error: ZipError) -> ArchiveError {
 }
 
 /// Opens an archive, if the sizes that it declares are within the limits.
-fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
+fn open_archive(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, ArchiveError> {
     let reject = |reason| Err(ArchiveError::Zip(reason));
     // Limit zip signatures before parsing: `zip` reloads the central directory for each end record.
     let count = |signature: &[u8; 4]| bytes.windows(4).filter(|part| *part == signature).count();
@@ -328,7 +329,7 @@ fn open(bytes: &[u8], bytes_max: u64) -> Result<ZipArchive<Cursor<&[u8]>>, Archi
 }
 
 fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
-    let mut archive = open(bytes, bytes_max)?;
+    let mut archive = open_archive(bytes, bytes_max)?;
     let mut entries = Entries::new();
     for at in 0..archive.len() {
         let header = archive.by_index_data(at).map_err(invalid_zip_error)?;
@@ -357,7 +358,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
         let text = match read {
             Err(error) => Err(format!("failed to decompress the entry: {error}")),
             Ok(_) if !is_text => Err("the entry's name is not UTF-8".to_owned()),
-            Ok(_) => into_text(content),
+            Ok(_) => decode_entry_text(content),
         };
         let path = path.trim_start_matches("./").to_owned();
         entries.insert(path, ZipEntry { name, text });
@@ -366,7 +367,7 @@ fn read_entries(bytes: &[u8], bytes_max: u64) -> Result<Entries, ArchiveError> {
 }
 
 /// Decodes the text of a zip entry. Plain UTF-8 is not copied.
-fn into_text(bytes: Vec<u8>) -> Result<String, String> {
+fn decode_entry_text(bytes: Vec<u8>) -> Result<String, String> {
     match encoding::decode_text(&bytes).map_err(|error| error.to_string())? {
         Cow::Borrowed(text) if text.len() == bytes.len() => {}
         text => return Ok(text.into_owned()),

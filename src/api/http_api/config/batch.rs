@@ -2,7 +2,8 @@
 
 use super::reader::ReadAccess;
 use super::{
-    HandlerError, HandlerResult, NameParams, commit_result, history, success_response, write_source,
+    HandlerError, HandlerResult, NameParams, check_committed, history, success_response,
+    write_source,
 };
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
@@ -60,7 +61,7 @@ impl ApplyLogEntry {
 /// One batch item. The fields after `content` match the parameters of a single publish.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Item {
+pub struct BatchRequestItem {
     action: ItemAction,
     group_name: String,
     data_id: String,
@@ -87,11 +88,11 @@ enum ItemAction {
     Claim,
 }
 
-impl Item {
+impl BatchRequestItem {
     pub fn into_request(self, namespace: &str) -> BatchItem {
         let parts =
             NameParams { data_id: &self.data_id, group: &self.group_name, tenant: Some(namespace) };
-        let mut request = parts.publish_request(self.content);
+        let mut request = parts.into_publish_request(self.content);
         let members = [
             ("type", self.r#type),
             ("appName", self.app_name),
@@ -132,7 +133,8 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     let namespace = namespace(input);
     if input.body.is_empty() {
         // Without a body, authorize the config named in the query, as other routes do.
-        authorize(api, input, [&input.string("groupName"), &input.string("dataId")]).await?;
+        authorize_config_write(api, input, [&input.string("groupName"), &input.string("dataId")])
+            .await?;
     }
     let dry_run = match input.form.get("dryRun") {
         None | Some("false") => false,
@@ -141,9 +143,9 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     };
     // Check the number of items before allocating them.
     validate::batch::check_item_count(input.json_body::<BatchBody<IgnoredAny>>()?.items.len())?;
-    let BatchBody { items, apply } = input.json_body::<BatchBody<Item>>()?;
+    let BatchBody { items, apply } = input.json_body::<BatchBody<BatchRequestItem>>()?;
     for item in &items {
-        authorize(api, input, [&item.group_name, &item.data_id]).await?;
+        authorize_config_write(api, input, [&item.group_name, &item.data_id]).await?;
     }
     let operation = if dry_run { "config.batch.check" } else { "config.batch" };
     audit::describe_change(
@@ -162,7 +164,7 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     let call = config::Call::Batch { batch: Box::new(batch), source: write_source(input) };
     match api.call_shard(Call::Config(call)).await? {
         CallResult::Done => {}
-        reply => commit_result(reply).map_err(|error| match error.code {
+        reply => check_committed(reply).map_err(|error| match error.code {
             Code::ResourceConflict => CallError { reason: ErrorKind::Conflict, ..error },
             _ => error,
         })?,
@@ -170,7 +172,7 @@ async fn submit_batch(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(success_response(input.version))
 }
 
-async fn authorize(
+async fn authorize_config_write(
     api: &Api,
     input: &Input<'_>,
     [group, name]: [&str; 2],
@@ -201,7 +203,7 @@ async fn authorize(
 /// log of one source. If the store does not support baselines, returns the reason.
 pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult {
     let (namespace, group) = (input.required("namespaceId")?.trim(), input.get("groupName"));
-    api.check_names(&Params { namespace: Some(namespace), group, ..Params::default() })?;
+    api.validate_name_params(&Params { namespace: Some(namespace), group, ..Params::default() })?;
     let query = StateQuery::Baselines { namespace: namespace.into() };
     let StateReply::Baselines(all) = history::query_state(api, query).await? else {
         return Err(unexpected_reply().into());
@@ -225,7 +227,7 @@ pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult
     });
     let (unsupported, applies) = (json!(unsupported), applies.collect::<Value>());
     let head = format!(r#"{{"unsupported":{unsupported},"applies":{applies},"items":"#);
-    let document = Document::default().text(head).array(readable, move |(key, baselines, at)| {
+    let document = Document::default().raw(head).array(readable, move |(key, baselines, at)| {
         Some(json!({
             "groupName": key.name().group,
             "dataId": key.name().data_id,
@@ -234,5 +236,5 @@ pub(super) async fn get_baselines(api: &Api, input: &Input<'_>) -> HandlerResult
             "owner": baselines[at].is_owner,
         }))
     });
-    Ok(document.text("}").in_envelope().into_reply(input.deadline)?)
+    Ok(document.raw("}").in_success_envelope().into_reply(input.deadline)?)
 }

@@ -1,7 +1,7 @@
 //! Quotas of namespaces and groups (`http-api.md` 2.4, `config.md` 12).
 
 use super::history::query_state;
-use super::{HandlerError, HandlerResult, commit_result, success_response};
+use super::{HandlerError, HandlerResult, check_committed, success_response};
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
 use crate::http_api::{Api, CallError, response};
@@ -80,7 +80,7 @@ pub async fn get_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
         "gmtModified": time(|stored| stored.modified_ms),
         name: id,
     });
-    Ok(response::in_envelope(input.version, &json))
+    Ok(response::wrap_in_envelope(input.version, &json))
 }
 
 /// Sets the quota limits that the request specifies, and leaves the others unchanged.
@@ -110,7 +110,7 @@ pub async fn set_quota(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(CallError::new(ErrorKind::Invalid, Code::ParameterMissing, text).into());
     }
     let call = ConfigCall::Capacity { scope, id: id.into(), sizes };
-    commit_result(api.call_shard(Call::Config(call)).await?)?;
+    check_committed(api.call_shard(Call::Config(call)).await?)?;
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),
         version => success_response(version),

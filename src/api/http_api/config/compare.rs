@@ -5,7 +5,7 @@
 
 use super::HandlerResult;
 use super::reader::ReadAccess;
-use super::search::{namespace, page_params};
+use super::search::{namespace_param, page_params};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError, response};
 use nacre_node::hooks::encryption;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// Maximum configs compared per response, which takes some tens of milliseconds.
 const COMPARED_MAX: usize = 50_000;
 
-struct Comparison {
+struct NamespaceComparison {
     tables: Arc<Tables>,
     reader: ReadAccess,
     namespaces: [String; 2],
@@ -33,8 +33,8 @@ struct Comparison {
 
 pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     let reader = ReadAccess::new(api, input);
-    reader.require_namespace(input, namespace(input))?;
-    let namespaces = [namespace(input).to_owned(), input.required("with")?.trim().to_owned()];
+    reader.require_namespace(input, namespace_param(input))?;
+    let namespaces = [namespace_param(input).to_owned(), input.required("with")?.trim().to_owned()];
     reader.require_namespace(input, &namespaces[1])?;
     let (_, rows_max) = page_params(input)?;
     let from = input.get("from").map(|from| {
@@ -50,7 +50,8 @@ pub async fn compare(api: &Api, input: &Input<'_>) -> HandlerResult {
     check_ready(&api.tables)?;
     let group = input.get("groupName").map(|group| group.trim().to_owned());
     let _searching = api.searches.acquire()?;
-    let comparison = Comparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
+    let comparison =
+        NamespaceComparison { tables: api.tables.clone(), reader, namespaces, group, rows_max };
     let result = jobs::run("search", move || comparison.compare_page(from)).await??;
     Ok(response::ok_envelope(result.to_string().as_bytes()))
 }
@@ -71,7 +72,7 @@ impl NameCursor<'_> {
     }
 }
 
-impl Comparison {
+impl NamespaceComparison {
     fn open_cursor<'n>(
         &self,
         names: &'n NameIndex,
@@ -143,7 +144,7 @@ impl Comparison {
         if [&left, &right].into_iter().flatten().any(|entry| !entry.class().is_user()) {
             return None;
         }
-        let [left, right] = [&left, &right].map(|entry| formal_variant(entry.as_deref()));
+        let [left, right] = [&left, &right].map(|entry| formal_version(entry.as_deref()));
         Some(has_same_content(data_id, left, right).map(|is_same| match is_same {
             true => Value::Null,
             false => json!({
@@ -161,7 +162,7 @@ fn group_and_data_id(key: &ConfigKey) -> (&str, &str) {
     (name.group, name.data_id)
 }
 
-fn formal_variant(entry: Option<&Entry>) -> Option<&Variant> {
+fn formal_version(entry: Option<&Entry>) -> Option<&Variant> {
     entry?.formal.as_ref()
 }
 

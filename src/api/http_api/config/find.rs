@@ -40,7 +40,7 @@ const SERVICES_PER_QUERY: i64 = 2_000;
 const SNIPPET_CHARS: usize = 160;
 const CHARS_BEFORE_MATCH: usize = 40;
 
-struct Search {
+struct ConfigSearch {
     tables: Arc<Tables>,
     reader: ReadAccess,
     namespace: Option<String>,
@@ -66,7 +66,7 @@ pub async fn find_in_all_namespaces(api: &Api, input: &Input<'_>) -> HandlerResu
         };
     let _searching = api.searches.acquire()?;
     let tables = api.tables.clone();
-    let search = Search { tables, reader, namespace, text, in_contents, rows_max };
+    let search = ConfigSearch { tables, reader, namespace, text, in_contents, rows_max };
     let mut result = jobs::run("search", move || search.search_page(from)).await??;
     result["servicesTruncated"] = (services.len() > rows_max).into();
     let row = |service: &ServiceKey| {
@@ -141,7 +141,7 @@ async fn find_services(
     Ok(results)
 }
 
-impl Search {
+impl ConfigSearch {
     fn search_page(&self, from: Option<SearchCursor>) -> Result<Value, CallError> {
         let names = self.tables.config_names();
         let all = match &self.namespace {
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn cursor_requires_three_parts() {
+    fn search_cursor_requires_namespace_group_and_data_id() {
         assert_eq!(parse_cursor("public/g/a.b").unwrap(), ["public", "g", "a.b"]);
         assert!(parse_cursor("public").is_err());
     }

@@ -1,8 +1,8 @@
 //! Named gray releases, the beta variant (created by `betaIps`), and config details.
 
-use super::write::{map_comment_error, parse_publish, send_remove};
+use super::write::{map_comment_error, parse_publish, send_remove_request};
 use super::{
-    HandlerError, HandlerResult, NameParams, commit_result, config_not_found, render,
+    HandlerError, HandlerResult, NameParams, check_committed, config_not_found, render,
     success_response, write_source,
 };
 use crate::http_api::input::{self, Input};
@@ -25,7 +25,7 @@ const DATABASE_NAME_CHARS_MAX: usize = 50;
 /// The column `config_info_gray.gray_rule` holds 65,535 bytes, including the rule's other fields.
 const DATABASE_EXPRESSION_BYTES_MAX: usize = 65_000;
 
-fn requested_entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerError> {
+fn find_requested_config(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, HandlerError> {
     let parts = NameParams::from_input(input)?.to_array();
     Ok(validate::read::lookup(&api.tables, &api.info.config, parts)?)
 }
@@ -33,7 +33,7 @@ fn requested_entry(api: &Api, input: &Input<'_>) -> Result<Option<Arc<Entry>>, H
 /// Returns a config's main (non-gray) variant. If it is missing, v1 gets an empty response, the
 /// console gets null, and other callers get 404. Released CLIs rely on that 404.
 pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = requested_entry(api, input)?;
+    let entry = find_requested_config(api, input)?;
     let Some((name, formal)) = entry.as_deref().and_then(render::name_and_formal_variant) else {
         return match input.version {
             Version::V1 => Ok(reply::json(StatusCode::OK, "")),
@@ -53,7 +53,7 @@ pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
                 more["rollout"] = id.into();
             }
             let json = render::merge_fields(render::detail_info_json(name, formal), more);
-            render::detail_with_content(json, name.data_id, formal)?
+            render::v3_detail_with_content(json, name.data_id, formal)?
         }
         _ => {
             let tenant = render::tenant_as_requested(input, name.namespace);
@@ -61,15 +61,15 @@ pub fn get_config_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
                 render::info_json(name, tenant, formal, false),
                 render::advanced_info_json(formal),
             );
-            render::with_content(json, name.data_id, formal)?
+            render::json_with_content(json, name.data_id, formal)?
         }
     };
-    Ok(document.in_envelope_if(input.version != Version::V1).into_reply(input.deadline)?)
+    Ok(document.in_success_envelope_if(input.version != Version::V1).into_reply(input.deadline)?)
 }
 
 /// Returns the details of a config without its content (v1 only).
-pub fn get_catalog_entry(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = requested_entry(api, input)?;
+pub fn get_config_without_content(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let entry = find_requested_config(api, input)?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let json = formal.map_or(Value::Null, render::advanced_info_json);
     Ok(response::rest_result(json.to_string().as_bytes()))
@@ -78,7 +78,7 @@ pub fn get_catalog_entry(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// Returns the beta variant. If there is none, v1 and the console get null, because the console's
 /// editor always requests the beta first. Other callers get 404.
 pub fn get_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = requested_entry(api, input)?;
+    let entry = find_requested_config(api, input)?;
     let beta = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(BETA)?)));
     if input.version == Version::V1 {
         let data = match beta {
@@ -86,11 +86,11 @@ pub fn get_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
                 let tenant = render::tenant_as_requested(input, name.namespace);
                 let mut info = render::info_json(name, tenant, &beta.variant, false);
                 info["betaIps"] = beta.rule().expression.into();
-                render::with_content(info, name.data_id, &beta.variant)?
+                render::json_with_content(info, name.data_id, &beta.variant)?
             }
             None => Value::Null.into(),
         };
-        let result = data.prepend(r#"{"code":200,"message":"query beta ok","data":"#).text("}");
+        let result = data.prepend(r#"{"code":200,"message":"query beta ok","data":"#).raw("}");
         return Ok(result.into_reply(input.deadline)?);
     }
     if beta.is_none() && input.path.contains("/v3/console/") {
@@ -102,9 +102,9 @@ pub fn get_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
 
 /// Removes the beta variant; succeeds if there is none (`config.md` 20).
 pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let mut request = NameParams::from_input(input)?.remove_request();
+    let mut request = NameParams::from_input(input)?.into_remove_request();
     request.tag = Some(BETA.into());
-    send_remove(api, request, write_source(input)).await?;
+    send_remove_request(api, request, write_source(input)).await?;
     Ok(match input.version {
         Version::V1 => {
             reply::json(StatusCode::OK, r#"{"code":200,"message":"stop beta ok","data":true}"#)
@@ -114,7 +114,7 @@ pub async fn stop_beta(api: &Api, input: &Input<'_>) -> HandlerResult {
 }
 
 pub fn get_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = requested_entry(api, input)?;
+    let entry = find_requested_config(api, input)?;
     let name = gray_name(input)?;
     let release = entry.as_ref().and_then(|entry| Some((entry.key.name(), entry.gray(name)?)));
     let (config, gray) = release.ok_or_else(|| {
@@ -136,7 +136,7 @@ pub async fn publish_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     let expression =
         expression.ok_or_else(|| input::missing_param("grayRuleExp", input.version))?;
     if api.info.database.is_some() {
-        check_column_sizes(name, expression)?;
+        check_gray_column_sizes(name, expression)?;
     }
     let priority = i32::try_from(input.integer("grayPriority", 0)?)
         .map_err(|_| CallError::invalid("invalid grayPriority: expected a 32-bit integer"))?;
@@ -150,23 +150,23 @@ pub async fn publish_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     api.info.plugins.prepare(&api.tables, &mut request).await?;
     let call =
         ConfigCall::PublishGray { request: Box::new(request), gray, source: write_source(input) };
-    let outcome = commit_result(api.call_shard(Call::Config(call)).await?);
+    let outcome = check_committed(api.call_shard(Call::Config(call)).await?);
     outcome.map_err(|error| map_comment_error(input, error))?;
     Ok(success_response(input.version))
 }
 
 /// Removes a named gray release; succeeds if there is none.
 pub async fn remove_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let entry = requested_entry(api, input)?;
+    let entry = find_requested_config(api, input)?;
     let name = gray_name(input)?;
     // Skip `RemoveGray` if only a tag variant has this name, because it would remove that variant.
     let is_only_a_tag = entry.is_some_and(|entry| {
         entry.gray(name).is_none() && entry.gray(&format!("{TAG_PREFIX}{name}")).is_some()
     });
     if !is_only_a_tag {
-        let mut request = Box::new(NameParams::from_input(input)?.remove_request());
+        let mut request = Box::new(NameParams::from_input(input)?.into_remove_request());
         request.tag = Some(name.to_owned().into());
-        commit_result(
+        check_committed(
             api.call_shard(Call::Config(ConfigCall::RemoveGray {
                 request,
                 source: write_source(input),
@@ -177,7 +177,7 @@ pub async fn remove_gray(api: &Api, input: &Input<'_>) -> HandlerResult {
     Ok(success_response(input.version))
 }
 
-fn check_column_sizes(name: &str, expression: &str) -> Result<(), CallError> {
+fn check_gray_column_sizes(name: &str, expression: &str) -> Result<(), CallError> {
     let exceeded = if name.chars().count() > DATABASE_NAME_CHARS_MAX {
         format!("grayName is longer than {DATABASE_NAME_CHARS_MAX} characters")
     } else if json!(expression).to_string().len() > DATABASE_EXPRESSION_BYTES_MAX {

@@ -35,7 +35,7 @@ const TRUNCATED_HEADER: HeaderName = HeaderName::from_static("nacre-truncated");
 pub async fn get_history_v1(api: &Api, input: &Input<'_>) -> HandlerResult {
     match input.get("search") {
         Some("accurate") => list_history(api, input).await,
-        _ => get_row(api, input).await,
+        _ => get_history_row(api, input).await,
     }
 }
 
@@ -47,7 +47,7 @@ pub async fn list_history(api: &Api, input: &Input<'_>) -> HandlerResult {
         StateReply::Page { total, rows } => {
             let items = rows.iter().map(|row| render::history_row_json(input, row)).collect();
             let page = page_json(total, number, size, items);
-            Ok(response::versioned_json(input.version, page.to_string().into()))
+            Ok(response::json_for_version(input.version, page.to_string().into()))
         }
         other => Err(unexpected_state_reply(&other)),
     }
@@ -56,7 +56,7 @@ pub async fn list_history(api: &Api, input: &Input<'_>) -> HandlerResult {
 /// The latest changes of all configs of a namespace, newest first, without contents; with
 /// `opType=D`, the configs that were deleted and not recreated. Nacos has no such list.
 pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let namespace = search::namespace(input);
+    let namespace = search::namespace_param(input);
     let (_, size) = page_params(input)?;
     let deleted = match input.get("opType").map(str::trim) {
         None => false,
@@ -97,7 +97,7 @@ pub async fn list_recent_changes(api: &Api, input: &Input<'_>) -> HandlerResult 
     Ok(if is_truncated { reply::with_header(reply, TRUNCATED_HEADER, "true") } else { reply })
 }
 
-pub async fn get_row(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn get_history_row(api: &Api, input: &Input<'_>) -> HandlerResult {
     let key = config_key_param(api, input)?;
     let number = id_param(input, "nid")?;
     row_response(input, query_history(api, input, StateQuery::Row { key, number }).await?, number)
@@ -118,7 +118,7 @@ pub async fn get_change_detail(api: &Api, input: &Input<'_>) -> HandlerResult {
         Operation::Delete => (state, None),
         Operation::Update => (state, state_after_update(api, &key, &row).await?),
     };
-    Ok(render::change_document(input, &row, before, after).into_reply(input.deadline)?)
+    Ok(render::history_change_document(input, &row, before, after).into_reply(input.deadline)?)
 }
 
 /// Returns a config's state after an update. A history row stores the state before its change, so
@@ -127,7 +127,7 @@ async fn state_after_update(
     api: &Api,
     key: &ConfigKey,
     row: &HistoryRow,
-) -> Result<Option<render::ConfigState>, HandlerError> {
+) -> Result<Option<render::RenderedConfig>, HandlerError> {
     let gray = |record: &HistoryRow| record.gray.as_ref().map(|gray| gray.name.clone());
     let variant = gray(row);
     let mut next = None;
@@ -152,7 +152,7 @@ async fn state_after_update(
         None => entry.formal.as_ref(),
         Some(name) => entry.grays.iter().find(|gray| gray.name == *name).map(|gray| &gray.variant),
     };
-    Ok(current.map(|current| render::current_state(key.name().data_id, current)).transpose()?)
+    Ok(current.map(|current| render::config_state(key.name().data_id, current)).transpose()?)
 }
 
 pub async fn get_previous_version(api: &Api, input: &Input<'_>) -> HandlerResult {

@@ -1,9 +1,9 @@
 //! Lists the gRPC clients and long polls that listen to configs, node by node (`config.md` 15).
 
-use super::search::namespace;
+use super::search::namespace_param;
 use super::{HandlerError, HandlerResult, NameParams, required_param};
-use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_all};
-use crate::http_api::console_api::{WatchKind, query_delivery};
+use crate::http_api::console_api::nodes::{NodeQuery, ResourceName, query_nodes};
+use crate::http_api::console_api::{WatchKind, delivery_status};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
 use crate::http_api::route::Version;
@@ -32,14 +32,14 @@ pub async fn get_delivery_status(api: &Api, input: &Input<'_>) -> HandlerResult 
     let name = validate::config::check_name(parts, &api.info.config).map_err(CallError::from)?;
     let parts = [name.namespace, name.group, name.data_id];
     let with_polls = input.flag("outdatedPolls")?.unwrap_or(false);
-    Ok(query_delivery(api, WatchKind::Config, parts, with_polls).await?)
+    Ok(delivery_status(api, WatchKind::Config, parts, with_polls).await?)
 }
 
 /// Lists the configs that a client IP listens to, in one namespace or, with `all`, in every one.
 pub async fn list_listened_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let ip = required_param(input, "ip", input.get("ip"))?.trim();
     let all = input.flag("all")?.unwrap_or(false);
-    let (requested, mut listeners) = (namespace(input), Map::new());
+    let (requested, mut listeners) = (namespace_param(input), Map::new());
     // API v1 and v2 write the default namespace as "", both in the request and in the group key.
     let omits_public = input.version != Version::V3 && requested == PUBLIC && !all;
     for_each(
@@ -48,7 +48,7 @@ pub async fn list_listened_configs(api: &Api, input: &Input<'_>) -> HandlerResul
             // No decoding is needed: a namespace has no characters that a group key escapes.
             let Some((name, namespace)) = key.rsplit_once('+') else { return };
             // The route's permission check covers one namespace, but `all` returns others too.
-            if (all || namespace == requested) && may_read(api, input, &key) {
+            if (all || namespace == requested) && may_read_config(api, input, &key) {
                 listeners.insert(if omits_public { name.to_owned() } else { key }, md5);
             }
         },
@@ -57,7 +57,7 @@ pub async fn list_listened_configs(api: &Api, input: &Input<'_>) -> HandlerResul
     listeners_response(input, "ip", listeners)
 }
 
-fn may_read(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
+fn may_read_config(api: &Api, input: &Input<'_>, group_key: &str) -> bool {
     let mut parts = group_key.split('+');
     let (Some(name), Some(group), Some(namespace)) = (parts.next(), parts.next(), parts.next())
     else {
@@ -84,7 +84,7 @@ async fn collect_listeners(
     if input.flag("aggregation")? == Some(false) {
         return Ok(local_listeners(api, &query).await?);
     }
-    let replies = query_all(api, &NodeQuery::Listeners(query)).await?;
+    let replies = query_nodes(api, &NodeQuery::Listeners(query)).await?;
     let mut maps = replies.replies.into_iter().filter_map(|(_, reply)| match reply {
         Value::Object(listeners) => Some(listeners),
         _ => None,
@@ -130,7 +130,7 @@ pub async fn visit_listeners(
                 }
                 other => return Err(unexpected_result(&other)),
             }
-            memory::check_list_memory(visited)?;
+            memory::check_memory_for_rows(visited)?;
         }
     }
     Ok(())
@@ -146,7 +146,7 @@ fn listeners_response(
         // The misspelled field name is Nacos'.
         _ => (r#"{"collectStatus":200,"lisentersGroupkeyStatus":"#.to_owned(), false),
     };
-    let document = Document::default().text(head).value(listeners.into()).text("}");
-    let document = if is_v3 { document.in_envelope() } else { document };
+    let document = Document::default().raw(head).append_value(listeners.into()).raw("}");
+    let document = if is_v3 { document.in_success_envelope() } else { document };
     Ok(document.into_reply(input.deadline)?)
 }

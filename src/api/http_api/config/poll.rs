@@ -41,7 +41,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         watched.retain(|item| may_read(api, &claims.user, &item.key));
     }
     let denial = match api.authenticator.ext_authz() {
-        Some(_) => Box::pin(filter_by_policy(api, input, &mut watched)).await.err(),
+        Some(_) => Box::pin(filter_by_authz_policy(api, input, &mut watched)).await.err(),
         None => None,
     };
     if let Some(denial) = denial.or(watched.is_empty().then_some(Denial::Forbidden)) {
@@ -154,7 +154,7 @@ fn requested_timeout(input: &Input<'_>) -> Result<Option<i64>, CallError> {
     Ok(Some(timeout))
 }
 
-async fn filter_by_policy(
+async fn filter_by_authz_policy(
     api: &Api,
     input: &Input<'_>,
     items: &mut Vec<PollItem>,
@@ -177,12 +177,12 @@ fn long_poll_response(changed: &[ChangedConfig]) -> Reply {
     if changed.is_empty() {
         return reply::text(StatusCode::OK, "");
     }
-    let mut text = encode_changed(changed);
+    let mut text = encode_changed_configs(changed);
     text.push('\n');
     with_no_cache(reply::text(StatusCode::OK, text))
 }
 
-fn encode_changed(changed: &[ChangedConfig]) -> String {
+fn encode_changed_configs(changed: &[ChangedConfig]) -> String {
     let mut text = String::new();
     for changed in changed {
         let name = changed.name();
@@ -199,7 +199,7 @@ fn short_poll_response(changed: &[ChangedConfig], input: &Input<'_>) -> Reply {
     }
     let old = changed.iter().map(ChangedConfig::name);
     let old: String = old.map(|name| format!("{}:{};", name.data_id, name.group)).collect();
-    let new = encode_changed(changed);
+    let new = encode_changed_configs(changed);
     for (name, value) in [("probe-modify-response", old), ("probe-modify-response-new", new)] {
         if let Ok(value) = HeaderValue::from_str(&value) {
             reply.headers_mut().insert(HeaderName::from_static(name), value);

@@ -33,8 +33,8 @@ pub fn get_content(api: &Api, input: &Input<'_>) -> HandlerResult {
         Version::V2 | Version::V3 => {
             let data_id = input.get("dataId").unwrap_or_default();
             let content = render::escaped_content(data_id, variant)?;
-            let data = Document::default().text("\"").text(content).text("\"");
-            data.in_envelope().into_reply(input.deadline)?
+            let data = Document::default().raw("\"").raw(content).raw("\"");
+            data.in_success_envelope().into_reply(input.deadline)?
         }
     };
     Ok(with_content_headers(reply, &lookup, variant))
@@ -73,9 +73,9 @@ pub fn query_config_v3(api: &Api, input: &Input<'_>) -> HandlerResult {
     json::write_bool(&mut out, gray.is_some_and(|rule| rule.kind == RuleKind::Beta));
     out.push(b'}');
     let data = Document::default()
-        .text(r#"{"resultCode":200,"errorCode":0,"message":null,"requestId":null,"#)
-        .text(r#""success":true,"content":""#);
-    Ok(data.text(content).text(out).in_envelope().into_reply(input.deadline)?)
+        .raw(r#"{"resultCode":200,"errorCode":0,"message":null,"requestId":null,"#)
+        .raw(r#""success":true,"content":""#);
+    Ok(data.raw(content).raw(out).in_success_envelope().into_reply(input.deadline)?)
 }
 
 fn find_config(api: &Api, input: &Input<'_>) -> Result<ReadResult, super::HandlerError> {

@@ -34,7 +34,7 @@ pub fn escaped_content(data_id: &str, variant: &Variant) -> Result<Bytes, CallEr
 }
 
 /// Builds a JSON object from `fields` plus a `content` field with the config's decrypted content.
-pub fn with_content(
+pub fn json_with_content(
     fields: Value,
     data_id: &str,
     variant: &Variant,
@@ -42,8 +42,8 @@ pub fn with_content(
     Ok(object_with_content(fields, escaped_content(data_id, variant)?))
 }
 
-/// Like [`with_content`], but also marks content that only clients can decrypt, as v3 does.
-pub fn detail_with_content(
+/// Like [`json_with_content`], but also marks content that only clients can decrypt, as v3 does.
+pub fn v3_detail_with_content(
     mut fields: Value,
     data_id: &str,
     variant: &Variant,
@@ -61,7 +61,7 @@ fn object_with_content(mut fields: Value, escaped: Bytes) -> Document {
     fields.as_object_mut().and_then(|fields| fields.remove("content"));
     let mut rest = fields.to_string();
     rest.replace_range(..1, "\",");
-    Document::default().text(r#"{"content":""#).text(escaped).text(rest)
+    Document::default().raw(r#"{"content":""#).raw(escaped).raw(rest)
 }
 
 /// The namespace as the client sent it: up to v2, the default namespace may be blank.
@@ -158,7 +158,7 @@ pub fn gray_info_document(name: ConfigName<'_>, gray: &Gray) -> Result<Document,
     });
     let more = json!({ "grayName": gray.name, "grayRule": rule.to_string() });
     let fields = merge_fields(detail_info_json(name, &gray.variant), more);
-    Ok(detail_with_content(fields, name.data_id, &gray.variant)?.in_envelope())
+    Ok(v3_detail_with_content(fields, name.data_id, &gray.variant)?.in_success_envelope())
 }
 
 pub fn merge_fields(mut target: Value, extra: Value) -> Value {
@@ -173,7 +173,7 @@ pub fn name_and_formal_variant(entry: &Entry) -> Option<(ConfigName<'_>, &Varian
 }
 
 pub fn history_row_json(input: &Input<'_>, row: &HistoryRow) -> Value {
-    with_comment(nacos_history_row(input, row), row)
+    add_comment_field(nacos_history_row_json(input, row), row)
 }
 
 pub fn history_document(input: &Input<'_>, mut row: HistoryRow) -> Result<Document, CallError> {
@@ -187,11 +187,11 @@ pub fn history_document(input: &Input<'_>, mut row: HistoryRow) -> Result<Docume
     if state.is_ciphertext {
         json["isCiphertext"] = true.into();
     }
-    Ok(with_contents(input, json, [("content", Some(state.content))]))
+    Ok(with_large_strings(input, json, [("content", Some(state.content))]))
 }
 
 /// Moves large strings into a JSON object. They are encoded only while the response is sent.
-fn with_contents<const N: usize>(
+fn with_large_strings<const N: usize>(
     input: &Input<'_>,
     mut json: Value,
     contents: [(&str, Option<String>); N],
@@ -201,18 +201,18 @@ fn with_contents<const N: usize>(
         bytes += content.as_ref().map_or(0, String::capacity);
         json[name] = content.into();
     }
-    Document::from(json).with_held_bytes(bytes).in_envelope_if(input.version != Version::V1)
+    Document::from(json).with_held_bytes(bytes).in_success_envelope_if(input.version != Version::V1)
 }
 
 /// Adds the history row's comment to the JSON, if there is one. The field is a nacre extension.
-fn with_comment(mut json: Value, row: &HistoryRow) -> Value {
+fn add_comment_field(mut json: Value, row: &HistoryRow) -> Value {
     if !row.comment.is_empty() {
         json["comment"] = (*row.comment).into();
     }
     json
 }
 
-fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
+fn nacos_history_row_json(input: &Input<'_>, row: &HistoryRow) -> Value {
     let name = row.key.name();
     let details = row.details.unpack();
     let (md5, operation) = (row.md5.hex_bytes(), padded_op_type(row.operation));
@@ -257,7 +257,7 @@ fn nacos_history_row(input: &Input<'_>, row: &HistoryRow) -> Value {
     })
 }
 
-pub struct ConfigState {
+pub struct RenderedConfig {
     app: String,
     md5: String,
     pub content: String,
@@ -267,26 +267,26 @@ pub struct ConfigState {
 }
 
 /// Moves the content out of a history row, and decrypts it.
-pub fn take_config_state(row: &mut HistoryRow) -> Result<ConfigState, CallError> {
+pub fn take_config_state(row: &mut HistoryRow) -> Result<RenderedConfig, CallError> {
     let stored = row.content.take().unwrap_or_default();
     let (data_id, details) = (row.key.name().data_id, row.details.unpack());
-    new_config_state(data_id, &details, row.md5, stored, row_ext_info(row))
+    decrypted_config_state(data_id, &details, row.md5, stored, row_ext_info(row))
 }
 
-pub fn current_state(data_id: &str, variant: &Variant) -> Result<ConfigState, CallError> {
+pub fn config_state(data_id: &str, variant: &Variant) -> Result<RenderedConfig, CallError> {
     let stored = memory::reserve_copies(variant.escaped.len(), 2)
         .map(|_reservation| variant.content().into_owned())?;
     let details = variant.details();
-    new_config_state(data_id, &details, variant.md5, stored, current_ext_info(&details))
+    decrypted_config_state(data_id, &details, variant.md5, stored, current_ext_info(&details))
 }
 
-fn new_config_state(
+fn decrypted_config_state(
     data_id: &str,
     details: &Details<'_>,
     md5: Md5,
     stored: String,
     ext_info: String,
-) -> Result<ConfigState, CallError> {
+) -> Result<RenderedConfig, CallError> {
     let key = details.encrypted_data_key;
     let has_key = !key.trim().is_empty();
     let _reservation = encryption::reserve_decoding_memory(if has_key { stored.len() } else { 0 })?;
@@ -295,25 +295,25 @@ fn new_config_state(
         Cow::Borrowed(_) => (stored, has_key),
     };
     let (app, data_key) = (details.app_name.to_owned(), key.to_owned());
-    Ok(ConfigState { app, md5: md5.to_hex(), content, data_key, is_ciphertext, ext_info })
+    Ok(RenderedConfig { app, md5: md5.to_hex(), content, data_key, is_ciphertext, ext_info })
 }
 
-pub fn change_document(
+pub fn history_change_document(
     input: &Input<'_>,
     row: &HistoryRow,
-    before: Option<ConfigState>,
-    after: Option<ConfigState>,
+    before: Option<RenderedConfig>,
+    after: Option<RenderedConfig>,
 ) -> Document {
-    let json = change_json(input, row, before.as_ref(), after.as_ref());
+    let json = history_change_json(input, row, before.as_ref(), after.as_ref());
     let [before, after] = [before, after].map(|state| state.map(|state| state.content));
-    with_contents(input, json, [("originalContent", before), ("updatedContent", after)])
+    with_large_strings(input, json, [("originalContent", before), ("updatedContent", after)])
 }
 
-fn change_json(
+fn history_change_json(
     input: &Input<'_>,
     row: &HistoryRow,
-    before: Option<&ConfigState>,
-    after: Option<&ConfigState>,
+    before: Option<&RenderedConfig>,
+    after: Option<&RenderedConfig>,
 ) -> Value {
     let name = row.key.name();
     let mut change = json!({
@@ -346,7 +346,7 @@ fn change_json(
         change["originalIsCiphertext"] = before.map(|state| state.is_ciphertext).into();
         change["updatedIsCiphertext"] = after.map(|state| state.is_ciphertext).into();
     }
-    with_comment(change, row)
+    add_comment_field(change, row)
 }
 
 fn padded_op_type(operation: Operation) -> String {

@@ -67,7 +67,7 @@ pub async fn review_publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let published = entry.as_deref().map(plaintext_content).transpose()?.unwrap_or_default();
     let (mut base, mut deleted) = (None, Value::Null);
     let base_md5 = input.get("baseMd5").filter(|md5| !Md5::digest("").eq_hex(md5));
-    if entry.is_none() || base_md5.is_some_and(|md5| !is_published(entry.as_deref(), md5)) {
+    if entry.is_none() || base_md5.is_some_and(|md5| !is_published_md5(entry.as_deref(), md5)) {
         let mut versions = read_history(api, input, &key).await?;
         versions.retain(|row| row.gray.is_none());
         deleted = versions.first().filter(|_| entry.is_none()).map_or(Value::Null, deletion_json);
@@ -134,7 +134,7 @@ fn plaintext_content(entry: &Entry) -> Result<String, CallError> {
     Ok(encryption::try_plaintext(entry.key.name().data_id, formal)?.into_owned())
 }
 
-fn is_published(entry: Option<&Entry>, md5: &str) -> bool {
+fn is_published_md5(entry: Option<&Entry>, md5: &str) -> bool {
     let formal = entry.and_then(|entry| entry.formal.as_ref());
     formal.is_some_and(|formal| formal.md5.eq_hex(md5))
 }

@@ -10,7 +10,7 @@
 pub mod readable;
 
 use super::reader::ReadAccess;
-use super::write::send_remove;
+use super::write::send_remove_request;
 use super::{HandlerError, HandlerResult, NameParams, bulk_write_source, render, required_param};
 use crate::http_api::document::Document;
 use crate::http_api::input::Input;
@@ -82,7 +82,7 @@ async fn scan_lowest_ids(
     Ok(jobs::run_with_deadline("search", scan).await?)
 }
 
-async fn find_page(
+async fn find_total_and_page(
     api: &Api,
     filter: Filter,
     from: usize,
@@ -161,7 +161,8 @@ pub async fn list_configs(api: &Api, input: &Input<'_>, exact: bool) -> HandlerR
         let items = all.iter().skip(from).take(size).map(item).collect();
         return Ok(page_json(all.len(), number, size, items).into_outcome(input)?);
     }
-    let (total, page) = find_page(api, parse_filter(api, input, exact)?, from, size).await?;
+    let (total, page) =
+        find_total_and_page(api, parse_filter(api, input, exact)?, from, size).await?;
     page_reply(input, total, page)
 }
 
@@ -174,7 +175,7 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
         return Err(CallError::invalid(text).into());
     }
     let largest = if with_content { page.iter().map(bytes).max().unwrap_or(0) } else { 0 };
-    let tenant = render::tenant_as_requested(input, namespace(input)).to_owned();
+    let tenant = render::tenant_as_requested(input, namespace_param(input)).to_owned();
     let is_console = input.path.contains("/v3/console/");
     let item = move |entry: Arc<Entry>| {
         let (name, formal) = render::name_and_formal_variant(&entry)?;
@@ -192,16 +193,16 @@ fn page_reply(input: &Input<'_>, total: usize, page: Vec<Arc<Entry>>) -> Handler
     let head = format!(
         r#"{{"totalCount":{total},"pageNumber":{number},"pagesAvailable":{pages},"pageItems":"#
     );
-    let document = Document::default().text(head).array(page, item).text("}");
+    let document = Document::default().raw(head).array(page, item).raw("}");
     // v2 search responses have no envelope.
-    let document = if with_content { document } else { document.in_envelope() };
+    let document = if with_content { document } else { document.in_success_envelope() };
     Ok(document.with_largest_item(largest).into_reply(input.deadline)?)
 }
 
 /// Finds the readable configs that have gray releases but no formal content, sorted by name.
 /// Searches the whole namespace unless the request names one config.
 async fn find_gray_only(api: &Api, input: &Input<'_>) -> Result<Vec<Arc<Entry>>, HandlerError> {
-    let (reader, requested) = (ReadAccess::new(api, input), namespace(input).to_owned());
+    let (reader, requested) = (ReadAccess::new(api, input), namespace_param(input).to_owned());
     let is_listed = move |entry: &Entry| {
         entry.formal.is_none()
             && entry.key.name().namespace == requested
@@ -252,7 +253,7 @@ fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Cal
     let group = input.get_or_alias("groupName", "group").unwrap_or_default().trim();
     let is_one_group = !group.is_empty() && !group.contains('*');
     let filter = Filter {
-        namespace: namespace(input).to_owned(),
+        namespace: namespace_param(input).to_owned(),
         data_id: pattern(input.get("dataId").unwrap_or_default().trim()),
         group: pattern(group),
         app_name: Pattern::exact(input.get("appName").unwrap_or_default().trim()),
@@ -260,18 +261,18 @@ fn parse_filter(api: &Api, input: &Input<'_>, exact: bool) -> Result<Filter, Cal
         types: list_param("type", "types").map(str::to_owned).collect(),
         content: Pattern::containing(content),
         ids: Vec::new(),
-        hides_ai_groups: api.has_ai()
+        hides_ai_groups: api.has_ai_routes()
             && !is_one_group
             && input.flag("includeInternal")? != Some(true),
         hidden: input.claims.as_ref().and_then(|claims| {
-            api.tables.identities().load().hidden_items(&claims.user, namespace(input))
+            api.tables.identities().load().hidden_items(&claims.user, namespace_param(input))
         }),
     };
     if input.flag("ignoreCase")? != Some(true) {
         return Ok(filter);
     }
     let all = Resource::Item {
-        namespace: namespace(input),
+        namespace: namespace_param(input),
         group: "",
         kind: ResourceKind::Config,
         name: "",
@@ -303,7 +304,7 @@ pub fn export_filter(api: &Api, input: &Input<'_>) -> Result<Filter, CallError> 
     Ok(Filter { namespace, data_id, group, hidden, ids, ..Filter::default() })
 }
 
-pub fn namespace<'a>(input: &'a Input<'_>) -> &'a str {
+pub fn namespace_param<'a>(input: &'a Input<'_>) -> &'a str {
     input.get_or_alias("namespaceId", "tenant").map_or(PUBLIC, str::trim)
 }
 
@@ -326,7 +327,8 @@ pub async fn list_in_namespace(api: &Api, input: &Input<'_>) -> HandlerResult {
             _ => render::info_json(name, &tenant, formal, false),
         })
     };
-    let document = Document::default().array(all, item).in_envelope_if(version != Version::V1);
+    let document =
+        Document::default().array(all, item).in_success_envelope_if(version != Version::V1);
     Ok(document.into_reply(input.deadline)?)
 }
 
@@ -350,7 +352,7 @@ pub async fn remove_by_ids(api: &Api, input: &Input<'_>) -> HandlerResult {
         let name = entry.key.name();
         let (data_id, group) = (name.data_id, name.group);
         let parts = NameParams { data_id, group, tenant: Some(name.namespace) };
-        send_remove(api, parts.remove_request(), bulk_write_source(input)).await?;
+        send_remove_request(api, parts.into_remove_request(), bulk_write_source(input)).await?;
     }
     Ok(match input.version {
         Version::V1 => response::rest_result(b"true"),

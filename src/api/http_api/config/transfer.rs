@@ -1,15 +1,15 @@
 //! Operations on many configs: export, import, clone (`http-api.md` 2.2, `config.md` 14).
 
 use super::archive::{
-    self, ArchiveError, ArchiveWriter, Item, MetadataFormat, MissingFrom, UnpackedArchive,
+    self, ArchiveError, ArchiveWriter, Item, MetadataFormat, MissingPart, UnpackedArchive,
     UnrecognizedEntry,
 };
 use super::history::query_state;
 use super::permits::Permit;
-use super::search::{export_filter, namespace, scan_configs};
-use super::write::reserve_rewrite;
+use super::search::{export_filter, namespace_param, scan_configs};
+use super::write::reserve_republish_memory;
 use super::{
-    HandlerError, HandlerResult, NameParams, bulk_write_source, commit_result, render,
+    HandlerError, HandlerResult, NameParams, bulk_write_source, check_committed, render,
     required_param,
 };
 use crate::http_api::input::Input;
@@ -72,12 +72,12 @@ impl ConflictPolicy {
 
 /// Exports configs as a zip file, which the core's helper thread generates as it is streamed. The
 /// export permit is held until the client has read the file.
-pub async fn export(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
+pub async fn export_configs(api: &Api, input: &Input<'_>, form: MetadataFormat) -> HandlerResult {
     let filter = export_filter(api, input)?;
-    export_matching(api, input, form, move |entry| filter.matches(entry)).await
+    export_matching_configs(api, input, form, move |entry| filter.matches(entry)).await
 }
 
-pub async fn export_matching(
+pub async fn export_matching_configs(
     api: &Api,
     input: &Input<'_>,
     form: MetadataFormat,
@@ -174,13 +174,13 @@ impl Iterator for ExportItems {
             self.next += 1;
             // Gray variants are not exported.
             if let Some(formal) = render::name_and_formal_variant(entry) {
-                return Some(archive_item(formal));
+                return Some(to_archive_item(formal));
             }
         }
     }
 }
 
-fn archive_item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
+fn to_archive_item((name, formal): (ConfigName<'_>, &Variant)) -> Item {
     let details = formal.details();
     Item {
         data_id: name.data_id.to_owned(),
@@ -239,9 +239,9 @@ pub async fn import(api: &Api, input: &Input<'_>) -> HandlerResult {
     }
     let names = items.iter().map(|item| (item.data_id.clone(), item.group.clone())).collect();
     let items = items.into_iter().map(|item| Ok((item, PublishOptions::default())));
-    let mut report = publish_all(api, input, &target, (names, items), policy).await?;
+    let mut report = publish_configs(api, input, &target, (names, items), policy).await?;
     add_unrecognized(input, &mut report, unrecognized);
-    Ok(report_response(input, &report))
+    Ok(transfer_report_reply(input, &report))
 }
 
 /// Adds the unrecognized archive entries to the import report. As in Nacos, a prefix on the name
@@ -251,11 +251,11 @@ fn add_unrecognized(input: &Input<'_>, report: &mut Value, unrecognized: Vec<Unr
         return;
     }
     report["unrecognizedCount"] = unrecognized.len().into();
-    let prefix = |missing_from: MissingFrom| match (missing_from, input.version) {
-        (MissingFrom::Metadata, Version::V1) => "未在元数据中找到: ",
-        (MissingFrom::File, Version::V1) => "未在文件中找到: ",
-        (MissingFrom::Metadata, _) => "Item not found in metadata: ",
-        (MissingFrom::File, _) => "Item not found in file: ",
+    let prefix = |missing_from: MissingPart| match (missing_from, input.version) {
+        (MissingPart::Metadata, Version::V1) => "未在元数据中找到: ",
+        (MissingPart::File, Version::V1) => "未在文件中找到: ",
+        (MissingPart::Metadata, _) => "Item not found in metadata: ",
+        (MissingPart::File, _) => "Item not found in file: ",
     };
     let named = |UnrecognizedEntry { name, reason, missing_from }| {
         let name = format!("{}{name}", missing_from.map_or("", prefix));
@@ -362,17 +362,17 @@ pub async fn clone_configs(api: &Api, input: &Input<'_>) -> HandlerResult {
     let names = items.iter().map(|(data_id, group, ..)| ((*data_id).into(), (*group).into()));
     // The same large config may be named many times, so each is copied only when it is published.
     let copies = items.iter().map(|&(data_id, group, (name, formal), cas_md5)| {
-        let _reservation = reserve_rewrite(formal)?;
+        let _reservation = reserve_republish_memory(formal)?;
         let copy = Item {
             data_id: data_id.to_owned(),
             group: group.to_owned(),
-            ..archive_item((name, formal))
+            ..to_archive_item((name, formal))
         };
         Ok((copy, PublishOptions { data_key: data_key(name, formal), cas_md5: cas_md5.clone() }))
     });
-    Ok(report_response(
+    Ok(transfer_report_reply(
         input,
-        &publish_all(api, input, &target, (names.collect(), copies), policy).await?,
+        &publish_configs(api, input, &target, (names.collect(), copies), policy).await?,
     ))
 }
 
@@ -396,7 +396,7 @@ fn non_blank(text: &Option<String>) -> Option<&str> {
 }
 
 fn target_namespace<'a>(input: &'a Input<'_>, name: &str) -> &'a str {
-    input.get(name).map_or_else(|| namespace(input), str::trim)
+    input.get(name).map_or_else(|| namespace_param(input), str::trim)
 }
 
 async fn namespace_exists(api: &Api, namespace: &str) -> Result<bool, CallError> {
@@ -425,7 +425,7 @@ fn authorize(
 
 /// Publishes the configs sequentially and returns a report. Publishes none unless the user may
 /// write all of them. `names` has the data ID and group of each item.
-async fn publish_all(
+async fn publish_configs(
     api: &Api,
     input: &Input<'_>,
     target: &str,
@@ -493,7 +493,7 @@ fn data_key(name: ConfigName<'_>, formal: &Variant) -> Option<String> {
 
 /// Returns the data key to keep when `content` replaces a config. Archives contain no keys, so
 /// replacing client-encrypted content with different content is an error.
-fn retained_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, CallError> {
+fn kept_data_key(api: &Api, name: ConfigName<'_>, content: &str) -> Result<String, CallError> {
     let entry = name.is_valid().then(|| api.tables.get(name)).flatten();
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
     let formal = formal.filter(|formal| !formal.details().encrypted_data_key.is_empty());
@@ -519,10 +519,12 @@ async fn publish_item(
     let (data_id, group) = (&*item.data_id, &*item.group);
     let key = match options.data_key {
         Some(key) => key,
-        None => retained_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?,
+        None => {
+            kept_data_key(api, ConfigName { data_id, group, namespace: target }, &item.content)?
+        }
     };
     let parts = NameParams { data_id, group, tenant: Some(target) };
-    let mut request = parts.publish_request(item.content);
+    let mut request = parts.into_publish_request(item.content);
     request.cas_md5 = options.cas_md5.map(Into::into);
     let source = input.get_or_alias("srcUser", "src_user").unwrap_or_default();
     let members = [
@@ -537,7 +539,7 @@ async fn publish_item(
     request.addition = Pairs(pairs.map(|(key, value)| (Text::from(key), value.into())).collect());
     api.info.plugins.prepare(&api.tables, &mut request).await?;
     let call = ConfigCall::Publish { request: Box::new(request), source: bulk_write_source(input) };
-    commit_result(api.call_shard(Call::Config(call)).await?)
+    check_committed(api.call_shard(Call::Config(call)).await?)
 }
 
 /// Why an import or clone failed entirely. Reported as HTTP 200 with an error code in the body.
@@ -592,7 +594,7 @@ fn v1_error_code_and_text(failure: TransferError) -> (i32, &'static str) {
     }
 }
 
-fn report_response(input: &Input<'_>, report: &Value) -> Reply {
+fn transfer_report_reply(input: &Input<'_>, report: &Value) -> Reply {
     let json = report.to_string();
     match input.version {
         Version::V1 => response::rest_result(json.as_bytes()),

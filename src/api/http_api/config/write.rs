@@ -1,5 +1,5 @@
 use super::{
-    HandlerError, HandlerResult, NameParams, commit_result, config_not_found, required_param,
+    HandlerError, HandlerResult, NameParams, check_committed, config_not_found, required_param,
     success_response, write_source,
 };
 use crate::http_api::input::Input;
@@ -49,7 +49,7 @@ pub async fn publish(api: &Api, input: &Input<'_>) -> HandlerResult {
     let call =
         message::config::Call::Publish { request: Box::new(request), source: write_source(input) };
     let shard_reply = api.call_shard(Call::Config(call)).await?;
-    match commit_result(shard_reply) {
+    match check_committed(shard_reply) {
         Ok(()) => Ok(success_response(input.version)),
         // In the v1 API, the body of a rejected publish is just `false`.
         Err(rejection)
@@ -77,7 +77,7 @@ pub fn map_comment_error(input: &Input<'_>, rejection: CallError) -> CallError {
 
 pub fn parse_publish(input: &Input<'_>) -> Result<ConfigPublishRequest<'static>, HandlerError> {
     let content = content_from_request(input)?;
-    let mut request = NameParams::from_input(input)?.publish_request(content);
+    let mut request = NameParams::from_input(input)?.into_publish_request(content);
     request.cas_md5 = input.header("casmd5")?.map(owned_text);
     request.addition = parse_addition_map(input)?;
     Ok(request)
@@ -111,8 +111,9 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
         return Err(CallError::new(ErrorKind::Conflict, Code::ResourceConflict, text).into());
     }
     let details = formal.details();
-    let content = reserve_rewrite(formal).map(|_reservation| formal.content().into_owned())?;
-    let mut request = parts.publish_request(content);
+    let content =
+        reserve_republish_memory(formal).map(|_reservation| formal.content().into_owned())?;
+    let mut request = parts.into_publish_request(content);
     nacre_node::hooks::hash_content(&mut request).await;
     request.cas_md5 = Some(owned_text(&String::from_utf8_lossy(&formal.md5.hex_bytes())));
     let param_or = |name: &str, current: &str| input.form.get(name).unwrap_or(current).to_owned();
@@ -129,13 +130,13 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
     request.addition = Pairs(members.map(|(key, value)| (key.into(), value.into())).into());
     let call =
         message::config::Call::Publish { request: Box::new(request), source: write_source(input) };
-    commit_result(api.call_shard(Call::Config(call)).await?)?;
+    check_committed(api.call_shard(Call::Config(call)).await?)?;
     Ok(success_response(input.version))
 }
 
 /// Reserves memory for copying a stored content in order to republish it. Drop the reservation
 /// after the copy, because the write's admission check reserves the same memory.
-pub fn reserve_rewrite(source: &Variant) -> Result<Reservation, CallError> {
+pub fn reserve_republish_memory(source: &Variant) -> Result<Reservation, CallError> {
     /// Number of copies of the content in memory: the request, and the encodings of its command.
     const CONTENT_COPIES: usize = 7;
     memory::reserve_copies(source.escaped.len(), CONTENT_COPIES)
@@ -167,18 +168,18 @@ fn owned_text(text: &str) -> Text<'static> {
 }
 
 /// Removes the formal (non-gray) config or a tag's gray variant. Succeeds if it does not exist.
-pub async fn remove(api: &Api, input: &Input<'_>) -> HandlerResult {
-    let mut request = NameParams::from_input(input)?.remove_request();
+pub async fn remove_config(api: &Api, input: &Input<'_>) -> HandlerResult {
+    let mut request = NameParams::from_input(input)?.into_remove_request();
     request.tag = input.get("tag").map(owned_text);
-    send_remove(api, request, write_source(input)).await?;
+    send_remove_request(api, request, write_source(input)).await?;
     Ok(success_response(input.version))
 }
 
-pub async fn send_remove(
+pub async fn send_remove_request(
     api: &Api,
     request: nacre_proto::config::ConfigRemoveRequest<'static>,
     source: message::config::WriteSource,
 ) -> Result<(), CallError> {
     let call = message::config::Call::Remove { request: Box::new(request), source };
-    commit_result(api.call_shard(Call::Config(call)).await?)
+    check_committed(api.call_shard(Call::Config(call)).await?)
 }

@@ -1,6 +1,6 @@
 //! Connected clients of all nodes, and the details of one: `/v3/console/nacre/clients`.
 
-use super::nodes::{self, NodeQuery, local_address, query_all};
+use super::nodes::{self, NodeQuery, local_address, query_nodes};
 use super::{Api, CallError, may_read, reply_rows, unexpected_reply};
 use crate::http_api::client::find::{self, ClientData};
 use crate::http_api::input::Input;
@@ -125,13 +125,13 @@ pub async fn list_local_clients(
         let InspectionReply::Clients { rows, next } = api.inspect(Core(core), query).await? else {
             return Err(unexpected_reply());
         };
-        clients.extend(rows.iter().map(client_json));
+        clients.extend(rows.iter().map(client_row_json));
         (core, slot) = next.map_or((core + 1, 0), |slot| (core, slot));
     }
     Ok(json!({ "rows": clients, "next": [core, slot] }))
 }
 
-fn client_json(row: &ClientRow) -> Value {
+fn client_row_json(row: &ClientRow) -> Value {
     json!({
         "clientId": row.id,
         "ip": row.ip,
@@ -149,10 +149,10 @@ fn client_json(row: &ClientRow) -> Value {
 /// Returns a client's publications, subscriptions and listeners, filtered by read permission.
 pub async fn get_client(api: &Api, input: &Input<'_>) -> Result<Value, CallError> {
     let id = input.required("clientId")?;
-    let replies = query_all(api, &NodeQuery::Client { id: id.to_owned() }).await?;
+    let replies = query_nodes(api, &NodeQuery::Client { id: id.to_owned() }).await?;
     let matching = replies.replies.into_iter().find(|(_, reply)| reply.is_object());
     let Some((address, mut client)) = matching else {
-        let text = format!("Client id {} not exist.", response::truncate_echo(id));
+        let text = format!("Client id {} not exist.", response::truncate_path(id));
         return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
     };
     let mut seen = 0;
@@ -228,7 +228,7 @@ async fn encode_array<T>(
     for row in rows {
         yield_if_slice_ended().await;
         all.push(encode(row));
-        memory::check_list_memory(all.len())?;
+        memory::check_memory_for_rows(all.len())?;
     }
     Ok(all.into())
 }
@@ -305,7 +305,7 @@ async fn get_listened_configs(
             })
         };
         all.extend(rows.iter().map(to_json));
-        memory::check_list_memory(all.len())?;
+        memory::check_memory_for_rows(all.len())?;
         next = more.map(Some);
     }
     Ok(all)

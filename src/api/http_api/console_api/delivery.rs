@@ -1,6 +1,6 @@
 //! Reports which clients, on all nodes, have the latest state of a config or service.
 
-use super::nodes::{NodeQuery, ResourceName, query_all};
+use super::nodes::{NodeQuery, ResourceName, query_nodes};
 use super::{Api, CallError, polls, reply_rows, response, unexpected_reply};
 use crate::http_api::{Outcome, delivery};
 use nacre_shards::key::{ConfigKey, ConfigName, ServiceKey};
@@ -18,14 +18,14 @@ pub enum WatchKind {
 
 /// Collects the delivery status from all nodes. `name` is `[namespace, group, name]`. If
 /// `with_polls` is true, includes long-polling clients that have an outdated config.
-pub async fn query_delivery(
+pub async fn delivery_status(
     api: &Api,
     kind: WatchKind,
     name: [&str; 3],
     with_polls: bool,
 ) -> Outcome {
     let name: ResourceName = name.map(str::to_owned).into();
-    let replies = query_all(api, &NodeQuery::Delivery { of: kind, name: name.clone() }).await?;
+    let replies = query_nodes(api, &NodeQuery::Delivery { of: kind, name: name.clone() }).await?;
     let numbers = |key: &str| -> Vec<u64> {
         replies.replies.iter().filter_map(|(_, all)| all[key].as_u64()).collect()
     };

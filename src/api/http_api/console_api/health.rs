@@ -6,7 +6,7 @@ mod listing;
 
 use super::nodes::{self, InstanceKey, NodeQuery, NodeResponses, ResourceName};
 use super::{Api, CallError, reply_rows, unexpected_reply};
-use crate::http_api::client::find::fetch_connection_ids;
+use crate::http_api::client::find::fetch_ids_and_activity;
 use crate::http_api::input::Input;
 use nacre_shards::health::check::{ProbeOutcome, SkipReason};
 use nacre_shards::key::{ConnKey, ServiceKey};
@@ -42,7 +42,7 @@ pub async fn get_health_page(api: &Api, input: &Input<'_>) -> Result<Value, Call
     let service = (key.namespace().into(), key.group().into(), key.service().into());
     let addresses: Vec<InstanceKey> = hosts.iter().map(address).collect();
     let replies =
-        nodes::query_all(api, &NodeQuery::Health { service, places: addresses.clone() }).await?;
+        nodes::query_nodes(api, &NodeQuery::Health { service, places: addresses.clone() }).await?;
     let (mut rows, unreachable) = merge_replies(&addresses, &hosts, replies);
     let Some(counts) = counts else {
         return Ok(json!({ "totalCount": count, "rows": rows, "silent": unreachable }));
@@ -123,7 +123,7 @@ pub async fn local_health(
         _ => None,
     };
     let conns: Vec<ConnKey> = sources.iter().filter_map(conn).collect();
-    let clients = fetch_connection_ids(api, &conns).await?;
+    let clients = fetch_ids_and_activity(api, &conns).await?;
     let rows: Vec<Value> = sources
         .iter()
         .filter_map(|(at, liveness)| health_row(*at, liveness, &addresses[*at], &clients))

@@ -18,14 +18,15 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     let identities = api.authenticator.identities().load_full();
     if let Some(other) = other {
         // If authentication is off, only loopback clients may query other users.
-        let is_allowed =
-            caller.map_or(input.is_local(), |caller| api.authenticator.is_administrator(caller));
+        let is_allowed = caller.map_or(input.is_direct_loopback(), |caller| {
+            api.authenticator.is_administrator(caller)
+        });
         if !is_allowed {
             let text = "only administrators may view the permissions of other users";
             return Err(CallError::new(ErrorKind::Forbidden, Code::AccessDenied, text));
         }
         if identities.user(other).is_none() {
-            let text = format!("user {} does not exist", super::response::truncate_echo(other));
+            let text = format!("user {} does not exist", super::response::truncate_path(other));
             return Err(CallError::new(ErrorKind::NotFound, Code::ResourceNotFound, text));
         }
     }
@@ -56,7 +57,7 @@ pub async fn describe_user(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
         "administrator": granted.as_ref().is_none_or(UserPermissions::is_administrator),
         "loginsOn": api.authenticator.is_enabled_for(Scope::Console),
         "functionMode": api.function_mode().name(),
-        "aiEnabled": api.has_ai(),
+        "aiEnabled": api.has_ai_routes(),
         "namespaces": namespaces,
     }))
 }

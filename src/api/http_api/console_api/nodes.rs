@@ -80,7 +80,7 @@ pub struct NodeResponses {
 }
 
 /// Handles a query from another node. Returns an empty reply on failure.
-pub async fn handle_query(api: &Api, query: &[u8]) -> Bytes {
+pub async fn handle_node_query(api: &Api, query: &[u8]) -> Bytes {
     let Ok(query) = serde_json::from_slice(query) else { return Bytes::new() };
     match query_local_node(api, &query).await {
         Ok(reply) => Document::from(reply).into_bytes().await.unwrap_or_default(),
@@ -96,7 +96,7 @@ pub fn local_address(api: &Api) -> String {
 }
 
 /// Queries all nodes concurrently. The local node's reply is first in the result.
-pub async fn query_all(api: &Api, query: &NodeQuery) -> Result<NodeResponses, CallError> {
+pub async fn query_nodes(api: &Api, query: &NodeQuery) -> Result<NodeResponses, CallError> {
     let (mut responses, local) =
         future::zip(query_other_nodes(api, query), query_local_node(api, query)).await;
     responses.replies.insert(0, (local_address(api), local?));

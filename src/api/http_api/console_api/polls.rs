@@ -1,6 +1,6 @@
 //! Reports long-polling clients that were notified of a config change but have not confirmed it.
 
-use super::nodes::{NodeQuery, ResourceName, query_all};
+use super::nodes::{NodeQuery, ResourceName, query_nodes};
 use super::{Api, CallError, unexpected_reply};
 use nacre_shards::key::{ConfigKey, ConfigName};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, PollReceipt};
@@ -62,7 +62,7 @@ pub async fn find_outdated_clients(
     name: ResourceName,
     unreachable: usize,
 ) -> Result<Value, CallError> {
-    let responses = query_all(api, &NodeQuery::PollReceipts(name)).await?;
+    let responses = query_nodes(api, &NodeQuery::PollReceipts(name)).await?;
     if responses.unreachable.len() > unreachable {
         return Ok(Value::Null);
     }
@@ -70,7 +70,7 @@ pub async fn find_outdated_clients(
     for (_, response) in responses.replies {
         receipts.extend(Vec::<WireReceipt>::deserialize(response).map_err(|_| unexpected_reply())?);
     }
-    let outdated = count_outdated(&receipts);
+    let outdated = count_outdated_clients(&receipts);
     let addresses: Vec<_> = outdated.keys().take(ADDRESSES_MAX).collect();
     let current: u32 = receipts.iter().map(|receipt| receipt.held).sum();
     let count: u32 = outdated.values().sum();
@@ -78,7 +78,7 @@ pub async fn find_outdated_clients(
 }
 
 /// Counts the outdated clients by address. A poll confirms notifications only up to its version.
-fn count_outdated(receipts: &[WireReceipt]) -> BTreeMap<&str, u32> {
+fn count_outdated_clients(receipts: &[WireReceipt]) -> BTreeMap<&str, u32> {
     let mut clients = BTreeMap::<_, BTreeMap<u64, WireReceipt>>::new();
     for receipt in receipts {
         let versions = clients.entry((&*receipt.ip, &*receipt.tag)).or_default();
@@ -129,7 +129,7 @@ mod tests {
                 ..WireReceipt::default()
             };
             let receipts: Vec<_> = counts.iter().map(receipt).collect();
-            assert_eq!(count_outdated(&receipts).get("").copied(), expected, "{counts:?}");
+            assert_eq!(count_outdated_clients(&receipts).get("").copied(), expected, "{counts:?}");
         }
     }
 }

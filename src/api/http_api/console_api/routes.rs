@@ -63,7 +63,7 @@ pub static OPERATIONS: &[Operation] =
             READ_CONSOLE,
         ),
         naming!(clients::set_instances_enabled)
-            .target(Target::Config)
+            .target(AuthTarget::Config)
             .authenticated()
             .exceeds_target()
             .takes(&["clientId! enabled!:b"])

@@ -1,7 +1,7 @@
 //! Lists and changes the rate and connection limit rules. Each node has its own rule files, so a
 //! change is sent to all nodes; the response lists those that did not apply it.
 
-use super::nodes::{NodeQuery, local_address, query_all};
+use super::nodes::{NodeQuery, local_address, query_nodes};
 use crate::http_api::input::Input;
 use crate::http_api::{Api, CallError};
 use nacre_node::rate_limit::{Point, RateLimitRule, RuleStatus, RuleTarget, apply_rule};
@@ -15,7 +15,7 @@ const DISABLED_MESSAGE: &str =
     "rate limiting is disabled; start the node with nacos.plugin.control.manager.type=nacos";
 
 pub async fn list_rules(api: &Api) -> Result<Value, CallError> {
-    let replies = query_all(api, &NodeQuery::Rules).await?;
+    let replies = query_nodes(api, &NodeQuery::Rules).await?;
     let nodes = replies.replies.into_iter().map(|(node, mut rules)| {
         rules["node"] = node.into();
         rules
@@ -127,7 +127,7 @@ async fn put_cluster_rule(
     if let Some(reason) = local["refused"].as_str() {
         return Err(CallError::invalid(reason.to_owned()));
     }
-    let replies = query_all(api, &query).await?;
+    let replies = query_nodes(api, &query).await?;
     let rejected = replies.replies.iter().filter(|(_, reply)| !reply["refused"].is_null());
     let rejected = rejected.map(|(node, reply)| json!({ "node": node, "why": reply["refused"] }));
     let rejected: Vec<_> = rejected.collect();

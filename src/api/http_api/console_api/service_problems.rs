@@ -42,7 +42,7 @@ struct CachedScan {
 
 #[derive(Debug, Default)]
 struct ProblemScan {
-    problems: Vec<Problem>,
+    problems: Vec<ServiceProblem>,
     unreachable: Vec<String>,
     /// Whether another node's report of subscriber counts was truncated.
     is_truncated: bool,
@@ -111,7 +111,7 @@ impl ProblemKind {
 
 /// A service with a health problem. Sorts by urgency.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Problem {
+struct ServiceProblem {
     kind: ProblemKind,
     subscribers: Reverse<u64>,
     service: ServiceKey,
@@ -120,7 +120,7 @@ struct Problem {
     revision: u64,
 }
 
-impl Problem {
+impl ServiceProblem {
     fn to_json(&self) -> Value {
         json!({
             "namespaceId": self.service.namespace(),
@@ -197,7 +197,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
                 // A service without instances is no problem if only DNS, xDS or consoles watch it.
                 let kind =
                     ProblemKind::from_row(&row).filter(|_| row.instances > 0 || subscribers > 0)?;
-                Some(Problem {
+                Some(ServiceProblem {
                     kind,
                     subscribers: Reverse(subscribers),
                     service: row.service,
@@ -206,7 +206,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
                     revision: row.revision,
                 })
             }));
-            memory::check_list_memory(problems.len())?;
+            memory::check_memory_for_rows(problems.len())?;
         }
     }
     Ok(ProblemScan { problems, ..ProblemScan::default() })
@@ -215,10 +215,10 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
 /// Combines this node's problem scan with the subscriber counts of the other nodes.
 async fn scan_cluster(api: &Api) -> Result<ProblemScan, CallError> {
     let responses = nodes::query_other_nodes(api, &NodeQuery::Troubles).await;
-    let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, Problem>::new(), false);
+    let (mut remote, mut is_truncated) = (BTreeMap::<ServiceKey, ServiceProblem>::new(), false);
     for (_, report) in &responses.replies {
         is_truncated |= report["truncated"] == true;
-        for_each(reply_rows(report).iter().filter_map(Problem::from_json), |problem| {
+        for_each(reply_rows(report).iter().filter_map(ServiceProblem::from_json), |problem| {
             let subscribers = problem.subscribers.0;
             let entry = remote.entry(problem.service.clone());
             entry.and_modify(|entry| entry.subscribers.0 += subscribers).or_insert(problem);
@@ -251,7 +251,7 @@ pub async fn list_problems(api: &Api, input: &Input<'_>) -> Result<Value, CallEr
     })
     .await;
     let count = counts.remove(requested).unwrap_or(0);
-    let rows: Value = worst.into_page(0).await.into_iter().map(Problem::to_json).collect();
+    let rows: Value = worst.into_page(0).await.into_iter().map(ServiceProblem::to_json).collect();
     Ok(json!({
         "count": count,
         "rows": rows,

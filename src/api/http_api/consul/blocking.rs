@@ -49,10 +49,10 @@ pub struct WaitParams {
 
 impl WaitParams {
     pub fn from_request(request: &Request<'_>) -> Result<Self, CallError> {
-        let index = request.get("index").map_or(Ok(0), str::parse::<u64>);
+        let index = request.param("index").map_or(Ok(0), str::parse::<u64>);
         let index =
             index.map_err(|_| CallError::invalid("invalid index: expected a whole number"))?;
-        let duration_ms = match request.get("wait").map_or(Some(0), parse_duration) {
+        let duration_ms = match request.param("wait").map_or(Some(0), parse_go_duration_ms) {
             None => {
                 return Err(CallError::invalid("invalid wait: expected a duration such as 30s"));
             }
@@ -70,7 +70,7 @@ impl WaitParams {
     ) -> Result<BlockingQuery<'a>, CallError> {
         let watches = services.len().max(1);
         if WATCHES.get() + watches > WATCHES_MAX {
-            request.api.count_list_limit();
+            request.api.count_list_too_long_rejection();
             return Err(CallError::busy("too many services are watched by blocking queries"));
         }
         // Check the memory budget, because a blocked query holds on to its documents.
@@ -87,7 +87,7 @@ impl WaitParams {
     }
 }
 
-fn parse_duration(mut text: &str) -> Option<u64> {
+fn parse_go_duration_ms(mut text: &str) -> Option<u64> {
     let mut total_ms = 0.0;
     while !text.is_empty() {
         let (number, rest) =
@@ -114,7 +114,7 @@ impl BlockingQuery<'_> {
         self.deadline_ms.saturating_sub(self.request.api.metrics.1.elapsed_ms())
     }
 
-    pub async fn sleep(&self, duration_ms: u64) {
+    pub async fn sleep_within_deadline(&self, duration_ms: u64) {
         pause(Duration::from_millis(self.remaining_ms().min(duration_ms))).await;
     }
 
@@ -144,7 +144,7 @@ impl Drop for BlockingQuery<'_> {
 /// Computes a response's Consul index. Never returns 0, which would disable blocking.
 pub fn consul_index<'a>(documents: impl IntoIterator<Item = &'a Rc<Document>>) -> u64 {
     let digests = documents.into_iter().map(|it| it.digest).filter(|digest| *digest != 0);
-    instance::digest(&Vec::from_iter(digests.flat_map(u64::to_le_bytes))) + 1
+    instance::stable_hash(&Vec::from_iter(digests.flat_map(u64::to_le_bytes))) + 1
 }
 
 /// Builds a response from documents, enclosed in `brackets` (`[]` or `{}`). A large one is streamed
@@ -213,7 +213,7 @@ mod tests {
             ("-1s", None),
             ("1d", None),
         ] {
-            assert_eq!(super::parse_duration(text), expected, "{text}");
+            assert_eq!(super::parse_go_duration_ms(text), expected, "{text}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Per-core cache of response documents, by query and revision. Concurrent requests share a build.
 
 use super::document::Document;
-use super::entry::Selection;
+use super::entry::QueryFilter;
 use nacre_runtime::executor::{now, sleep, spawn};
 use nacre_runtime::heap;
 use nacre_shards::auth::Subject;
@@ -29,7 +29,7 @@ const STALE_MAX: Duration = Duration::from_secs(5);
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum CacheKey {
-    Service(ServiceKey, Rc<Selection>),
+    Service(ServiceKey, Rc<QueryFilter>),
     /// `reader` is the user and its permissions epoch, or `None` if it may read everything.
     Namespace {
         namespace: Box<str>,
@@ -55,7 +55,7 @@ pub struct CachedDocument {
 }
 
 #[derive(Default)]
-struct Entry {
+struct CacheEntry {
     latest: RefCell<Option<Result<CachedDocument, CallError>>>,
     /// The highest revision that any request has required of this entry.
     needed_revision: Cell<u64>,
@@ -67,7 +67,7 @@ struct Entry {
 
 #[derive(Default)]
 struct Cache {
-    entries: HashMap<CacheKey, Rc<Entry>, ahash::RandomState>,
+    entries: HashMap<CacheKey, Rc<CacheEntry>, ahash::RandomState>,
     growth_bytes: u64,
     has_timer: bool,
 }
@@ -77,7 +77,7 @@ thread_local! {
 }
 
 impl Cache {
-    fn entry(&mut self, key: &CacheKey) -> Rc<Entry> {
+    fn entry(&mut self, key: &CacheKey) -> Rc<CacheEntry> {
         if let Some(entry) = self.entries.get(key) {
             return entry.clone();
         }
@@ -114,7 +114,7 @@ async fn evict_periodically() {
 }
 
 /// Wakes the waiting requests when a build ends. If it was cancelled, one of them takes over.
-struct BuildGuard<'a>(&'a Entry);
+struct BuildGuard<'a>(&'a CacheEntry);
 
 impl Drop for BuildGuard<'_> {
     fn drop(&mut self) {

@@ -47,13 +47,13 @@ async fn serve_namespace_query(request: &Request<'_>, lists_checks: bool) -> Out
     let query = NamespaceQuery { request, namespace: any_service.namespace(), lists_checks };
     query.check_policy().await?;
     let wait = WaitParams::from_request(request)?;
-    let (mut state, mut cached) = query.load(Freshness::Current).await?;
+    let (mut state, mut cached) = query.load_document(Freshness::Current).await?;
     if blocking::consul_index([&cached.document]) == wait.index {
         let (mut blocked, digest) = (wait.start_query(request, &[])?, cached.document.digest);
         while !blocked.is_finished()? && cached.document.digest == digest {
-            blocked.sleep(POLL_INTERVAL_MS).await;
+            blocked.sleep_within_deadline(POLL_INTERVAL_MS).await;
             if query.revisions() != state {
-                (state, cached) = query.load(Freshness::Eventual).await?;
+                (state, cached) = query.load_document(Freshness::Eventual).await?;
             }
         }
     }
@@ -67,7 +67,7 @@ struct NamespaceQuery<'a> {
 }
 
 /// The namespace's revision and the permission epoch. A response changes only if one of them does.
-type Revisions = (u64, u64);
+type CatalogRevisions = (u64, u64);
 
 impl NamespaceQuery<'_> {
     /// Checks the whole namespace with the policy service. A denial or outage is an error, because
@@ -89,7 +89,7 @@ impl NamespaceQuery<'_> {
         }
     }
 
-    fn revisions(&self) -> Revisions {
+    fn revisions(&self) -> CatalogRevisions {
         let tables = &self.request.api.tables;
         let rules = tables.sharing().rules();
         let sources = rules.source_namespaces(Kind::Service, self.namespace);
@@ -99,7 +99,10 @@ impl NamespaceQuery<'_> {
         ((rules.epoch() << EPOCH_SHIFT) + changes, tables.identities().load().epoch())
     }
 
-    async fn load(&self, freshness: Freshness) -> Result<(Revisions, CachedDocument), CallError> {
+    async fn load_document(
+        &self,
+        freshness: Freshness,
+    ) -> Result<(CatalogRevisions, CachedDocument), CallError> {
         let Self { request, namespace, lists_checks } = *self;
         let identities = request.api.tables.identities().load_full();
         let user = request.claims.as_ref().map(|claims| &claims.user);
@@ -108,7 +111,7 @@ impl NamespaceQuery<'_> {
         let key = CacheKey::Namespace { namespace: namespace.into(), lists_checks, reader };
         let build = async || {
             let granted = user.map(|user| identities.permissions_of(user));
-            let listing = Listing { granted, lists_checks, ..Listing::default() };
+            let listing = Collector { granted, lists_checks, ..Collector::default() };
             scan_namespace(request.api, namespace, listing).await
         };
         let cached = cache::get(&key, self.revisions().0, freshness, build).await?;
@@ -119,7 +122,7 @@ impl NamespaceQuery<'_> {
 async fn scan_namespace(
     api: &Api,
     namespace: &str,
-    mut listing: Listing,
+    mut listing: Collector,
 ) -> Result<Document, CallError> {
     if listing.granted.as_ref().is_some_and(|granted| !granted.may_read_namespace(namespace)) {
         return Ok(Document::default());
@@ -131,8 +134,8 @@ async fn scan_namespace(
             return Err(unexpected_reply());
         };
         let hosts = found.selection.merge(&found.own).into_iter().map(|(_, host)| host.clone());
-        listing.add(service.clone(), &hosts.collect::<Vec<_>>()).await?;
-        listing.rows.check_size()?;
+        listing.add_instances(service.clone(), &hosts.collect::<Vec<_>>()).await?;
+        listing.rows.check_size_and_reserve()?;
     }
     let target_filter = InstanceFilter { namespace: Some(namespace.to_owned()), service: None };
     for core in api.core_query.cores() {
@@ -146,18 +149,18 @@ async fn scan_namespace(
                 return Err(unexpected_reply());
             };
             for (service, hosts) in rows.into_iter().filter(|(key, _)| !linked.contains(key)) {
-                listing.add(service, &hosts).await?;
+                listing.add_instances(service, &hosts).await?;
             }
-            listing.rows.check_size()?;
+            listing.rows.check_size_and_reserve()?;
             next = after;
         }
     }
-    listing.end_service();
-    listing.rows.finish().await
+    listing.write_service_row();
+    listing.rows.into_document().await
 }
 
 #[derive(Default)]
-struct Listing {
+struct Collector {
     /// `None` if the user may read everything.
     granted: Option<UserPermissions>,
     lists_checks: bool,
@@ -169,18 +172,22 @@ struct Listing {
     work: usize,
 }
 
-impl Listing {
-    async fn add(&mut self, service: ServiceKey, hosts: &[Host]) -> Result<(), CallError> {
+impl Collector {
+    async fn add_instances(
+        &mut self,
+        service: ServiceKey,
+        hosts: &[Host],
+    ) -> Result<(), CallError> {
         let may_read =
             |granted: &UserPermissions| granted.authorize(Action::Read, &for_service(&service));
         // Omit services that cannot be queried: one rejected query makes Traefik drop them all.
         if self.granted.as_ref().is_some_and(|granted| may_read(granted).is_err())
-            || !instance::can_be_queried(&service)
+            || !instance::has_valid_name(&service)
         {
             return Ok(());
         }
         if self.service.as_ref().is_some_and(|(last, _)| *last != service) {
-            self.end_service();
+            self.write_service_row();
         }
         for host in hosts {
             self.work += INSTANCE_WORK + METADATA_WORK * host.metadata().len();
@@ -200,7 +207,7 @@ impl Listing {
         Ok(())
     }
 
-    fn end_service(&mut self) {
+    fn write_service_row(&mut self) {
         let Some((service, tags)) = self.service.take() else { return };
         self.buffer.clear();
         entry::write_json(&mut self.buffer, &instance::consul_name(&service));

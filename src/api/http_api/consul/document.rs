@@ -2,7 +2,7 @@
 
 use super::instance::truncate_digest;
 use super::pace::wait_for_budget;
-use crate::http_api::unsent::UnsentBytes;
+use crate::http_api::unsent::UnsentResponseGuard;
 use bytes::Bytes;
 use nacre_shards::message::result::CallError;
 use sha2::{Digest, Sha256};
@@ -22,7 +22,7 @@ pub struct Document {
     pub bytes: usize,
     /// A digest of the rows that is the same on every node; 0 if there are no rows.
     pub digest: u64,
-    _memory: UnsentBytes,
+    _memory: UnsentResponseGuard,
 }
 
 /// The rows of a document being built. Sorted, because instance order differs between nodes.
@@ -30,7 +30,7 @@ pub struct Document {
 pub struct Rows {
     rows: BTreeSet<Box<[u8]>>,
     bytes: usize,
-    memory: UnsentBytes,
+    memory: UnsentResponseGuard,
 }
 
 impl Rows {
@@ -40,15 +40,15 @@ impl Rows {
         }
     }
 
-    pub fn check_size(&mut self) -> Result<(), CallError> {
+    pub fn check_size_and_reserve(&mut self) -> Result<(), CallError> {
         if self.bytes > DOCUMENT_BYTES_MAX {
             return Err(CallError::busy("the response would exceed 64 MiB; narrow the query"));
         }
-        self.memory.resize(self.bytes + self.rows.len() * ROW_OVERHEAD_BYTES)
+        self.memory.reserve_bytes(self.bytes + self.rows.len() * ROW_OVERHEAD_BYTES)
     }
 
-    pub async fn finish(mut self) -> Result<Document, CallError> {
-        self.check_size()?;
+    pub async fn into_document(mut self) -> Result<Document, CallError> {
+        self.check_size_and_reserve()?;
         if self.rows.is_empty() {
             return Ok(Document::default());
         }

@@ -36,7 +36,7 @@ pub enum SidecarFilter {
 }
 
 #[derive(PartialEq, Eq, Hash)]
-pub struct Selection {
+pub struct QueryFilter {
     pub format: Format,
     pub sidecars: SidecarFilter,
     pub passing_only: bool,
@@ -44,7 +44,7 @@ pub struct Selection {
     pub tags: BTreeSet<String>,
 }
 
-impl Selection {
+impl QueryFilter {
     pub fn matches(&self, instance: &Instance) -> bool {
         let has_tags = || {
             let tags = instance.tags();
@@ -78,7 +78,7 @@ fn deserialize_weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64,
 impl Instance {
     /// Parses an enabled instance from its Nacos JSON. Returns `None` if it must not be listed.
     pub fn from_json(json: &[u8]) -> Result<Option<Self>, CallError> {
-        serde_json::from_slice(json).map(Self::filter_listable).map_err(|_| unexpected_reply())
+        serde_json::from_slice(json).map(Self::into_listable).map_err(|_| unexpected_reply())
     }
 
     pub fn from_host(host: &Host) -> Result<Option<Self>, CallError> {
@@ -88,10 +88,10 @@ impl Instance {
         };
         let (ip, port) = (host.ip().to_owned(), host.port());
         let instance = Self { ip, port, weight: host.weight(), healthy: host.healthy(), metadata };
-        Ok(instance.filter_listable().filter(|_| host.enabled()))
+        Ok(instance.into_listable().filter(|_| host.enabled()))
     }
 
-    fn filter_listable(self) -> Option<Self> {
+    fn into_listable(self) -> Option<Self> {
         (self.weight > 0.0 && !self.ip.is_empty()).then_some(self)
     }
 
@@ -130,7 +130,7 @@ impl Instance {
         // A metadata digest in Node makes it notice a new DAPR_PORT under the same ID too.
         let node = &*if has_sidecar {
             write_json(out, &(port, &metadata));
-            format!("{ip}-{:012x}", instance::digest(out))
+            format!("{ip}-{:012x}", instance::stable_hash(out))
         } else {
             ip.clone()
         };
@@ -147,7 +147,8 @@ impl Instance {
         if format == Format::Check {
             return write_json(out, &check);
         }
-        let node_id = format!("00000000-0000-0000-0000-{:012x}", instance::digest(node.as_bytes()));
+        let node_id =
+            format!("00000000-0000-0000-0000-{:012x}", instance::stable_hash(node.as_bytes()));
         let node = Node { node, id: node_id, address: &ip, datacenter: service.namespace() };
         let weights = Weights { passing: (weight.round() as u32).max(1), warning: 1 };
         let (address, meta) = (&*ip, &metadata);

@@ -26,7 +26,7 @@ pub const REGISTERED_KEY: &str = "consul.registered";
 const SLOTS_PER_STEP: u32 = 64;
 
 /// A 48-bit hash that is the same on every node and in every release.
-pub fn digest(bytes: &[u8]) -> u64 {
+pub fn stable_hash(bytes: &[u8]) -> u64 {
     truncate_digest(&Sha256::digest(bytes))
 }
 
@@ -36,7 +36,7 @@ pub fn truncate_digest(sha256: &[u8]) -> u64 {
 
 /// Returns an opaque ID for a user. It is a hash, because any reader of the service can see it.
 pub fn owner_id(user: &str) -> String {
-    format!("{:012x}", digest(user.as_bytes()))
+    format!("{:012x}", stable_hash(user.as_bytes()))
 }
 
 pub fn is_consul_instance(host: &Host) -> bool {
@@ -76,7 +76,7 @@ pub fn consul_name(key: &ServiceKey) -> &str {
 }
 
 /// Whether a service's name is valid in a query. Invalid names exist if validation is disabled.
-pub fn can_be_queried(key: &ServiceKey) -> bool {
+pub fn has_valid_name(key: &ServiceKey) -> bool {
     validated_key(&service_name(key), true).is_ok_and(|valid| valid == *key)
 }
 

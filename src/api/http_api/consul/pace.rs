@@ -15,7 +15,7 @@ pub const TURN_BUDGET: usize = 512 << 10;
 type Waiter = Rc<Cell<Option<Waker>>>;
 
 #[derive(Default)]
-struct Pacer {
+struct WorkPacer {
     /// Work units admitted since [`admit_waiters`] last reset the budget.
     spent: usize,
     /// Waiting tasks, each with its cost in work units; at most one task per connection.
@@ -24,7 +24,7 @@ struct Pacer {
 }
 
 thread_local! {
-    static PACER: RefCell<Pacer> = RefCell::default();
+    static PACER: RefCell<WorkPacer> = RefCell::default();
 }
 
 /// Waits, in FIFO order, for an event-loop iteration with budget for `work`.
@@ -50,7 +50,7 @@ pub async fn wait_for_budget(work: usize) {
 }
 
 async fn admit_waiters() {
-    let admit = |pacer: &mut Pacer| {
+    let admit = |pacer: &mut WorkPacer| {
         pacer.spent = 0;
         while pacer.spent < TURN_BUDGET
             && let Some((work, waiter)) = pacer.queue.pop_front()
@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn burst_is_admitted_in_order_over_several_iterations() {
+    fn burst_of_consul_requests_is_admitted_in_order_over_several_iterations() {
         let served = Rc::new(RefCell::new(Vec::new()));
         let burst = async {
             for number in 0..100 {

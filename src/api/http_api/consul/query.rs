@@ -3,7 +3,7 @@
 use super::blocking::{self, WaitParams};
 use super::cache::{self, CacheKey, Freshness};
 use super::document::{Document, Rows};
-use super::entry::{Format, Instance, Selection, SidecarFilter};
+use super::entry::{Format, Instance, QueryFilter, SidecarFilter};
 use super::pace::wait_for_budget;
 use super::request::Request;
 use super::{catalog, instance};
@@ -40,25 +40,25 @@ pub async fn get_service_health(request: &Request<'_>, name: &str) -> Outcome {
         true if request.may_be_dapr() => SidecarFilter::Preferred,
         _ => SidecarFilter::Optional,
     };
-    get_service(request, name, Selection { format: Format::Health, sidecars, passing_only, tags })
+    get_service(request, name, QueryFilter { format: Format::Health, sidecars, passing_only, tags })
         .await
 }
 
 pub async fn get_catalog_service(request: &Request<'_>, name: &str) -> Outcome {
     let (format, sidecars, tags) =
         (Format::Catalog, SidecarFilter::Optional, requested_tags(request)?);
-    get_service(request, name, Selection { format, sidecars, passing_only: false, tags }).await
+    get_service(request, name, QueryFilter { format, sidecars, passing_only: false, tags }).await
 }
 
 fn requested_tags(request: &Request<'_>) -> Result<BTreeSet<String>, CallError> {
-    if request.get_all("tag").count() > TAGS_MAX {
-        request.api.count_list_limit();
+    if request.query_param_values("tag").count() > TAGS_MAX {
+        request.api.count_list_too_long_rejection();
         return Err(CallError::invalid(format!("the query has more than {TAGS_MAX} tags")));
     }
-    Ok(request.get_all("tag").map(str::to_owned).collect())
+    Ok(request.query_param_values("tag").map(str::to_owned).collect())
 }
 
-async fn get_service(request: &Request<'_>, name: &str, selection: Selection) -> Outcome {
+async fn get_service(request: &Request<'_>, name: &str, selection: QueryFilter) -> Outcome {
     request.reject_parameters(&["filter"])?;
     let key = request.parse_service_key(name)?;
     request.authorize(Action::Read, &key).await?;
@@ -69,12 +69,12 @@ async fn get_service(request: &Request<'_>, name: &str, selection: Selection) ->
 /// error would make Dapr drop its cache of all the others.
 pub async fn get_health_state(request: &Request<'_>) -> Outcome {
     request.reject_parameters(&["tag"])?;
-    let Some(filter) = request.get("filter") else { return catalog::list_checks(request).await };
+    let Some(filter) = request.param("filter") else { return catalog::list_checks(request).await };
     let names = parse_filter(filter).ok_or_else(|| {
         CallError::invalid(r#"expected a filter of the form ServiceName=="a" or ServiceName=="b""#)
     })?;
     if names.len() > FILTER_SERVICES_MAX {
-        request.api.count_list_limit();
+        request.api.count_list_too_long_rejection();
         let text = format!("the filter names more than {FILTER_SERVICES_MAX} services");
         return Err(CallError::invalid(text));
     }
@@ -91,7 +91,7 @@ pub async fn get_health_state(request: &Request<'_>) -> Outcome {
     let sidecars =
         if request.may_be_dapr() { SidecarFilter::Required } else { SidecarFilter::Optional };
     let (format, tags) = (Format::Check, BTreeSet::new());
-    respond(request, &keys, Selection { format, sidecars, passing_only: false, tags }).await
+    respond(request, &keys, QueryFilter { format, sidecars, passing_only: false, tags }).await
 }
 
 /// Extracts the service names from a filter of the form `ServiceName=="a" or ServiceName=="b"`.
@@ -110,7 +110,7 @@ fn parse_filter(mut filter: &str) -> Option<BTreeSet<&str>> {
     }
 }
 
-async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selection) -> Outcome {
+async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: QueryFilter) -> Outcome {
     let (api, wait) = (request.api, WaitParams::from_request(request)?);
     let selection = Rc::new(selection);
     let mut documents = Vec::new();
@@ -133,7 +133,7 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: Selectio
             Some(update)
         };
         let timeout = async {
-            blocked.sleep(CHECK_INTERVAL_MS).await;
+            blocked.sleep_within_deadline(CHECK_INTERVAL_MS).await;
             None
         };
         if let Some((position, view)) = future::or(update, timeout).await {
@@ -170,7 +170,7 @@ async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>,
 async fn cached_document(
     api: &Api,
     view: Arc<View>,
-    selection: &Rc<Selection>,
+    selection: &Rc<QueryFilter>,
 ) -> Result<Rc<Document>, CallError> {
     if view.is_empty() {
         return Ok(Rc::default());
@@ -178,17 +178,18 @@ async fn cached_document(
     let (service, revision) = (view.service().clone(), view.revision);
     drop(view);
     let key = CacheKey::Service(service.clone(), selection.clone());
-    let build = async || render(&*fetch_current_view(api, &service).await?, selection).await;
+    let build =
+        async || render_instances(&*fetch_current_view(api, &service).await?, selection).await;
     Ok(cache::get(&key, revision, Freshness::Current, build).await?.document)
 }
 
 /// Renders the selected instances as Consul JSON, ignoring Nacos' protection threshold.
-async fn render(view: &View, selection: &Selection) -> Result<Document, CallError> {
+async fn render_instances(view: &View, selection: &QueryFilter) -> Result<Document, CallError> {
     let (mut rows, mut row, mut sidecars) = (Rows::default(), Vec::new(), selection.sidecars);
     let mut slice_left = 0;
     for host in view.enabled_hosts() {
         if slice_left == 0 {
-            rows.check_size()?;
+            rows.check_size_and_reserve()?;
             slice_left = SLICE_BYTES.min(view.json_len());
             wait_for_budget(slice_left * RENDER_WORK).await;
         }
@@ -204,5 +205,5 @@ async fn render(view: &View, selection: &Selection) -> Result<Document, CallErro
             rows.add(&row);
         }
     }
-    rows.finish().await
+    rows.into_document().await
 }

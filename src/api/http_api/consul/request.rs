@@ -73,7 +73,7 @@ impl<'a> Request<'a> {
     }
 
     pub fn reject_parameters(&self, unsupported: &[&str]) -> Result<(), CallError> {
-        match unsupported.iter().find(|name| self.get(name).is_some()) {
+        match unsupported.iter().find(|name| self.param(name).is_some()) {
             Some(name) => {
                 Err(CallError::invalid(format!("the parameter '{name}' is not supported")))
             }
@@ -81,11 +81,11 @@ impl<'a> Request<'a> {
         }
     }
 
-    pub fn get(&self, name: &str) -> Option<&str> {
+    pub fn param(&self, name: &str) -> Option<&str> {
         self.query.get(name).filter(|value| !value.is_empty())
     }
 
-    pub fn get_all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+    pub fn query_param_values(&self, name: &'static str) -> impl Iterator<Item = &str> {
         let is_match = move |(key, value): &(&str, &str)| *key == name && !value.is_empty();
         self.query.iter().filter(is_match).map(|(_, value)| value)
     }
@@ -113,7 +113,7 @@ impl<'a> Request<'a> {
 
     /// Builds a service key. Consul's datacenter (`dc`) selects the namespace.
     fn key_in_group(&self, group: &str, service: &str) -> Result<ServiceKey, CallError> {
-        let namespace = self.get("dc").unwrap_or_default().to_owned();
+        let namespace = self.param("dc").unwrap_or_default().to_owned();
         validated_key(&RawName { namespace, group: group.into(), service: service.into() }, true)
     }
 
@@ -135,15 +135,15 @@ impl<'a> Request<'a> {
             }
         }
         if self.api.authenticator.is_enabled_for(Scope::Clients) {
-            let credentials = extract_credentials(self.head, self.get("token"));
+            let credentials = extract_credentials(self.head, self.param("token"));
             let claims = self.api.authenticator.verify_credentials(&credentials, self.source).await;
             self.claims = claims.as_ref().ok().cloned();
-            self.record_authorization(&Resource::Named("consul"), claims.map(drop))?;
+            self.audit_authorization(&Resource::Named("consul"), claims.map(drop))?;
         }
         Ok(())
     }
 
-    pub fn user(&self) -> &str {
+    pub fn user_name(&self) -> &str {
         self.claims.as_ref().map_or("", |claims| &claims.user.name)
     }
 
@@ -164,16 +164,16 @@ impl<'a> Request<'a> {
             let names = [("namespaceId", service.namespace()), ("serviceName", service.service())];
             audit.set_params(audit::format_params(names));
         }
-        self.record_authorization(&resource, decision)
+        self.audit_authorization(&resource, decision)
     }
 
-    fn record_authorization(
+    fn audit_authorization(
         &self,
         resource: &Resource<'_>,
         decision: Result<(), Denial>,
     ) -> Result<(), CallError> {
         if let Some(audit) = &self.audit {
-            audit.set_authorization(self.user(), resource, decision.err());
+            audit.set_authorization(self.user_name(), resource, decision.err());
         }
         decision.map_err(denial_to_error)
     }

@@ -120,7 +120,7 @@ pub async fn wait_for_acked_writes(api: &Api) -> Result<(), CallError> {
 fn registration_metadata(request: &Request<'_>, registration: &Registration) -> Pairs<'static> {
     let reserved = [
         (ID_KEY, registration.id.clone()),
-        (OWNER_KEY, instance::owner_id(request.user())),
+        (OWNER_KEY, instance::owner_id(request.user_name())),
         (REGISTERED_KEY, request.api.metrics.1.unix_ms().to_string()),
     ];
     let tags = Some(&registration.tags).filter(|tags| !tags.is_empty());
@@ -140,7 +140,7 @@ fn has_same_check(cluster: &Cluster, registration: &Registration) -> bool {
 /// check, so that concurrent registrations on different nodes cannot overwrite each other's check.
 fn choose_cluster_name(entry: Option<&Entry>, registration: &Registration) -> String {
     let Registration { check_port, checker, .. } = registration;
-    let digest = instance::digest(format!("{check_port} {checker}").as_bytes());
+    let digest = instance::stable_hash(format!("{check_port} {checker}").as_bytes());
     let derived = format!("{CLUSTER_PREFIX}{digest:012x}");
     let Some((entry, explicit)) = entry.and_then(|it| Some((it, it.explicit.as_ref()?))) else {
         return derived;
@@ -164,7 +164,8 @@ fn choose_cluster_name(entry: Option<&Entry>, registration: &Registration) -> St
 
 pub async fn deregister(request: &Request<'_>, id: &str) -> Result<(), CallError> {
     let api = request.api;
-    let (any_service, owner) = (request.service_key("any")?, instance::owner_id(request.user()));
+    let (any_service, owner) =
+        (request.service_key("any")?, instance::owner_id(request.user_name()));
     wait_for_acked_writes(api).await?;
     let services = instance::list_persistent_services(api).await;
     let mut candidates = Vec::new();

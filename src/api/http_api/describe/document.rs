@@ -1,7 +1,7 @@
 //! Generates the OpenAPI 3.1 document from the route table.
 
 use super::{ParamLocation, ParamType, Parameter, RouteInput, parse_route_input};
-use crate::http_api::operation::{Format, Handler};
+use crate::http_api::operation::{Handler, ReplyFormat};
 use crate::http_api::permissions::is_public;
 use crate::http_api::route::{Action, CompatibilityLabel, Route, Scope, Verb, Version, WILDCARD};
 use nacre_transport::http1::Method;
@@ -12,7 +12,7 @@ pub fn openapi_document(rows: &[Route], context_path: &str) -> Value {
     for row in rows {
         // In OpenAPI, a path parameter cannot contain slashes.
         let path = paths.entry(row.path.replace(WILDCARD, "{")).or_insert_with(|| json!({}));
-        if row.is_at_root() {
+        if row.ignores_context_path() {
             path["servers"] = json!([{ "url": "/" }]);
         }
         for method in http_methods(row.verb) {
@@ -70,7 +70,7 @@ fn operation_json(row: &Route, method: &Method) -> Value {
         .parameters
         .iter()
         .filter(|parameter| !is_in_body(parameter, method))
-        .map(parameter)
+        .map(parameter_json)
         .collect();
     let mut operation = json!({
         "operationId": operation_id(row.path, method),
@@ -140,17 +140,17 @@ fn type_schema(kind: ParamType) -> Value {
     }
 }
 
-fn parameter(parameter: &Parameter) -> Value {
-    let location = match parameter.location {
+fn parameter_json(parameter_json: &Parameter) -> Value {
+    let location = match parameter_json.location {
         ParamLocation::Query | ParamLocation::Form => "query",
         ParamLocation::Path => "path",
         ParamLocation::Header => "header",
     };
     json!({
-        "name": parameter.name,
+        "name": parameter_json.name,
         "in": location,
-        "required": parameter.required,
-        "schema": type_schema(parameter.kind),
+        "required": parameter_json.required,
+        "schema": type_schema(parameter_json.kind),
     })
 }
 
@@ -175,7 +175,7 @@ fn request_body_json(input: &RouteInput, method: &Method) -> Option<Value> {
 }
 
 fn responses_json(row: &Route) -> Value {
-    let result = content(Format::Envelope);
+    let result = content_json(ReplyFormat::Envelope);
     match (row.operation.handler, row.label) {
         (_, CompatibilityLabel::Inner) => {
             return json!({ "410": { "description": "For nodes of older versions only", "content": {
@@ -187,32 +187,32 @@ fn responses_json(row: &Route) -> Value {
         _ => {}
     }
     let rejected = match row.version() {
-        Version::V1 => content(Format::Text),
+        Version::V1 => content_json(ReplyFormat::Text),
         Version::V2 | Version::V3 => result,
     };
     let error = json!({
         "application/json": { "schema": { "$ref": "#/components/schemas/Error" } },
     });
     json!({
-        "200": { "description": "Done", "content": content(row.operation.formats[row.version() as usize]) },
+        "200": { "description": "Done", "content": content_json(row.operation.formats[row.version() as usize]) },
         "400": { "description": "A parameter is missing or invalid", "content": rejected },
         "403": { "description": "Permission denied", "content": error },
         "default": { "description": "Refused", "content": rejected },
     })
 }
 
-fn content(format: Format) -> Value {
+fn content_json(format: ReplyFormat) -> Value {
     let schema_ref = |name: &str| {
         let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
         json!({ "application/json": { "schema": schema } })
     };
     match format {
-        Format::Text => json!({ "text/plain": { "schema": { "type": "string" } } }),
-        Format::Zip => json!({ "application/octet-stream": {
+        ReplyFormat::Text => json!({ "text/plain": { "schema": { "type": "string" } } }),
+        ReplyFormat::Zip => json!({ "application/octet-stream": {
             "schema": { "type": "string", "format": "binary" } } }),
-        Format::Json => schema_ref("Any"),
-        Format::Envelope => schema_ref("Result"),
-        Format::RestResult => schema_ref("RestResult"),
+        ReplyFormat::Json => schema_ref("Any"),
+        ReplyFormat::Envelope => schema_ref("Result"),
+        ReplyFormat::RestResult => schema_ref("RestResult"),
     }
 }
 

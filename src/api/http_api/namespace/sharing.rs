@@ -15,7 +15,7 @@ const RECORD_PARAMS: &str = "namespaceId name! revision:i";
 const LIST_PARAMS: &str = "namespaceId search";
 
 pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
-    handler!(records::list)
+    handler!(records::list_exports_and_links)
         .on(RESOURCE)
         .reads_configs()
         .takes(&["namespaceId"])
@@ -27,7 +27,7 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .takes(&["{}", RECORD_PARAMS])
         .route(Put, "/v3/admin/core/sharing/export", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/export", WRITE_CONSOLE),
-    handler!(|api, input| records::delete(api, input, Side::Export).await)
+    handler!(|api, input| records::delete_export_or_link(api, input, Side::Export).await)
         .on(RESOURCE)
         .exceeds_target()
         .takes(&[RECORD_PARAMS])
@@ -39,14 +39,14 @@ pub(in crate::http_api) static OPERATIONS: &[Operation] = &[
         .takes(&["{}", RECORD_PARAMS])
         .route(Put, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Put, "/v3/console/core/sharing/link", WRITE_CONSOLE),
-    handler!(|api, input| records::delete(api, input, Side::Link).await)
+    handler!(|api, input| records::delete_export_or_link(api, input, Side::Link).await)
         .on(RESOURCE)
         .exceeds_target()
         .takes(&[RECORD_PARAMS])
         .route(Delete, "/v3/admin/core/sharing/link", WRITE_ADMIN)
         .route(Delete, "/v3/console/core/sharing/link", WRITE_CONSOLE),
     naming!(|api, input| sources::list_linked_names(api, input, Kind::Service).await)
-        .target(Target::ServicesOfNamespace)
+        .target(AuthTarget::ServicesOfNamespace)
         .exceeds_target()
         .search()
         .takes(&[LIST_PARAMS, PAGES])

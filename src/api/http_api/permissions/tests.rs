@@ -1,4 +1,4 @@
-use super::super::operation::Effect;
+use super::super::operation::AuditEffect;
 use super::super::table::ROWS;
 use super::*;
 
@@ -30,12 +30,12 @@ fn user_management_requires_an_administrator() {
         for method in [Method::GET, Method::POST, Method::DELETE, Method::PATCH] {
             match required_auth(row, &method) {
                 RequiredAuth::Permission(Scope::Admin, _) => {
-                    let Target::Named(name) = row.target else { panic!("{row:?}") };
+                    let AuthTarget::Named(name) = row.target else { panic!("{row:?}") };
                     assert!(Resource::Named(name).is_admin_only(), "{}", row.path);
                 }
                 RequiredAuth::Nothing => {
-                    let open =
-                        row.operation.effect == Some(Effect::Login) || row.path.ends_with("/admin");
+                    let open = row.operation.effect == Some(AuditEffect::Login)
+                        || row.path.ends_with("/admin");
                     assert!(open, "{}", row.path);
                 }
                 other => panic!("{} {other:?}", row.path),
@@ -45,16 +45,16 @@ fn user_management_requires_an_administrator() {
 }
 
 #[test]
-fn route_targets_match_their_module() {
+fn route_permission_targets_match_the_module_in_their_path() {
     for row in ROWS
         .iter()
         .filter(|row| matches!(required_auth(row, &Method::POST), RequiredAuth::Permission(..)))
     {
         let parts: &[&str] = match row.target {
-            Target::Path | Target::Named(_) => continue,
-            Target::Config | Target::ConfigOrImport => &["/cs/", "/console/nacre/"],
-            Target::ImportedConfigs | Target::ClonedConfigs => &["/cs/"],
-            Target::Ai(_) => &["/ai/"],
+            AuthTarget::Path | AuthTarget::Named(_) => continue,
+            AuthTarget::Config | AuthTarget::ConfigOrImport => &["/cs/", "/console/nacre/"],
+            AuthTarget::ImportedConfigs | AuthTarget::ClonedConfigs => &["/cs/"],
+            AuthTarget::Ai(_) => &["/ai/"],
             _ => &["/ns/", "/console/nacre/", "/prometheus"],
         };
         assert!(parts.iter().any(|part| row.path.contains(part)), "{row:?}");

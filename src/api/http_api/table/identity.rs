@@ -1,13 +1,13 @@
 use crate::http_api::identity;
-use crate::http_api::operation::Requirement::{UserManagement, UserManagementOrOwnPassword};
+use crate::http_api::operation::AuthRequirement::{UserManagement, UserManagementOrOwnPassword};
 use crate::http_api::operation::prelude::*;
 use crate::http_api::single_sign_on::{self, require_provider};
 
 pub static OPERATIONS: &[Operation] = &[
     handler!(identity::login)
         .public()
-        .effect(Effect::Login)
-        .format(Format::Json)
+        .effect(AuditEffect::Login)
+        .format(ReplyFormat::Json)
         .takes(&["username! &password!"])
         .legacy_route(Post, "/v1/auth/login", Open, NO_PERMISSION)
         .legacy_route(Post, "/v1/auth/users/login", Open, NO_PERMISSION)
@@ -15,33 +15,33 @@ pub static OPERATIONS: &[Operation] = &[
     // Nacos has its OIDC login and callback only under /v1. The callback is the redirect URI.
     handler!(|api, _| single_sign_on::begin_login(api, require_provider(api)?).await)
         .public()
-        .effect(Effect::Login)
-        .format(Format::Json)
+        .effect(AuditEffect::Login)
+        .format(ReplyFormat::Json)
         .route(Get, "/v1/auth/oidc/login", NO_PERMISSION),
     handler!(
         |api, input| require_provider(api).and_then(|_| single_sign_on::handle_callback(input))
     )
     .public()
-    .effect(Effect::Login)
-    .format(Format::Json)
+    .effect(AuditEffect::Login)
+    .format(ReplyFormat::Json)
     .takes(&["code state error"])
     .route(Get, "/v1/auth/oidc/callback", NO_PERMISSION),
     handler!(|api, input| single_sign_on::finish_login(api, require_provider(api)?, input).await)
         .public()
-        .effect(Effect::Login)
-        .format(Format::Json)
+        .effect(AuditEffect::Login)
+        .format(ReplyFormat::Json)
         .takes(&["&code! &state!"])
         .route(Post, "/v3/auth/oidc/login", NO_PERMISSION),
     handler!(identity::create_first_administrator)
         .on("console/users")
         .public()
-        .effect(Effect::Durable)
+        .effect(AuditEffect::Durable)
         .takes(&["&password token"])
         .legacy_route(Post, "/v1/auth/admin", Console, NO_PERMISSION)
         .legacy_route(Post, "/v1/auth/users/admin", Console, NO_PERMISSION)
         .route(Post, "/v3/auth/user/admin", NO_PERMISSION),
     // One route for all methods; each method uses some of the parameters.
-    handler!(identity::manage_users)
+    handler!(identity::handle_users_request)
         .on("console/users")
         .requires(UserManagementOrOwnPassword)
         .takes(&["username &password &newPassword", PAGES])
@@ -60,7 +60,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v1/auth/search", Console, WRITE)
         .legacy_route(Get, "/v1/auth/users/search", Console, WRITE)
         .route(Get, "/v3/auth/user/search", WRITE),
-    handler!(identity::manage_roles)
+    handler!(identity::handle_roles_request)
         .on("console/roles")
         .requires(UserManagement)
         .takes(&["role username", PAGES])
@@ -77,7 +77,7 @@ pub static OPERATIONS: &[Operation] = &[
         .takes(&["role!"])
         .legacy_route(Get, "/v1/auth/roles/search", Console, READ)
         .route(Get, "/v3/auth/role/search", READ),
-    handler!(identity::manage_permissions)
+    handler!(identity::handle_permissions_request)
         .on("console/permissions")
         .requires(UserManagement)
         .takes(&["role resource action", PAGES])

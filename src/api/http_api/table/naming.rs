@@ -1,4 +1,4 @@
-use crate::http_api::operation::Inline;
+use crate::http_api::operation::InlineHandler;
 use crate::http_api::operation::prelude::*;
 use crate::http_api::targets::{self, TargetScope};
 use crate::http_api::{catalog, client, delivery, domains, instance, node, operator};
@@ -13,8 +13,8 @@ pub static OPERATIONS: &[Operation] = &[
     naming!(instance::register)
         .point(Point::NamingInstanceRegister)
         .histogram(HttpRequestKind::Register)
-        .effect(Effect::MaybeDurable)
-        .v1_format(Format::Text)
+        .effect(AuditEffect::MaybeDurable)
+        .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, INSTANCE])
         .legacy_route(Post, "/v1/ns/instance", Open, WRITE)
         .legacy_route(Post, "/v2/ns/instance", Admin, WRITE)
@@ -22,30 +22,30 @@ pub static OPERATIONS: &[Operation] = &[
     naming!(instance::register_or_heartbeat)
         .point(Point::NamingInstanceRegister)
         .histogram(HttpRequestKind::Register)
-        .effect(Effect::MaybeDurable)
+        .effect(AuditEffect::MaybeDurable)
         .takes(&[ADDRESS, "weight:n healthy:b enabled:b metadata heartBeat:b"])
         .route(Post, "/v3/client/ns/instance", WRITE),
     naming!(instance::deregister)
         .point(Point::NamingInstanceDeregister)
         .histogram(HttpRequestKind::Deregister)
-        .effect(Effect::MaybeDurable)
-        .v1_format(Format::Text)
+        .effect(AuditEffect::MaybeDurable)
+        .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, "ephemeral:b mirrorOnly:b"])
         .legacy_route(Delete, "/v1/ns/instance", Open, WRITE)
         .legacy_route(Delete, "/v2/ns/instance", Admin, WRITE)
         .route(Delete, "/v3/client/ns/instance", WRITE)
         .route(Delete, "/v3/admin/ns/instance", WRITE_ADMIN),
-    naming!(instance::update)
+    naming!(instance::update_instance)
         .point(Point::NamingInstanceUpdate)
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, INSTANCE])
         .legacy_route(Put, "/v1/ns/instance", Admin, WRITE)
         .legacy_route(Put, "/v2/ns/instance", Admin, WRITE)
         .route(Put, "/v3/admin/ns/instance", WRITE_ADMIN)
         .route(Put, "/v3/console/ns/instance", WRITE_CONSOLE),
-    naming!(instance::patch)
+    naming!(instance::patch_instance)
         .point(Point::NamingInstanceUpdate)
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, "weight:n enabled:b metadata"])
         .legacy_route(Patch, "/v1/ns/instance", Admin, WRITE)
         .legacy_route(Patch, "/v2/ns/instance", Admin, WRITE),
@@ -59,29 +59,29 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v1/ns/instance", Admin, READ)
         .legacy_route(Get, "/v2/ns/instance", Admin, READ)
         .route(Get, "/v3/admin/ns/instance", WRITE_ADMIN),
-    Operation::inline(Inline::InstanceList)
+    Operation::from_inline_handler(InlineHandler::InstanceList)
         .naming()
         .point(Point::NamingServiceSubscribe)
         .histogram(HttpRequestKind::InstanceList)
         .takes(&[SERVICE, "1/clusters 2/clusterName healthyOnly:b 1/clientIP 1/udpPort:i"])
         .legacy_route(Get, "/v1/ns/instance/list", Open, READ)
         .legacy_route(Get, "/v2/ns/instance/list", Admin, READ),
-    Operation::inline(Inline::HostList)
+    Operation::from_inline_handler(InlineHandler::HostList)
         .naming()
         .point(Point::NamingServiceSubscribe)
         .histogram(HttpRequestKind::InstanceList)
         .takes(&[SERVICE, "clusterName"])
         .route(Get, "/v3/client/ns/instance/list", READ),
-    naming!(instance::list_all_hosts)
+    naming!(instance::list_hosts_with_disabled)
         .point(Point::NamingServiceSubscribe)
         .takes(&[SERVICE, "clusterName healthyOnly:b"])
         .route(Get, "/v3/admin/ns/instance/list", READ_ADMIN),
-    Operation::inline(Inline::Heartbeat)
+    Operation::from_inline_handler(InlineHandler::Heartbeat)
         .naming()
         .point(Point::HttpHealthCheck)
         .histogram(HttpRequestKind::Heartbeat)
-        .effect(Effect::Heartbeat)
-        .format(Format::Json)
+        .effect(AuditEffect::Heartbeat)
+        .format(ReplyFormat::Json)
         .takes(&[SERVICE, "beat ip port:i clusterName"])
         .legacy_route(Put, "/v1/ns/instance/beat", Open, WRITE)
         .legacy_route(Put, "/v2/ns/instance/beat", Admin, WRITE),
@@ -106,7 +106,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Delete, "/v2/ns/instance/metadata/batch", Admin, WRITE)
         .route(Delete, "/v3/admin/ns/instance/metadata/batch", WRITE_ADMIN),
     naming!(instance::set_health)
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&[ADDRESS, "healthy!:b"])
         .legacy_route(Put, "/v1/ns/health", Admin, WRITE)
         .legacy_route(Put, "/v1/ns/health/instance", Admin, WRITE)
@@ -118,7 +118,7 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v1/ns/health/checkers", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/health/checkers", WRITE_ADMIN),
     naming!(service::update_cluster)
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&[
             SERVICE,
             "clusterName! checkPort!:i useInstancePort4Check!:b",
@@ -129,7 +129,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Put, "/v3/console/ns/service/cluster", WRITE_CONSOLE),
     naming!(service::create)
         .point(Point::NamingServiceRegister)
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&[SERVICE, "protectThreshold:n metadata selector ephemeral:b"])
         .legacy_route(Post, "/v1/ns/service", Admin, WRITE)
         .legacy_route(Post, "/v2/ns/service", Admin, WRITE)
@@ -137,7 +137,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Post, "/v3/console/ns/service", WRITE_CONSOLE),
     naming!(service::update)
         .point(Point::NamingServiceUpdate)
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&[
             SERVICE,
             "1/protectThreshold!:n protectThreshold:n metadata selector 23/ephemeral:b",
@@ -148,7 +148,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Put, "/v3/console/ns/service", WRITE_CONSOLE),
     naming!(service::delete)
         .point(Point::NamingServiceDeregister)
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&[SERVICE])
         .legacy_route(Delete, "/v1/ns/service", Admin, WRITE)
         .legacy_route(Delete, "/v2/ns/service", Admin, WRITE)
@@ -162,7 +162,7 @@ pub static OPERATIONS: &[Operation] = &[
         .route(Get, "/v3/admin/ns/service", READ_ADMIN)
         .route(Get, "/v3/console/ns/service", READ_CONSOLE),
     naming!(service::list)
-        .target(Target::ServicesOfGroup)
+        .target(AuthTarget::ServicesOfGroup)
         .point(Point::NamingServiceListQuery)
         .takes(&["1/pageNo!:i 1/pageSize!:i", PAGES, "namespaceId groupName selector"])
         .legacy_route(Get, "/v1/ns/service/list", Open, READ)
@@ -187,7 +187,7 @@ pub static OPERATIONS: &[Operation] = &[
     ),
     naming!(|_, input| service::list_selector_types(input))
         .describes_node()
-        .v1_format(Format::RestResult)
+        .v1_format(ReplyFormat::RestResult)
         .legacy_route(Get, "/v1/ns/service/selector/types", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/service/selector/types", READ_ADMIN),
     naming!(|_, input| service::list_selector_types(input)).authenticated().route(
@@ -196,7 +196,7 @@ pub static OPERATIONS: &[Operation] = &[
         READ_CONSOLE,
     ),
     naming!(catalog::get_services)
-        .target(Target::ServicesOfNamespace)
+        .target(AuthTarget::ServicesOfNamespace)
         .takes(&[
             "namespaceId serviceNameParam groupNameParam withInstances:b",
             PAGES,
@@ -213,7 +213,7 @@ pub static OPERATIONS: &[Operation] = &[
         READ,
     ),
     naming!(catalog::get_instances)
-        .target(Target::GroupedService)
+        .target(AuthTarget::GroupedService)
         .takes(&[SERVICE, "1/clusterName! clusterName", REQUIRED_PAGES, "healthyOnly:b"])
         .legacy_route(Any, "/v1/ns/catalog/instances", Console, READ)
         .legacy_route(Any, "/v2/ns/catalog/instances", Console, READ),
@@ -228,19 +228,19 @@ pub static OPERATIONS: &[Operation] = &[
         NO_PERMISSION,
     ),
     naming!(domains::list_instances)
-        .target(Target::Domain)
+        .target(AuthTarget::Domain)
         .point(Point::NamingServiceSubscribe)
         .takes(&["dom! namespaceId clusters healthyOnly:b"])
         .legacy_route(Get, "/v1/ns/api/srvIPXT", Open, READ),
-    naming!(|api, input| targets::list(api, TargetScope::All, input).await)
+    naming!(|api, input| targets::list_targets(api, TargetScope::All, input).await)
         .enabled_if(|info| info.discovery)
         .exceeds_target()
         .route(Get, "/prometheus", NO_PERMISSION),
-    naming!(|api, input| targets::list(api, TargetScope::Namespace, input).await)
+    naming!(|api, input| targets::list_targets(api, TargetScope::Namespace, input).await)
         .enabled_if(|info| info.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}", NO_PERMISSION),
-    naming!(|api, input| targets::list(api, TargetScope::Service, input).await)
+    naming!(|api, input| targets::list_targets(api, TargetScope::Service, input).await)
         .enabled_if(|info| info.discovery)
         .exceeds_target()
         .route(Get, "/prometheus/namespaceId/{namespaceId}/service/{serviceName}", NO_PERMISSION),
@@ -267,15 +267,15 @@ pub static OPERATIONS: &[Operation] = &[
         .legacy_route(Get, "/v2/ns/operator/switches", Admin, NO_PERMISSION)
         .legacy_route(Get, "/v2/ns/ops/switches", Admin, NO_PERMISSION)
         .route(Get, "/v3/admin/ns/ops/switches", READ_ADMIN)
-        .with_resource("/v3/admin/ns/ops"),
+        .auth_resource("/v3/admin/ns/ops"),
     naming!(operator::set_switch)
         .on("naming/switches")
-        .v1_format(Format::Text)
+        .v1_format(ReplyFormat::Text)
         .takes(&["entry! value! debug:b"])
         .legacy_route(Put, "/v1/ns/operator/switches", Admin, WRITE)
         .legacy_route(Put, "/v1/ns/ops/switches", Admin, WRITE)
         .legacy_route(Put, "/v2/ns/operator/switches", Admin, WRITE)
         .legacy_route(Put, "/v2/ns/ops/switches", Admin, WRITE)
         .route(Put, "/v3/admin/ns/ops/switches", WRITE_ADMIN)
-        .with_resource("/v3/admin/ns/ops"),
+        .auth_resource("/v3/admin/ns/ops"),
 ];

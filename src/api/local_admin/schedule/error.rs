@@ -13,7 +13,7 @@ pub struct FileError {
 
 impl FileError {
     /// Returns a `map_err` closure that wraps an I/O error. `action` is a verb such as "create".
-    pub fn wrapper(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
+    pub fn map_io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let path = path.to_owned();
         move |source| Self { action, path, source }
     }

@@ -2,7 +2,7 @@
 
 use super::BackupSchedule;
 use super::error::{BackupError, FileError};
-use super::series::{Backup, NodeIdentity, Series};
+use super::series::{Backup, BackupSeries, NodeIdentity};
 use crate::local_admin::backup::{BackupWriter, Manifest};
 use crate::local_admin::wire::{CommandError, Request, Sink};
 use crate::local_admin::{client, database_marker, restore, socket};
@@ -32,10 +32,10 @@ impl BackupJob<'_> {
     /// Takes a backup if one is due, and returns the delay until the next one.
     pub fn run(&self) -> Result<Duration, BackupError> {
         let BackupSchedule { settings, metrics, .. } = self.schedule;
-        let store = self.request(&Request::Store, &mut Vec::new())?;
+        let store = self.call_admin(&Request::Store, &mut Vec::new())?;
         let store: StoreStatus = serde_json::from_value(store)
             .map_err(|error| CommandError::cannot_run(format!("invalid store status: {error}")))?;
-        let mut series = Series::open(&settings.directory, store.identity)?;
+        let mut series = BackupSeries::open(&settings.directory, store.identity)?;
         self.update_metrics(series.backups());
         if self.is_resuming
             && let Some(newest) = series.backups().last().filter(|newest| !newest.is_stale)
@@ -47,7 +47,7 @@ impl BackupJob<'_> {
         let staged = series.staging_path();
         let manifest = self.write_and_verify(&staged)?;
         series.commit(&staged, &manifest)?;
-        let pruned = series.prune(settings.keep, || metrics.deleted.inc());
+        let pruned = series.delete_old_backups(settings.keep, || metrics.deleted.inc());
         self.update_metrics(series.backups());
         pruned.map_err(BackupError::Retention)?;
         if let Some(reason) = manifest.stale {
@@ -58,18 +58,18 @@ impl BackupJob<'_> {
         Ok(settings.interval)
     }
 
-    fn request(&self, request: &Request, sink: &mut dyn Sink) -> Result<Value, BackupError> {
+    fn call_admin(&self, call_admin: &Request, sink: &mut dyn Sink) -> Result<Value, BackupError> {
         let data = &self.schedule.data;
         let stream = client::connect(data)
             .and_then(|stream| stream.ok_or_else(|| io::ErrorKind::NotConnected.into()))
-            .map_err(FileError::wrapper("connect to", &data.join(socket::FILE)))?;
-        Ok(client::call(stream, request, sink)?)
+            .map_err(FileError::map_io("connect to", &data.join(socket::FILE)))?;
+        Ok(client::call(stream, call_admin, sink)?)
     }
 
     fn write_and_verify(&self, target: &Path) -> Result<Manifest, BackupError> {
         let (data, made_ms) = (&self.schedule.data, wall_ms());
         let mut writer = BackupWriter::for_node(data, target)?;
-        let done = self.request(&Request::Backup, &mut writer)?;
+        let done = self.call_admin(&Request::Backup, &mut writer)?;
         writer.finish(&done, made_ms, database_marker::read(data))?;
         Ok(restore::verify(target, None)?.0)
     }
@@ -81,13 +81,13 @@ impl BackupJob<'_> {
         let device = |path: &Path| {
             fs::metadata(path)
                 .map(|metadata| metadata.dev())
-                .map_err(FileError::wrapper("inspect", path))
+                .map_err(FileError::map_io("inspect", path))
         };
         if device(&settings.directory)? != device(data)? {
             return Ok(());
         }
         let system = rustix::fs::statvfs(data).map_err(io::Error::from);
-        let system = system.map_err(FileError::wrapper("inspect", data))?;
+        let system = system.map_err(FileError::map_io("inspect", data))?;
         let free_bytes = system.f_bavail.saturating_mul(system.f_frsize);
         let needed_bytes = state_bytes.saturating_add(*reserve_bytes);
         if free_bytes < needed_bytes {

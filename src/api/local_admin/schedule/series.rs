@@ -52,7 +52,7 @@ impl Backup {
 
 /// One node's sequence of scheduled backups, locked while a backup job runs.
 #[derive(Debug)]
-pub struct Series {
+pub struct BackupSeries {
     path: PathBuf,
     /// The complete backups, oldest first.
     backups: Vec<Backup>,
@@ -61,18 +61,18 @@ pub struct Series {
     lock: File,
 }
 
-impl Series {
+impl BackupSeries {
     /// Opens or creates the backup series, and deletes any files left by an interrupted backup.
     pub fn open(directory: &Path, identity: NodeIdentity) -> Result<Self, FileError> {
         let path = directory.join(format!("{}-{}", identity.cluster, identity.node));
         create_directory(&path)?;
         let lock_path = path.join(LOCK_FILE);
         let lock = File::options().create(true).append(true).open(&lock_path);
-        let lock = lock.map_err(FileError::wrapper("create", &lock_path))?;
-        lock.try_lock().map_err(io::Error::from).map_err(FileError::wrapper("lock", &lock_path))?;
+        let lock = lock.map_err(FileError::map_io("create", &lock_path))?;
+        lock.try_lock().map_err(io::Error::from).map_err(FileError::map_io("lock", &lock_path))?;
         let mut series = Self { path, backups: Vec::new(), sequence: 0, lock };
         series.clear_staging()?;
-        series.load_backups(&identity).map_err(FileError::wrapper("list", &series.path))?;
+        series.load_backups(&identity).map_err(FileError::map_io("list", &series.path))?;
         Ok(series)
     }
 
@@ -104,11 +104,11 @@ impl Series {
     pub fn commit(&mut self, staged: &Path, manifest: &Manifest) -> Result<(), FileError> {
         let backup = Backup::new(self.sequence.saturating_add(1), manifest);
         let target = self.path.join(backup.name());
-        fs::rename(staged, &target).map_err(FileError::wrapper("create", &target))?;
+        fs::rename(staged, &target).map_err(FileError::map_io("create", &target))?;
         // Also syncs the parent, because the series directory may be new.
         for directory in self.path.ancestors().take(2) {
             let synced = File::open(directory).and_then(|directory| directory.sync_all());
-            synced.map_err(FileError::wrapper("sync", directory))?;
+            synced.map_err(FileError::map_io("sync", directory))?;
         }
         self.sequence = backup.sequence;
         self.backups.push(backup);
@@ -118,7 +118,7 @@ impl Series {
     /// Deletes old backups, calling `deleted` for each. Keeps the newest one, and the newest `keep`
     /// that are not stale. Also keeps any with a higher log index than the newest, because it holds
     /// writes that the node lost in a rollback.
-    pub fn prune(&mut self, keep: usize, deleted: impl Fn()) -> Result<(), FileError> {
+    pub fn delete_old_backups(&mut self, keep: usize, deleted: impl Fn()) -> Result<(), FileError> {
         let Some(newest) = self.backups.last() else { return self.clear_staging() };
         let (newest_index, mut current) = (newest.index, usize::from(!newest.is_stale));
         for position in (0..self.backups.len() - 1).rev() {
@@ -130,7 +130,7 @@ impl Series {
             let path = self.path.join(self.backups[position].name());
             self.clear_staging()?;
             fs::rename(&path, self.path.join(STAGING))
-                .map_err(FileError::wrapper("delete", &path))?;
+                .map_err(FileError::map_io("delete", &path))?;
             self.backups.remove(position);
             deleted();
         }
@@ -141,13 +141,13 @@ impl Series {
         let staging = self.path.join(STAGING);
         match fs::remove_dir_all(&staging) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-            removed => removed.map_err(FileError::wrapper("delete", &staging)),
+            removed => removed.map_err(FileError::map_io("delete", &staging)),
         }
     }
 }
 
-impl Drop for Series {
-    /// Deletes the staged files of a failed backup. The next [`Series::open`] reports any error.
+impl Drop for BackupSeries {
+    /// Deletes the staged files of a failed backup. The next [`BackupSeries::open`] reports any error.
     fn drop(&mut self) {
         let _ = self.clear_staging();
         // Unlock explicitly, because a forked child may still hold a copy of the descriptor.
@@ -157,7 +157,7 @@ impl Drop for Series {
 
 fn create_directory(path: &Path) -> Result<(), FileError> {
     let created = DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path);
-    created.map_err(FileError::wrapper("create", path))
+    created.map_err(FileError::map_io("create", path))
 }
 
 /// Returns the manifest if `path` holds a complete backup and nothing else. Rejects symlinks.

@@ -57,7 +57,7 @@ fn mutate_randomly(instances: &mut Vec<NacosInstance>, random: &mut StdRng) {
     }
 }
 
-fn decode(message: Bytes) -> SubscribeResponse {
+fn decode_response(message: Bytes) -> SubscribeResponse {
     SubscribeResponse::decode(message).unwrap()
 }
 
@@ -89,10 +89,10 @@ fn subscribers_at_any_pace_reconstruct_the_full_list() {
                 if !random.random_bool(*pace) {
                     continue;
                 }
-                let full = decode(lists.get_or_encode(&view, subscriber.filter).unwrap());
+                let full = decode_response(lists.get_or_encode(&view, subscriber.filter).unwrap());
                 let (next, message) = subscriber.advance(position.as_ref(), &view);
                 let base = position.replace(next).map(|base| base.revision);
-                let Some(response) = message.map(decode) else {
+                let Some(response) = message.map(decode_response) else {
                     overflows += usize::from(base.is_some());
                     *list = full.instances;
                     continue;
@@ -114,7 +114,7 @@ fn subscribers_at_any_pace_reconstruct_the_full_list() {
 }
 
 #[test]
-fn delta_is_encoded_once_and_unused_steps_are_dropped() {
+fn delta_is_encoded_once_and_deltas_that_no_subscriber_needs_are_dropped() {
     let (logs, filter) = (DeltaLogs::default(), Filter::all());
     let (mut fast, mut slow) = (logs.subscribe(&filter), logs.subscribe(&filter));
     let with_port =
@@ -127,7 +127,7 @@ fn delta_is_encoded_once_and_unused_steps_are_dropped() {
 
     for port in 3..200 {
         let (next, message) = fast.advance(Some(&position), &with_port(port));
-        let delta = decode(message.unwrap()).delta.unwrap();
+        let delta = decode_response(message.unwrap()).delta.unwrap();
         assert_eq!((delta.updated.len(), delta.removed.len()), (1, 1));
         assert!(logs.0.borrow()[&filter].borrow().bytes <= LOG_BYTES_MIN);
         position = next;

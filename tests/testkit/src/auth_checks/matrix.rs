@@ -171,7 +171,7 @@ fn check_grpc_requests(node: &AuthNode, reader: &str, revoked: &str) {
 }
 
 fn check_typed_methods(node: &AuthNode, reader: &str, revoked: &str) {
-    for path in nacre_api::typed_api::paths() {
+    for path in nacre_api::typed_api::method_paths() {
         let status = |target, token| {
             node.call_typed(path, target, token).wait_status(WAIT).expect("a status")
         };

@@ -93,8 +93,9 @@ impl Sessions {
 
 fn open_typed_streams(node: &AuthNode, methods: &[&str], token: &str) -> Vec<GrpcStream<()>> {
     let open = |method: &&str| {
-        let path =
-            nacre_api::typed_api::paths().find(|path| path.ends_with(method)).expect("a method");
+        let path = nacre_api::typed_api::method_paths()
+            .find(|path| path.ends_with(method))
+            .expect("a method");
         let mut stream = node.call_typed(path, ("g", "held"), token);
         stream.next(WAIT).unwrap_or_else(|error| panic!("{method}: {error}"));
         stream

@@ -21,7 +21,7 @@ const DEPTH_MAX: usize = 16;
 
 /// The content of `.metadata.yml`. A `metadata` key without a value is an empty list.
 #[derive(Debug, Deserialize)]
-struct Document {
+struct MetadataDocument {
     #[serde(default, deserialize_with = "deserialize_entry_list")]
     metadata: Option<Vec<MetadataEntry>>,
 }
@@ -44,9 +44,9 @@ fn deserialize_entry_list<'de, D: Deserializer<'de>>(
     Option::deserialize(value).map(|list| Some(list.unwrap_or_default()))
 }
 
-pub fn parse(text: &str) -> Result<Vec<Item>, ArchiveError> {
+pub fn parse_metadata(text: &str) -> Result<Vec<Item>, ArchiveError> {
     let invalid = |reason: String| ArchiveError::Metadata(format!("{METADATA}: {reason}"));
-    let document: Document =
+    let document: MetadataDocument =
         serde_saphyr::from_str_with_options(&escape_unprintable(text), parser_options())
             .map_err(|error| invalid(describe_error(&error)))?;
     let list =
@@ -123,7 +123,7 @@ fn escape_unprintable(text: &str) -> Cow<'_, str> {
 }
 
 /// Encodes one config for `.metadata.yml`. Strings are quoted as in JSON, which is valid YAML.
-pub fn encode_item(item: &Item) -> String {
+pub fn encode_metadata_entry(item: &Item) -> String {
     let mut out = Vec::new();
     for (at, (key, value)) in [
         ("appName", &item.app_name),

@@ -7,11 +7,11 @@
 use percent_encoding::percent_decode_str;
 use std::fmt::Write;
 
-pub fn encode(group: &str, data_id: &str) -> String {
+pub fn encode_path(group: &str, data_id: &str) -> String {
     format!("{}/{}", encode_component(group), encode_component(data_id))
 }
 
-pub fn decode(text: &str) -> String {
+pub fn decode_component(text: &str) -> String {
     let decoded = percent_decode_str(text).decode_utf8_lossy();
     if encode_component(&decoded) == text { decoded.into_owned() } else { text.to_owned() }
 }
@@ -46,7 +46,7 @@ mod tests {
             ("/etc/x", "%2Fetc%2Fx"),
             ("..\\x\n", "..%5Cx%0A"),
         ] {
-            assert_eq!((&*encode_component(name), &*decode(encoded)), (encoded, name));
+            assert_eq!((&*encode_component(name), &*decode_component(encoded)), (encoded, name));
         }
     }
 }

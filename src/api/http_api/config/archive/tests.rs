@@ -133,7 +133,7 @@ fn metadata_accepts_any_yaml_style() {
 }
 
 #[test]
-fn metadata_scalars_are_kept_verbatim() {
+fn yaml_metadata_values_that_look_like_numbers_or_bools_stay_strings() {
     let text = "metadata:\n- group: 0x10\n  dataId: 1.10\n  type: text\n  appName: no\n  \
                 configTags: ~\n  desc: |-\n    one\n    two: 2\n";
     let expected = Item {
@@ -144,11 +144,11 @@ fn metadata_scalars_are_kept_verbatim() {
         description: "one\ntwo: 2".to_owned(),
         ..Item::default()
     };
-    assert_eq!(metadata::parse(text), Ok(vec![expected]));
+    assert_eq!(metadata::parse_metadata(text), Ok(vec![expected]));
 }
 
 #[test]
-fn metadata_errors_include_the_location() {
+fn archive_metadata_errors_include_their_location_in_the_file() {
     for (text, expected) in [
         ("", "the list 'metadata' is missing"),
         ("other:\n- a: b\n", "the list 'metadata' is missing"),
@@ -188,8 +188,8 @@ fn metadata_supports_the_maximum_number_of_entries() {
     let one = Item { config_type: "text".to_owned(), group: "G".to_owned(), ..Item::default() };
     let named = |number| Item { data_id: format!("d{number}"), ..one.clone() };
     let items: Vec<Item> = (0..ENTRIES_MAX).map(named).collect();
-    let text: String = items.iter().map(metadata::encode_item).collect();
-    assert!(metadata::parse(&format!("metadata:\n{text}")).unwrap() == items);
+    let text: String = items.iter().map(metadata::encode_metadata_entry).collect();
+    assert!(metadata::parse_metadata(&format!("metadata:\n{text}")).unwrap() == items);
 }
 
 /// Characters that some YAML parsers treat specially.
@@ -199,8 +199,8 @@ proptest! {
     #[test]
     fn any_description_round_trips_through_metadata(text in "\\PC{0,40}", odd in SPECIAL_CHARS) {
         let item = Item { description: text + &odd, ..archived_config("a", "") };
-        let described = format!("metadata:\n{}", metadata::encode_item(&item));
-        prop_assert_eq!(metadata::parse(&described), Ok(vec![item]));
+        let described = format!("metadata:\n{}", metadata::encode_metadata_entry(&item));
+        prop_assert_eq!(metadata::parse_metadata(&described), Ok(vec![item]));
     }
 
     #[test]
@@ -270,7 +270,7 @@ fn config_type_defaults_to_the_file_extension() {
 }
 
 #[test]
-fn old_metadata_accepts_any_line_ending() {
+fn legacy_archive_metadata_accepts_any_line_ending() {
     let meta = "G.a~yaml.app=shop\nG.b.app = till \n";
     let with_mark = format!("\u{feff}{meta}");
     for text in [meta, &meta.replace('\n', "\r\n"), &meta.replace('\n', "\r"), &with_mark] {

@@ -35,11 +35,11 @@ pub fn diff_json(before: &str, after: &str) -> Value {
                     let all = DiffOp::Replace { old_index: 0, old_len, new_index: 0, new_len };
                     let marked = diff.iter_inline_changes_with_options_deadline(&all, words, None);
                     let start = (op.old_range().start, op.new_range().start);
-                    hunk.extend(marked.take(lines_left).map(|line| line_json(&line, start)));
+                    hunk.extend(marked.take(lines_left).map(|line| diff_line(&line, start)));
                 }
                 None => {
                     let plain = op.iter_changes(&old, &new).take(lines_left);
-                    hunk.extend(plain.map(|line| line_json(&InlineChange::from(line), (0, 0))));
+                    hunk.extend(plain.map(|line| diff_line(&InlineChange::from(line), (0, 0))));
                 }
             }
         }
@@ -53,7 +53,7 @@ pub fn diff_json(before: &str, after: &str) -> Value {
 }
 
 /// Encodes one diff line. `start` holds the offsets to add to its old and new line numbers.
-fn line_json(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
+fn diff_line(line: &InlineChange<'_, str>, start: (usize, usize)) -> Value {
     let mut parts = vec![String::new()];
     for (is_changed, text) in line.values() {
         // `parts` alternates: unchanged text has even indexes and changed text has odd ones.
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn line_endings_are_compared() {
+    fn diff_detects_changed_line_endings() {
         let changes = diff_json("a\r\nb", "a\nb");
         assert_eq!(flatten_hunks(&changes)[..2], ["1 · -a\r", "· 1 +a"]);
         let changes = diff_json("a\nb", "a\nb\n");

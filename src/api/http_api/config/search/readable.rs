@@ -67,7 +67,7 @@ fn restrict_to_readable(
     Ok(move |entry: &Entry| filter.matches(entry) && reader.may_read_config(&entry.key))
 }
 
-pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn list_readable(api: &Api, input: &Input<'_>) -> HandlerResult {
     let matches = restrict_to_readable(api, input, parse_filter(api, input, false)?)?;
     let (number, size) = page_params(input)?;
     let field = SortField::from_input(input)?;
@@ -87,7 +87,7 @@ pub async fn list(api: &Api, input: &Input<'_>) -> HandlerResult {
     page_reply(input, total, jobs::run("search", select).await?)
 }
 
-pub async fn export(api: &Api, input: &Input<'_>) -> HandlerResult {
+pub async fn export_readable(api: &Api, input: &Input<'_>) -> HandlerResult {
     let matches = restrict_to_readable(api, input, export_filter(api, input)?)?;
-    transfer::export_matching(api, input, MetadataFormat::New, matches).await
+    transfer::export_matching_configs(api, input, MetadataFormat::New, matches).await
 }

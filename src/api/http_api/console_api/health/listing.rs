@@ -32,7 +32,7 @@ pub struct InstanceCounts {
     drained: usize,
 }
 
-struct Filter {
+struct InstanceFilter {
     cluster: Option<String>,
     healthy: Option<bool>,
     enabled: Option<bool>,
@@ -42,7 +42,7 @@ struct Filter {
     pair: Option<String>,
 }
 
-impl Filter {
+impl InstanceFilter {
     fn from_input(input: &Input<'_>) -> Result<Self, CallError> {
         let text = input.string("text").trim().to_lowercase();
         Ok(Self {
@@ -73,7 +73,7 @@ pub async fn get_instance_page(
     start: usize,
     items: usize,
 ) -> Result<InstancePage, CallError> {
-    let filter = Filter::from_input(input)?;
+    let filter = InstanceFilter::from_input(input)?;
     let call = Call::Service { name: input.service_name()?, with_instances: true };
     let service = match api.call_shard(call).await? {
         CallResult::Service(service) => service,
@@ -90,7 +90,7 @@ pub async fn get_instance_page(
 
 fn build_listing(
     service: &ServiceDetail,
-    filter: &Filter,
+    filter: &InstanceFilter,
     start: usize,
     items: usize,
 ) -> serde_json::Result<InstancePage> {

@@ -98,7 +98,7 @@ pub async fn put_link(api: &Api, input: &Input<'_>) -> JsonResult {
     commit_edit(api, input, Edit::PutLink { link }).await
 }
 
-pub async fn delete(api: &Api, input: &Input<'_>, side: Side) -> JsonResult {
+pub async fn delete_export_or_link(api: &Api, input: &Input<'_>, side: Side) -> JsonResult {
     let (namespace, name) =
         (namespace_param(input)?.to_owned(), input.required("name")?.to_owned());
     commit_edit(api, input, Edit::Delete { side, namespace, name }).await
@@ -145,7 +145,7 @@ async fn commit_edit(api: &Api, input: &Input<'_>, edit: Edit) -> JsonResult {
     }
 }
 
-pub async fn list(api: &Api, input: &Input<'_>) -> JsonResult {
+pub async fn list_exports_and_links(api: &Api, input: &Input<'_>) -> JsonResult {
     check_ready(&api.tables)?;
     let (rules, namespace) = (api.tables.sharing().rules(), namespace_param(input)?.to_owned());
     let render = move || {

@@ -12,8 +12,8 @@ impl TempBackupDir {
         Self(root)
     }
 
-    fn open_series(&self, node: &str) -> Result<Series, FileError> {
-        Series::open(&self.0, NodeIdentity { cluster: "c".to_owned(), node: node.to_owned() })
+    fn open_series(&self, node: &str) -> Result<BackupSeries, FileError> {
+        BackupSeries::open(&self.0, NodeIdentity { cluster: "c".to_owned(), node: node.to_owned() })
     }
 
     /// Writes, commits and prunes like one scheduled run. Returns the path of the new backup.
@@ -21,7 +21,7 @@ impl TempBackupDir {
         let mut series = self.open_series(node).unwrap();
         let staged = series.staging_path();
         series.commit(&staged, &write_backup(&staged, node, index, made_ms)).unwrap();
-        series.prune(keep, || ()).unwrap();
+        series.delete_old_backups(keep, || ()).unwrap();
         series.path.join(series.backups.last().unwrap().name())
     }
 
@@ -67,7 +67,7 @@ fn retention_orders_backups_by_sequence_not_time() {
 }
 
 #[test]
-fn rollback_keeps_backups_with_higher_log_index() {
+fn pruning_after_a_rollback_keeps_the_backup_with_a_higher_log_index() {
     let root = TempBackupDir::new("rollback");
     for index in [100, 50, 51, 52] {
         root.back_up("n", index, 0, 1);
@@ -76,7 +76,7 @@ fn rollback_keeps_backups_with_higher_log_index() {
 }
 
 #[test]
-fn stale_backups_do_not_displace_current_ones() {
+fn backups_marked_stale_do_not_cause_pruning_of_current_ones() {
     let root = TempBackupDir::new("stale");
     root.back_up("n", 1, 0, 2);
     root.back_up("n", 2, 0, 2);
@@ -85,7 +85,7 @@ fn stale_backups_do_not_displace_current_ones() {
         let staged = series.staging_path();
         let head = json!({"node": "n", "index": 3, "stale": "no quorum"});
         series.commit(&staged, &write_backup_with_header(&staged, head, 0)).unwrap();
-        series.prune(2, || ()).unwrap();
+        series.delete_old_backups(2, || ()).unwrap();
     }
     assert_eq!(root.sequence_numbers("n"), [1, 2, 5]);
     root.back_up("n", 4, 0, 2);
