@@ -395,7 +395,7 @@ impl Api {
             Err(rejection) => delayed_error_reply(rejection, input.version).await,
         };
         // Await a deferred reply here, because the audit and monitoring logs need its status.
-        if (audited.is_some() || self.info.limits.monitored.contains(|| Some(input.source)))
+        if (audited.is_some() || self.info.limits.monitored.is_monitored(|| Some(input.source)))
             && let Some(pending) = reply::take_deferred(&mut reply)
         {
             reply = pending.await;
@@ -407,7 +407,7 @@ impl Api {
 
     fn log_if_monitored_client(&self, input: &Input<'_>, reply: &Reply) {
         let watched = &self.info.limits.monitored;
-        if watched.contains(|| Some(input.source)) {
+        if watched.is_monitored(|| Some(input.source)) {
             let (target, params) =
                 (format_args!("{} {}", input.method, input.path), input.form.iter());
             let now_ms = self.authenticator.now().unix_ms;

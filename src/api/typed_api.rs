@@ -338,7 +338,7 @@ impl TypedApi {
     }
 
     fn check_ready(&self, op: Op) -> RpcResult<()> {
-        if op.reads_service_state() { Ok(self.readiness.check_lists()?) } else { Ok(()) }
+        if op.reads_service_state() { Ok(self.readiness.check_can_serve()?) } else { Ok(()) }
     }
 
     fn is_auth_enabled(&self) -> bool {

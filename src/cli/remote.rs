@@ -71,7 +71,7 @@ fn build_context<'a>(
 }
 
 fn find_format_problems(config_type: &str, content: &str) -> Vec<String> {
-    let problems = format::problems(config_type, content, Deadline::after(FORMAT_TIMEOUT));
+    let problems = format::list_problems(config_type, content, Deadline::after(FORMAT_TIMEOUT));
     problems.iter().map(ToString::to_string).collect()
 }
 

@@ -30,7 +30,7 @@ fn test_settings() -> DnsSettings {
 
 fn dns_and_shard_client(settings: DnsSettings) -> (Rc<Dns>, ShardClient) {
     let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
-    let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
+    let metrics = Metrics::with_config(1, MetricsConfig::default()).handle(0);
     let epoch = Epoch::now();
     let time = (epoch, ReregistrationPeriod::new(epoch, Duration::ZERO));
     let dns = Rc::new(Dns::new(settings, shard_client.clone(), time, metrics, None));

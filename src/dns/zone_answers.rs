@@ -99,7 +99,7 @@ impl Dns {
                     }
                     return self.reject(response, Rcode::Refused, NOT_SERVED);
                 };
-                if self.readiness.check_lists().is_err() {
+                if self.readiness.check_can_serve().is_err() {
                     return self.reject(response, Rcode::ServFail, INCOMPLETE);
                 }
                 let may_be_alias = !service.srv_only && query.kind != TYPE_SRV;

@@ -122,7 +122,7 @@ impl RaftCoreSyncServer {
         let leader = counts.problems.leader.clone();
         let refresh_term: Rc<dyn Fn()> = Rc::new(move || {
             // A leader without a quorum must stop syncing, because another leader may exist.
-            let status = replica.group().map(|group| group.status());
+            let status = replica.raft_group().map(|group| group.status());
             let Some(status) = status.filter(|status| status.leader == Some(status.node)) else {
                 return leader.set_term(None);
             };

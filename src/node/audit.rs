@@ -124,17 +124,17 @@ impl Request {
         request
     }
 
-    pub fn from_component(api: &'static str) -> Rc<Self> {
+    pub fn for_server_component(api: &'static str) -> Rc<Self> {
         Self::new(RequestSource { api, route: api.to_owned(), ..RequestSource::default() }, false)
     }
 
     /// Audits a state transition of a config change. Returns the audit request for its writes.
     pub fn record_transition(change: &change::Change, event: &ChangeEvent) -> Rc<Self> {
-        let request = Self::from_component("change");
+        let request = Self::for_server_component("change");
         request.user.replace(event.user.clone());
         request.set_params(format!("change=\"{}\"", change.id));
         if is_enabled() {
-            request.record(
+            request.write_log_record(
                 &AuditedChange::from_transition(change, event),
                 &Outcome::from_status(200, ""),
             );
@@ -149,7 +149,7 @@ impl Request {
     /// Stores the result of authorization. `user` is empty if there is no authenticated user.
     pub fn set_authorization(&self, user: &str, resource: &Resource<'_>, denial: Option<Denial>) {
         user.clone_into(&mut self.user.borrow_mut());
-        self.change.borrow_mut().object = object_name(resource);
+        self.change.borrow_mut().object = format_resource(resource);
         self.denial.set(denial);
     }
 
@@ -170,13 +170,13 @@ impl Request {
             if outcome.result == "ok" && self.has_failed.get() {
                 outcome.result = "rejected";
             }
-            if outcome.result == "ok" || rate_limit::admit(&self.source.from) {
-                self.record(&self.change.borrow(), &outcome);
+            if outcome.result == "ok" || rate_limit::admit_audit_record(&self.source.from) {
+                self.write_log_record(&self.change.borrow(), &outcome);
             }
         }
     }
 
-    fn record(&self, change: &AuditedChange, outcome: &Outcome<'_>) {
+    fn write_log_record(&self, change: &AuditedChange, outcome: &Outcome<'_>) {
         let RequestSource { api, route, peer, from, client_ip } = &self.source;
         tracing::info!(
             target: "nacre::audit",
@@ -194,15 +194,18 @@ impl Request {
             detail = non_empty(&change.detail),
             reason = non_empty(outcome.reason),
         );
-        rate_limit::count_written();
+        rate_limit::count_written_record();
     }
 }
 
 impl Drop for Request {
     /// Records a request whose handler was cancelled, possibly after it had taken effect.
     fn drop(&mut self) {
-        if self.needs_record.get() && rate_limit::admit(&self.source.from) {
-            self.record(&self.change.borrow(), &Outcome::unknown("the request was cancelled"));
+        if self.needs_record.get() && rate_limit::admit_audit_record(&self.source.from) {
+            self.write_log_record(
+                &self.change.borrow(),
+                &Outcome::unknown("the request was cancelled"),
+            );
         }
     }
 }
@@ -236,18 +239,18 @@ pub fn mark_failed() {
 pub fn record_denial(resource: &Resource<'_>, denial: Denial) {
     let Some(request) = current() else { return };
     request.needs_record.set(false);
-    if rate_limit::admit(&request.source.from) {
-        request.change.borrow_mut().object = object_name(resource);
+    if rate_limit::admit_audit_record(&request.source.from) {
+        request.change.borrow_mut().object = format_resource(resource);
         let outcome = Outcome::from_status(denial.status(), denial.text());
-        request.record(&request.change.borrow(), &outcome);
+        request.write_log_record(&request.change.borrow(), &outcome);
     }
 }
 
 /// Audits the current request before it takes effect, for requests that may disable the audit log.
-pub fn record_in_advance() {
+pub fn record_before_execution() {
     if let Some(request) = current() {
         let outcome = Outcome { status: 202, result: "accepted", reason: "" };
-        request.record(&request.change.borrow(), &outcome);
+        request.write_log_record(&request.change.borrow(), &outcome);
     }
 }
 
@@ -266,7 +269,7 @@ impl CommandSubmission {
         let changes = is_enabled()
             .then(|| AuditedChange::from_command(command))
             .filter(|it| !it.is_empty())?;
-        let request = request.unwrap_or_else(|| Request::from_component("internal"));
+        let request = request.unwrap_or_else(|| Request::for_server_component("internal"));
         request.needs_record.set(false);
         Some(Self { request, changes })
     }
@@ -283,13 +286,13 @@ impl CommandSubmission {
         });
     }
 
-    pub fn finish_unknown(mut self, reason: &str) {
+    pub fn finish_in_doubt(mut self, reason: &str) {
         self.record(&Outcome::unknown(reason));
     }
 
     fn record(&mut self, outcome: &Outcome<'_>) {
         for change in self.changes.drain(..) {
-            self.request.record(&change, outcome);
+            self.request.write_log_record(&change, outcome);
         }
     }
 }
@@ -323,7 +326,7 @@ impl<'a> Outcome<'a> {
 }
 
 /// Formats a resource in permission syntax: `namespace:group:kind/name`.
-fn object_name(resource: &Resource<'_>) -> String {
+fn format_resource(resource: &Resource<'_>) -> String {
     match *resource {
         Resource::Named(name) => name.to_owned(),
         Resource::Item { namespace, group, kind, name } => {

@@ -46,42 +46,42 @@ impl Kms {
     }
 
     /// Returns the ID of the KMS's current key. Fails if the KMS is unreachable or unhealthy.
-    pub fn key_id(&self) -> io::Result<String> {
+    pub fn current_key_id(&self) -> io::Result<String> {
         let status: StatusResponse = self.call(STATUS, &StatusRequest {})?;
         match (&*status.healthz, &*status.key_id) {
-            (_, "") => Err(self.io_error("the status has no key id")),
+            (_, "") => Err(self.to_io_error("the status has no key id")),
             ("ok", _) => Ok(status.key_id),
-            (health, _) => Err(self.io_error(&format!("unhealthy: {health}"))),
+            (health, _) => Err(self.to_io_error(&format!("unhealthy: {health}"))),
         }
     }
 
-    pub fn create_key(&self) -> io::Result<DataKeyStore> {
+    pub fn create_data_key(&self) -> io::Result<DataKeyStore> {
         let key = DataKey::random()?;
-        Ok(DataKeyStore { envelope: self.encrypt(&key)?, key: Arc::new(key) })
+        Ok(DataKeyStore { envelope: self.encrypt_data_key(&key)?, key: Arc::new(key) })
     }
 
     /// Decrypts an envelope's data key. Fails if the KMS is unreachable or lacks the wrapping key.
     pub fn unwrap_key(&self, envelope: Envelope) -> io::Result<DataKeyStore> {
-        let key = Arc::new(self.decrypt(&envelope)?);
+        let key = Arc::new(self.decrypt_data_key(&envelope)?);
         Ok(DataKeyStore { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })
     }
 
     pub fn rewrap_key(&self, old: &DataKeyStore) -> io::Result<DataKeyStore> {
-        Ok(DataKeyStore { key: old.key.clone(), envelope: self.encrypt(&old.key)? })
+        Ok(DataKeyStore { key: old.key.clone(), envelope: self.encrypt_data_key(&old.key)? })
     }
 
-    fn encrypt(&self, key: &DataKey) -> io::Result<Envelope> {
+    fn encrypt_data_key(&self, key: &DataKey) -> io::Result<Envelope> {
         let plaintext = key.bytes().to_vec();
         let request = EncryptRequest { plaintext, uid: new_request_id()? };
         let response: EncryptResponse = self.call(ENCRYPT, &request)?;
         let EncryptResponse { ciphertext, key_id, annotations } = response;
         if ciphertext.is_empty() || key_id.is_empty() {
-            return Err(self.io_error("the response has no ciphertext or no key id"));
+            return Err(self.to_io_error("the response has no ciphertext or no key id"));
         }
         Ok(Envelope::new(self.socket.clone(), key_id, ciphertext, annotations))
     }
 
-    fn decrypt(&self, envelope: &Envelope) -> io::Result<DataKey> {
+    fn decrypt_data_key(&self, envelope: &Envelope) -> io::Result<DataKey> {
         let Envelope { key_id, ciphertext, annotations, .. } = envelope.clone();
         let annotations = annotations.into_iter().map(|(key, Base64Bytes(value))| (key, value));
         let request = DecryptRequest {
@@ -92,10 +92,10 @@ impl Kms {
         };
         let response: DecryptResponse = self.call(DECRYPT, &request)?;
         DataKey::from_slice(&response.plaintext)
-            .ok_or_else(|| self.io_error("the decrypted data key has the wrong length"))
+            .ok_or_else(|| self.to_io_error("the decrypted data key has the wrong length"))
     }
 
-    fn io_error(&self, reason: &str) -> io::Error {
+    fn to_io_error(&self, reason: &str) -> io::Error {
         io::Error::other(format!("key service {}: {reason}", self.socket.display()))
     }
 
@@ -114,12 +114,12 @@ impl Kms {
         });
         let response = response.map_err(|error| match error {
             CallError::Io(error) => match error.kind() {
-                ErrorKind::WouldBlock | ErrorKind::TimedOut => self.io_error("timed out"),
-                _ => self.io_error(&error.to_string()),
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => self.to_io_error("timed out"),
+                _ => self.to_io_error(&error.to_string()),
             },
-            error => self.io_error(&format!("{path} failed: {error}")),
+            error => self.to_io_error(&format!("{path} failed: {error}")),
         })?;
-        T::decode(response).map_err(|error| self.io_error(&error.to_string()))
+        T::decode(response).map_err(|error| self.to_io_error(&error.to_string()))
     }
 
     fn call_blocking(&self, path: &'static str, message: &[u8]) -> Result<Bytes, CallError> {
@@ -151,7 +151,7 @@ impl Kms {
 }
 
 /// Opens an existing data directory. If it is encrypted, its key envelope names the KMS to use.
-pub fn open_files(directory: Directory) -> io::Result<Arc<dyn StoreFiles>> {
+pub fn open_store_files(directory: Directory) -> io::Result<Arc<dyn StoreFiles>> {
     let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).unwrap_key(envelope);
     let key = Envelope::read(directory.path())?.map(open).transpose()?;
     Ok(sealed::files(directory, key.as_ref()))

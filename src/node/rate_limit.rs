@@ -47,7 +47,7 @@ pub struct RateLimitError {
 /// The fixed-window rate limiter of one request kind. Aligned to avoid false sharing.
 #[derive(Debug)]
 #[repr(align(128))]
-struct Limiter {
+struct PointLimiter {
     /// The rule's period, or 0 if there is no rule.
     period_ms: AtomicU32,
     max: AtomicU32,
@@ -65,7 +65,7 @@ struct Limiter {
 /// The rate limit rules of a node, shared by all cores.
 #[derive(Debug)]
 pub struct RateLimits {
-    limiters: [Limiter; Point::ALL.len()],
+    limiters: [PointLimiter; Point::ALL.len()],
     /// The maximum number of connections plus long polls; negative for no limit.
     connections_max: AtomicI64,
     rejected_connections: SharedCounter,
@@ -75,7 +75,7 @@ pub struct RateLimits {
 impl Default for RateLimits {
     fn default() -> Self {
         Self {
-            limiters: array::from_fn(|at| Limiter::new(Point::ALL[at])),
+            limiters: array::from_fn(|at| PointLimiter::new(Point::ALL[at])),
             connections_max: AtomicI64::new(-1),
             rejected_connections: SharedCounter::new(
                 "nacre_rule_refused_connections",
@@ -135,7 +135,7 @@ impl RateLimits {
         limiters.filter_map(|(point, limiter)| limiter.status(*point)).collect()
     }
 
-    pub fn update_rates(&self, since: Duration) {
+    pub fn measure_request_rates(&self, since: Duration) {
         let since_ms = since.as_millis().max(1) as u64;
         for limiter in &self.limiters {
             let total = limiter.total_requests();
@@ -146,7 +146,7 @@ impl RateLimits {
     }
 }
 
-impl Limiter {
+impl PointLimiter {
     fn new(point: Point) -> Self {
         const FAMILY: &str = "nacre_rule_requests";
         const HELP: &str = "Requests at rate-limited points, by point and outcome";
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_applies_per_period() {
+    fn rate_limit_resets_with_each_period() {
         let limits = limits_with_rule(3, true);
         assert_eq!(count_allowed(&limits, 5, 10_999), 3);
         assert_eq!(count_allowed(&limits, 5, 11_000), 3);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn monitor_mode_rejects_nothing() {
+    fn rate_limit_in_monitor_mode_rejects_nothing() {
         let limits = limits_with_rule(3, false);
         assert_eq!(count_allowed(&limits, 5, 0), 5);
         let counts: Vec<_> = limits.counters().iter().map(|counter| counter.count()).collect();
@@ -265,15 +265,15 @@ mod tests {
     }
 
     #[test]
-    fn status_reports_rule_and_rate() {
+    fn rate_limit_status_reports_the_rule_and_request_rate() {
         let limits = limits_with_rule(3, true);
         count_allowed(&limits, 5, 0);
-        limits.update_rates(Duration::from_millis(500));
+        limits.measure_request_rates(Duration::from_millis(500));
         let rule = RateLimitRule { max: 3, period_ms: 1_000, intercepts: true };
         let expected =
             RuleStatus { point: POINT, rule, per_second: 10, passed: 3, monitored: 0, denied: 2 };
         assert_eq!(limits.rule_statuses(), std::slice::from_ref(&expected));
-        limits.update_rates(Duration::from_millis(500));
+        limits.measure_request_rates(Duration::from_millis(500));
         assert_eq!(limits.rule_statuses(), [RuleStatus { per_second: 0, ..expected }]);
         limits.set_rule(POINT, None);
         assert_eq!(limits.rule_statuses(), []);
@@ -292,7 +292,7 @@ mod tests {
 
     #[test]
     #[ignore = "a measurement"]
-    fn measure_check_cost() {
+    fn measure_time_per_rate_limit_check() {
         let limits = limits_with_rule(u32::MAX, true);
         for (what, point) in [("no rule", Point::ConfigQuery), ("a rule", POINT)] {
             const ITERATIONS: u32 = 10_000_000;

@@ -4,7 +4,7 @@ use super::{Module, Reader, Settings};
 use crate::settings::keys;
 use crate::settings::source::NOT_SHOWN;
 use nacre_node::hooks::PluginSettings;
-use nacre_node::hooks::webhook::{Format, Secret, Settings as Webhook, WebhookAddress};
+use nacre_node::hooks::webhook::{Format, Settings as Webhook, SigningSecret, WebhookAddress};
 use nacre_proto::list;
 use std::path::{Path, PathBuf};
 
@@ -70,7 +70,7 @@ fn read_webhook(reader: &mut Reader<'_>) -> Option<Webhook> {
         }
     };
     let (secret, origin) = reader.text(&keys::WEBHOOK_SECRET);
-    let signed = Secret::parse(&secret);
+    let signed = SigningSecret::parse(&secret);
     if !secret.is_empty() && signed.is_none() {
         let reason = keys::WEBHOOK_SECRET.value_type.error_message();
         reader.reject(&keys::WEBHOOK_SECRET, NOT_SHOWN, origin, reason);

@@ -6,13 +6,13 @@ use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::secret_file::SecretFile;
 use bytes::{Buf, Bytes};
 use nacre_node::cluster::bootstrap::list_checksum;
-use nacre_node::cluster::core_links::setup::LinkUpgrade;
+use nacre_node::cluster::core_links::setup::IncomingLinkRequest;
 use nacre_node::cluster::hello::LocalNode;
 use nacre_node::cluster::links::Service;
 use nacre_node::cluster::port::{Handler, InboundPeer, PeerPort, ResponseFuture};
-use nacre_node::cluster::probe::{Observations, Prober};
+use nacre_node::cluster::probe::{ObservationsByAddress, Prober};
 use nacre_node::cluster::survey::ClusterSurvey;
-use nacre_node::cluster::transfer::TransferSlot;
+use nacre_node::cluster::transfer::LeaderTransferSlot;
 use nacre_node::cluster::{CoreLinks, CurrentSecret, Distro, Links};
 use nacre_node::reactor::replica::Replica;
 use nacre_node::reactor::shard_client::ShardClient;
@@ -44,7 +44,7 @@ pub struct ClusterContext {
     pub halt: HaltSignal,
     pub readiness: Readiness,
     pub members: Members,
-    pub transfers: TransferSlot,
+    pub transfers: LeaderTransferSlot,
     pub metrics: Arc<Metrics>,
     pub tables: Arc<Tables>,
     pub shard_client: ShardClient,
@@ -94,9 +94,9 @@ impl Handler for PeerDispatcher {
         Box::pin(async move {
             match (service, group, from.hello.identity) {
                 (Service::Distro, ..) => {
-                    distro.receive(&from.hello, from.connection, request).await
+                    distro.on_message(&from.hello, from.connection, request).await
                 }
-                (Service::Call, ..) => distro.handle_call(&from.hello, request).await,
+                (Service::Call, ..) => distro.handle_forwarded_call(&from.hello, request).await,
                 (Service::Raft, Some(group), Some(sender))
                     if request.try_get_u64_le() == Ok(group.identity().node) =>
                 {
@@ -107,7 +107,7 @@ impl Handler for PeerDispatcher {
         })
     }
 
-    fn upgrade(&self, from: &InboundPeer, upgrade: LinkUpgrade) {
+    fn upgrade(&self, from: &InboundPeer, upgrade: IncomingLinkRequest) {
         self.distro.handle_link_request(&from.hello, from.connection, upgrade);
     }
 
@@ -192,7 +192,7 @@ impl Node {
     pub fn cluster_survey<'a>(
         &'a self,
         status: &'a GroupStatus,
-        observations: &'a Observations,
+        observations: &'a ObservationsByAddress,
     ) -> ClusterSurvey<'a> {
         ClusterSurvey { status, observations, listed: &self.settings.members }
     }

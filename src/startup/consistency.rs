@@ -25,7 +25,9 @@ impl HaltSignal {
     pub async fn watch(self, replica: Rc<ReplicaHandle>, stop: Stop) {
         loop {
             sleep(HALT_POLL_INTERVAL).await;
-            if let Some(error) = replica.group().and_then(|group| group.unsupported_data_error()) {
+            if let Some(error) =
+                replica.raft_group().and_then(|group| group.unsupported_data_error())
+            {
                 self.raise(error.to_string());
                 return stop.request_phase(StopPhase::Drain);
             }
@@ -50,13 +52,13 @@ pub fn start(
     settings: &Settings,
     (readiness, members, metrics): (Readiness, Members, metrics::CoreMetricsHandle),
 ) -> Result<(), FatalError> {
-    let Some(group) = replica.group() else { return Ok(()) };
+    let Some(group) = replica.raft_group() else { return Ok(()) };
     group.set_max_version(settings.consistency.max_version);
     // A standalone node raises its cluster version only on demand, to keep downgrades possible.
     if settings.cluster.is_none() {
         return Ok(());
     }
-    executor::spawn(upgrade::raise_version(replica.clone(), group.clone())).detach();
+    executor::spawn(upgrade::raise_cluster_version(replica.clone(), group.clone())).detach();
     let interval = settings.consistency.check_interval;
     if let Some(interval) = interval {
         executor::spawn(state_check::propose_checks(replica.clone(), group.clone(), interval))

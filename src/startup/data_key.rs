@@ -96,7 +96,7 @@ pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalErro
         }
         (None, Some(kms)) => {
             let key_store =
-                retry_while_kms_unreachable(signals, || kms.create_key()).map_err(failed)?;
+                retry_while_kms_unreachable(signals, || kms.create_data_key()).map_err(failed)?;
             enable_encryption(&dir, &key_store).map_err(failed)?;
             key_store
         }
@@ -221,7 +221,7 @@ impl KeyWatcher {
 
     /// Re-encrypts the data key if the key service has rotated its key. Returns true if so.
     fn rewrap_if_rotated(&mut self) -> io::Result<bool> {
-        let key_id = self.kms.key_id()?;
+        let key_id = self.kms.current_key_id()?;
         if key_id == self.key_store.envelope.key_id {
             return Ok(false);
         }

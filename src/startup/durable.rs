@@ -192,7 +192,7 @@ async fn try_store_signing_key(replica: &ReplicaHandle, policy: &AuthPolicy) -> 
     if is_available() {
         return true;
     }
-    if let Some(group) = replica.group() {
+    if let Some(group) = replica.raft_group() {
         let key = policy.keys.key_to_propose();
         // The first key that any node stores wins. If this write fails, `is_available` is false.
         let _ = group
@@ -218,7 +218,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
             let _ = durable.execute(Command::SweepHistory { before_ms }.encode()).await;
             continue;
         }
-        let Some(group) = durable.group().filter(|_| !epoch.has_unconfirmed_jump()) else {
+        let Some(group) = durable.raft_group().filter(|_| !epoch.has_unconfirmed_jump()) else {
             continue;
         };
         let status = group.status();
@@ -247,7 +247,7 @@ pub async fn sweep_history(durable: Rc<ReplicaHandle>, epoch: Epoch, retention_d
 pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::CoreMetricsHandle) {
     while durable.database().is_none() {
         executor::sleep(INDEX_CHECK_INTERVAL).await;
-        let Some(group) = durable.group() else { continue };
+        let Some(group) = durable.raft_group() else { continue };
         let limit = durable.tables.budget().history_limit();
         let excess = |replica: &mut Replica| replica.state().history().sweep_cutoff_ms(limit);
         let is_leader = |status: raft::GroupStatus| status.leader == Some(status.node);
@@ -272,7 +272,7 @@ pub async fn limit_history_index(durable: Rc<ReplicaHandle>, metrics: metrics::C
 
 /// Stops the group. Acknowledged writes are already durable; a last checkpoint speeds up restart.
 pub async fn stop_raft_group(replica: &ReplicaHandle) {
-    if let Some(group) = replica.group() {
+    if let Some(group) = replica.raft_group() {
         group.stop().await;
     }
 }

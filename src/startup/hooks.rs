@@ -27,7 +27,7 @@ impl WebhookThread {
         let (sent, data) = (Arc::clone(&queue), settings.data.clone());
         let backlog = webhook::load_backlog(&data, &cipher);
         // The thread is not pinned, so it can run on any idle CPU.
-        let body = move || webhook::run(&sent, backlog, &data, &cipher, epoch);
+        let body = move || webhook::send_events(&sent, backlog, &data, &cipher, epoch);
         let thread = Builder::new().name("webhook".to_owned()).spawn(body)?;
         Ok(Self(Some((queue, thread))))
     }

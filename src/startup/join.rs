@@ -275,7 +275,9 @@ fn not_ready_reason(
     if cluster.status.is_forked {
         return Some("the leader's log contradicts this node's data".to_owned());
     }
-    if node.shared.readiness.has(Impairment::Foreign) || cluster.is_superseded() == Some(true) {
+    if node.shared.readiness.has_impairment(Impairment::Foreign)
+        || cluster.is_replaced_by_other_cluster() == Some(true)
+    {
         return Some("the listed nodes belong to another cluster".to_owned());
     }
     let retention = Duration::from_millis(node.settings.unreachable_retention_ms);
@@ -323,7 +325,7 @@ async fn await_peer_instances(node: &Node) -> SyncStatus {
     {
         tracing::warn!(target: "nacre::boot::keeper", "timed out waiting for the ephemeral instances of other members");
     }
-    node.distro.set_serving(instances);
+    node.distro.finish_startup(instances);
     node.local_node.is_serving.set(true);
     // Wait for the next cluster health assessment, which decides whether this node is ready.
     let previous = node.assessment();

@@ -121,7 +121,7 @@ impl ClusterMonitor {
             is_serving: node.local_node.is_serving.get(),
             is_running: readiness.state() != ReadinessState::Stopping,
             has_stale_store: readiness.has_stale_store(),
-            leader: cluster.leader(),
+            leader: cluster.leader_with_quorum(),
             voters: &cluster
                 .other_voters(|member, incarnation| node.distro.inbound_state(member, incarnation)),
             retention_ms: node.settings.unreachable_retention_ms,
@@ -131,7 +131,7 @@ impl ClusterMonitor {
         if inputs.is_serving && assessment.visibility != previous.visibility {
             log_reachability(cluster, &previous, &assessment);
         }
-        node.distro.set_assessment(&assessment);
+        node.distro.set_cluster_assessment(&assessment);
         node.assessment.replace(assessment.clone());
         assessment
     }
@@ -162,11 +162,11 @@ impl ClusterMonitor {
         self.lag.observe(now(), applied, cluster.commit_index(), has_leader);
         // Check the disk too: with a hung disk, a follower still applies some entries from memory.
         let is_stalled = cluster.status.disk_stall >= LAG_MAX
-            && (assessment.has_quorum || readiness.has(Impairment::Behind));
+            && (assessment.has_quorum || readiness.has_impairment(Impairment::Behind));
         readiness.set_impairment(Impairment::Behind, self.lag.is_behind() || is_stalled);
         readiness.set_isolated(assessment.visibility == Reach::Isolated);
         readiness.set_impairment(Impairment::Forked, cluster.status.is_forked);
-        if let Some(is_superseded) = cluster.is_superseded() {
+        if let Some(is_superseded) = cluster.is_replaced_by_other_cluster() {
             readiness.set_impairment(Impairment::Foreign, is_superseded);
         }
         let mode = self.node.shared.tables.modules().local();
@@ -198,14 +198,15 @@ impl ClusterMonitor {
 
     fn raise_alerts(&mut self, cluster: &ClusterSurvey<'_>, assessment: &Assessment) {
         let shared = &self.node.shared;
-        let is_behind = shared.readiness.has(Impairment::Behind);
+        let is_behind = shared.readiness.has_impairment(Impairment::Behind);
         if assessment.has_quorum {
             self.quorum_at = Some(now());
         }
         // The grace period keeps a leadership transfer from being reported as a loss of quorum.
         let grace = self.node.settings.timing.election_min();
         let has_quorum = self.quorum_at.is_some_and(|at| now() - at < grace);
-        let (foreign, unreachable) = (cluster.foreign_nodes(), cluster.unreachable_members());
+        let (foreign, unreachable) =
+            (cluster.nodes_of_other_clusters(), cluster.unreachable_members());
         let is_forked = cluster.status.is_forked;
         let addresses: Vec<&str> = foreign.iter().map(|hello| &*hello.address).collect();
         let foreign_alert = format!(
@@ -213,7 +214,8 @@ impl ClusterMonitor {
              merge, and each keeps its data",
             addresses.join(", ")
         );
-        let is_foreign = !foreign.is_empty() || shared.readiness.has(Impairment::Foreign);
+        let is_foreign =
+            !foreign.is_empty() || shared.readiness.has_impairment(Impairment::Foreign);
         for (name, is_raised, message) in [
             ("quorum", !has_quorum && !is_forked, "no quorum; writes are rejected"),
             ("behind", is_behind && !is_forked && self.node.is_member.get(), BEHIND_ALERT),
@@ -225,7 +227,7 @@ impl ClusterMonitor {
         let missing = format_member_addresses(cluster, &assessment.missing);
         let message = || format!("{INCOMPLETE_ALERT}: {missing}");
         self.set_alert("incomplete-view", (!missing.is_empty()).then(message));
-        let failing = self.node.distro.links_down();
+        let failing = self.node.distro.peers_with_links_down();
         let message = || format!("{LINKS_DOWN_ALERT}: {}", failing.join(", "));
         self.set_alert("links-down", (!failing.is_empty()).then(message));
         let message = || format!("unreachable members: {}", unreachable.join(", "));
@@ -298,7 +300,7 @@ impl ClusterMonitor {
                 address: address.clone(),
                 node: *id,
                 status: member_status,
-                is_leader: cluster.leader() == Some(*id),
+                is_leader: cluster.leader_with_quorum() == Some(*id),
                 is_voter: *is_voter,
                 lag: status.follower_lag.get(id).copied(),
                 differing_slots: differ,
@@ -314,9 +316,12 @@ impl ClusterMonitor {
             node.distro.set_peers(&node.peer_addresses(status));
         }
         self.log_reachability_changes(&members);
-        node.shared.members.set(members);
+        node.shared.members.set_members(members);
         node.shared.members.set_rejected_connections(node.port.rejected_count());
-        node.shared.members.set_losses(node.distro.sudden_losses(), node.distro.deferred_losses());
+        node.shared.members.set_sudden_loss_counts(
+            node.distro.sudden_loss_count(),
+            node.distro.deferred_loss_count(),
+        );
     }
 
     fn log_reachability_changes(&mut self, members: &[Member]) {

@@ -22,7 +22,7 @@ pub struct PreparedNode {
 
 /// Checks the host, locks the data directory, and sets up logging, ports and signal handling.
 pub fn prepare(mut settings: Settings) -> Result<PreparedNode, FatalError> {
-    process::record_start();
+    process::record_start_time();
     let report =
         host_check::check(&HostCapabilities::detect(), settings.cores.len(), &mut settings.engine);
     if !report.problems.is_empty() {

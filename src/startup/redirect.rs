@@ -28,9 +28,9 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
         let is_eligible =
             |hello: &&Hello| hello.is_ready() && hello.view.function_mode.includes(mode);
         let has_alternative =
-            cluster.peers().chain(cluster.foreign_nodes()).any(|it| is_eligible(&it));
+            cluster.peers().chain(cluster.nodes_of_other_clusters()).any(|it| is_eligible(&it));
         let (own, readiness) = (node.local_node.clients.get(), &node.shared.readiness);
-        let replacement = readiness.replacement();
+        let replacement = readiness.replacement_node();
         match readiness.state() {
             ReadinessState::Starting | ReadinessState::Stopping => {}
             _ if readiness.has_stale_store() && has_alternative => {
@@ -39,12 +39,12 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
             ReadinessState::Impaired if replacement.is_some() => {
                 // Always redirect subscribers: only they are affected by incomplete instance lists.
                 redirect_clients(&node, |_| RedirectScope::Subscribers, replacement.clone()).await;
-                if backoff.is_due(own) {
+                if backoff.should_redirect(own) {
                     redirect_clients(&node, |_| RedirectScope::Optional, replacement).await;
                 }
             }
             _ if assessment.is_in_minority => {
-                if backoff.is_due(own + node.shared.metrics.gauge(Gauge::XdsStreams)) {
+                if backoff.should_redirect(own + node.shared.metrics.gauge(Gauge::XdsStreams)) {
                     if readiness.is_isolated() {
                         readiness.redirect_streams();
                     }
@@ -55,7 +55,7 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
                 backoff = RedirectBackoff::default();
                 if state == ReadinessState::Up
                     && node.settings.rebalances_clients
-                    && !node.distro.awaits_clients()
+                    && !node.distro.awaits_reconnects()
                 {
                     rebalance_clients(&node, cluster.peers().filter(is_eligible)).await;
                 }
@@ -66,7 +66,7 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
 
 /// Redirects some clients to the least loaded node if this node has many more than its peers.
 async fn rebalance_clients(node: &Node, peers: impl Iterator<Item = &Hello>) {
-    let targets = peers.filter(|hello| hello.is_balancing_target());
+    let targets = peers.filter(|hello| hello.accepts_rebalanced_clients());
     let others: Vec<_> = targets.map(|hello| (hello.address.clone(), hello.clients)).collect();
     let Some((count, to)) = plan_redirects(node.local_node.clients.get(), &others, ROUND_SECONDS)
     else {

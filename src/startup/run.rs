@@ -20,7 +20,7 @@ use nacre_api::local_admin::socket;
 use nacre_auth::bootstrap_token::BootstrapToken;
 use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
-use nacre_node::cluster::transfer::TransferSlot;
+use nacre_node::cluster::transfer::LeaderTransferSlot;
 use nacre_node::rate_limit::RateLimits;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::report;
@@ -291,7 +291,7 @@ fn new_node_info(
         bootstrap_token: BootstrapToken::load_or_generate(&settings.data),
         readiness,
         members: metrics.config().members.clone(),
-        transfers: TransferSlot::default(),
+        transfers: LeaderTransferSlot::default(),
         metrics,
         discovery: api.discovery,
         consul: api.consul.then(|| consul::ConsulSettings {

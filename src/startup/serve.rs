@@ -75,7 +75,7 @@ pub(super) async fn run_core(
     };
     let (core_waker, state) = (reactor_state.core_waker(), &reactor_state.core_state);
     let (shard_client, authenticator) = (state.shard_client.clone(), state.authenticator.clone());
-    let metrics = (shared.metrics.core(core), shared.epoch);
+    let metrics = (shared.metrics.handle(core), shared.epoch);
     let (info, tables) = (Arc::clone(&shared.info), Arc::clone(&shared.tables));
     let api = Api::new(info, tables, (shard_client.clone(), authenticator), metrics)
         .with_read_barrier(reactor_state.core_state.deferred.read_barrier());
@@ -134,7 +134,7 @@ pub(super) async fn run_core(
 /// On the Raft core: advances or stops staged rollouts while this node is the leader.
 fn spawn_rollout_driver(api: &Api, replica: Rc<ReplicaHandle>) {
     let leader_term = move || {
-        let status = replica.group()?.status();
+        let status = replica.raft_group()?.status();
         (status.role == Role::Leader && replica.tables.is_ready()).then_some(status.term)
     };
     executor::spawn(api.clone().drive_rollouts(Box::new(leader_term))).detach();
@@ -143,7 +143,7 @@ fn spawn_rollout_driver(api: &Api, replica: Rc<ReplicaHandle>) {
 /// On the Raft core, starts the task that reports locks left blocked by a restore from backup.
 fn spawn_lock_monitor(reactor: &Reactor, shared: &NodeContext) {
     if let Some(locks) = reactor.locks.clone() {
-        executor::spawn(locks.monitor_blocked(shared.info.members.clone())).detach();
+        executor::spawn(locks.monitor_blocked_locks(shared.info.members.clone())).detach();
     }
 }
 
@@ -169,7 +169,7 @@ fn spawn_background_tasks(
     core_waker: Arc<CoreWaker>,
 ) {
     static DRAIN_LOGGED: std::sync::OnceLock<()> = std::sync::OnceLock::new();
-    let metrics = shared.metrics.core(core);
+    let metrics = shared.metrics.handle(core);
     let deadlines = server.clone();
     executor::spawn(async move { deadlines.enforce_deadlines().await }).detach();
     let (gauge_server, gauge_api) = (server.clone(), api.clone());
@@ -200,7 +200,7 @@ fn spawn_background_tasks(
 /// In a cluster, calls `shed` to close this core's streams while instance lists are incomplete.
 fn close_streams_while_incomplete(shared: &NodeContext, shed: impl Fn(CallError) + 'static) {
     if shared.settings.cluster.is_some() {
-        executor::spawn(shared.readiness.clone().shed_streams(shed)).detach();
+        executor::spawn(shared.readiness.clone().shed_streams_while_incomplete(shed)).detach();
     }
 }
 
@@ -240,7 +240,7 @@ fn register_xds(reactor: &Reactor, shared: &NodeContext, core: usize) {
         tables: Arc::clone(&shared.tables),
         cores: shared.settings.cores.len() as u16,
         domain: &xds.domain,
-        metrics: shared.metrics.core(core),
+        metrics: shared.metrics.handle(core),
         reregistration: shared.redo.clone(),
         readiness: shared.readiness.clone(),
         epoch: shared.epoch,
@@ -259,7 +259,7 @@ fn start_node_tasks(shared: &NodeContext, api: &Api) {
     let (budget, members) = (shared.tables.budget().clone(), shared.info.members.clone());
     executor::spawn(budget::monitor_budget(budget, shared.node.clone(), members)).detach();
     let members = shared.info.members.clone();
-    executor::spawn(shortages::monitor_shortages(shared.metrics.core(0), members)).detach();
+    executor::spawn(shortages::monitor_shortages(shared.metrics.handle(0), members)).detach();
     executor::spawn(history::sample_periodically(Arc::clone(&shared.metrics), shared.epoch))
         .detach();
     hooks::watch_rate_limit_rules(&shared.settings, &shared.info.limits);
@@ -304,7 +304,7 @@ fn serve_admin_socket(
         readiness: shared.readiness.clone(),
         members: shared.info.members.clone(),
         metrics: Arc::clone(&shared.metrics),
-        core_metrics: shared.metrics.core(core),
+        core_metrics: shared.metrics.handle(core),
         node: Arc::clone(&shared.node),
         shard_client,
         replica,
@@ -330,7 +330,7 @@ async fn open_store(
     let (data, cipher) = (&shared.settings.data, disk.cipher.clone());
     let core = shared.settings.cores.len() - 1;
     let saved_instances =
-        SavedInstances::new(data, cipher, &shard_client, shared.metrics.core(core), cores);
+        SavedInstances::new(data, cipher, &shard_client, shared.metrics.handle(core), cores);
     let it = shared.settings.cluster.as_ref();
     let node = cluster::ClusterContext {
         halt: shared.halt.clone(),
@@ -370,9 +370,9 @@ async fn open_store(
         return Ok(());
     }
     let members = shared.info.members.clone();
-    let health = (shared.readiness.clone(), members, shared.metrics.core(core));
+    let health = (shared.readiness.clone(), members, shared.metrics.handle(core));
     consistency::start(replica, &shared.settings, health)?;
-    if let Some(group) = replica.group() {
+    if let Some(group) = replica.raft_group() {
         shared.info.cluster_id.get_or_init(|| nacre_reconcile::ClusterId(group.identity().cluster));
     }
     // Wake the cores, so that each opens its gRPC port.
@@ -381,7 +381,7 @@ async fn open_store(
     if shared.settings.database.as_ref().is_none_or(|database| database.prunes_history) {
         executor::spawn(durable::sweep_history(replica.clone(), shared.epoch, days)).detach();
     }
-    let metrics = shared.metrics.core(core);
+    let metrics = shared.metrics.handle(core);
     executor::spawn(durable::limit_history_index(replica.clone(), metrics)).detach();
     let (info, policy) = (Arc::clone(&shared.info), Arc::clone(&shared.policy));
     let tables = Arc::clone(&shared.tables);
@@ -405,7 +405,7 @@ fn open_core_io(
         port,
         node: Arc::clone(&shared.node),
         epoch: shared.epoch,
-        metrics: shared.metrics.core(core),
+        metrics: shared.metrics.handle(core),
         readiness: shared.readiness.clone(),
         stop: shared.stop.clone(),
         policy: Arc::clone(&shared.policy),

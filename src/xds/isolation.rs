@@ -17,10 +17,10 @@ impl XdsServer {
     /// Runs forever, waking this core's streams when they must be redirected, and when this node
     /// stops being isolated so that withheld resources can be sent.
     pub async fn wake_on_isolation_change(self: Rc<Self>) {
-        let mut seen = self.readiness.stream_redirects();
+        let mut seen = self.readiness.stream_redirect_count();
         loop {
             sleep(ISOLATION_CHECK_INTERVAL).await;
-            let redirects = self.readiness.stream_redirects();
+            let redirects = self.readiness.stream_redirect_count();
             let has_ended = !self.is_isolated() && self.was_isolated.take();
             if std::mem::replace(&mut seen, redirects) != redirects || has_ended {
                 self.wake_streams();
@@ -39,8 +39,8 @@ impl XdsServer {
 impl Session {
     /// Returns an error if this node cannot serve the stream, so that the client tries another.
     pub fn check_node_available(&self) -> Result<(), RpcError> {
-        self.xds.readiness.check_lists()?;
-        match self.xds.readiness.stream_redirects() == self.redirects_at_start {
+        self.xds.readiness.check_can_serve()?;
+        match self.xds.readiness.stream_redirect_count() == self.redirects_at_start {
             true => Ok(()),
             false => {
                 Err(RpcError::new(Status::Unavailable, "this node has no quorum; use another node"))

@@ -97,7 +97,7 @@ impl Session {
     ) -> Self {
         Self {
             started_unix_ms: xds.epoch.unix_ms(),
-            redirects_at_start: xds.readiness.stream_redirects(),
+            redirects_at_start: xds.readiness.stream_redirect_count(),
             xds,
             protocol,
             fixed_type,

@@ -67,7 +67,7 @@ pub fn run_benchmarks(gauge: &mut BenchRunner) {
         own_ip: LOCAL_IP,
     };
     let shard = ShardClient::new(Arc::new(CoreWaker::new(event_fd().expect("a descriptor"))));
-    let metrics = Metrics::with_config(1, MetricsConfig::default()).core(0);
+    let metrics = Metrics::with_config(1, MetricsConfig::default()).handle(0);
     let epoch = Epoch::now();
     let time = (epoch, ReregistrationPeriod::new(epoch, Duration::ZERO));
     let dns = Rc::new(Dns::new(settings, shard.clone(), time, metrics, None));

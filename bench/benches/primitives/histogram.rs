@@ -18,7 +18,7 @@ const SIGNIFICANT_DIGITS: u8 = 3;
 
 pub fn run_benchmarks(gauge: &mut BenchRunner) {
     let metrics = Metrics::new(1, &[]);
-    let core = metrics.core(0);
+    let core = metrics.handle(0);
     gauge.measure("histogram: server's metrics", METRICS_BUDGET_NS, 10_000, |at| {
         core.record_request(Kind::HealthCheck, 0, black_box(at as u64 & 0xfff));
     });

@@ -30,7 +30,7 @@ pub fn reject_if_lists_incomplete(
     requires_complete: bool,
 ) -> Result<(), CallError> {
     match route.reads_naming_lists() && (requires_complete || !route.is_for_operators()) {
-        true => api.info.readiness.check_lists(),
+        true => api.info.readiness.check_can_serve(),
         false => Ok(()),
     }
 }

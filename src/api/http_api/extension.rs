@@ -56,7 +56,7 @@ impl Backend {
 
     /// Fails while this node's instance lists are too incomplete to serve to clients.
     pub fn check_instances_ready(&self) -> Result<(), CallError> {
-        self.info.readiness.check_lists()
+        self.info.readiness.check_can_serve()
     }
 
     pub fn has_database(&self) -> bool {

@@ -21,6 +21,6 @@ pub(super) async fn export_histograms(api: &Api) -> Outcome {
 pub(super) async fn reset_histograms(api: &Api) -> Outcome {
     audit::describe_change("histograms.reset", "histograms".to_owned(), String::new());
     let (metrics, epoch) = (Arc::clone(&api.info.metrics), api.metrics.1);
-    run_blocking(move || histogram_log::reset(&metrics, epoch)).await;
+    run_blocking(move || histogram_log::reset_histograms(&metrics, epoch)).await;
     Ok(response::ok_envelope(b"null"))
 }

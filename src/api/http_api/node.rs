@@ -8,13 +8,13 @@ use super::{Outcome, Reply, client};
 use bytes::Bytes;
 use nacre_auth::AuthPolicy;
 use nacre_node::telemetry::counter::Gauge;
-use nacre_node::telemetry::exposition::{self, Format, Page};
+use nacre_node::telemetry::exposition::{self, Format, MetricsPage};
 use nacre_node::telemetry::health::{self, HealthProbe, ReadinessState, ResponseFormat};
 use nacre_node::telemetry::process::{self, ProcessStats};
 use nacre_transport::http1::{StatusCode, reply};
 
 pub(super) fn health_reply(info: &NodeInfo, probe: HealthProbe, format: ResponseFormat) -> Reply {
-    health::respond(probe, format, info.readiness.state())
+    health::health_response(probe, format, info.readiness.state())
 }
 
 /// Spring Boot Actuator's discovery page. Links omit scheme and host, which a proxy may change.
@@ -36,7 +36,7 @@ pub(super) fn actuator_links(input: &Input<'_>) -> Reply {
 pub(super) fn metrics_reply(info: &NodeInfo, input: &Input<'_>) -> Reply {
     let format = Format::from_accept(input.accept);
     let is_full = input.path.contains("/actuator/");
-    let page = if is_full { Page::Full } else { Page::Conformant };
+    let page = if is_full { MetricsPage::Full } else { MetricsPage::Conformant };
     let text = exposition::render_metrics(&info.metrics, format, page);
     reply::with_type(StatusCode::OK, format.content_type(), text)
 }

@@ -3,7 +3,7 @@
 use super::console_api::ProblemCache;
 use super::{consul, ops};
 use nacre_auth::bootstrap_token::BootstrapToken;
-use nacre_node::cluster::transfer::TransferSlot;
+use nacre_node::cluster::transfer::LeaderTransferSlot;
 use nacre_node::hooks::PluginSettings;
 use nacre_node::rate_limit::RateLimits;
 use nacre_node::telemetry::health::Readiness;
@@ -41,7 +41,7 @@ pub struct NodeInfo {
     pub bootstrap_token: BootstrapToken,
     pub readiness: Readiness,
     pub members: Members,
-    pub transfers: TransferSlot,
+    pub transfers: LeaderTransferSlot,
     pub metrics: Arc<Metrics>,
     pub discovery: bool,
     /// The settings of the Consul API; `None` if it is disabled.

@@ -159,7 +159,7 @@ fn set_log_level(input: &Input<'_>) -> Outcome {
     };
     let (name, level) = (param("logName", body.log_name)?, param("logLevel", body.log_level)?);
     audit::describe_change("log.set_level", format!("log/{name}"), format!("level={level}"));
-    audit::record_in_advance();
+    audit::record_before_execution();
     log::set_level(name.trim(), level.trim())
         .map_err(|error| CallError::invalid(error.to_string()))?;
     let who = input.claims.as_ref().map_or("anonymous", |claims| &claims.user.name);
@@ -282,7 +282,7 @@ fn get_push_state(api: &Api, input: &Input<'_>) -> Outcome {
     let ratio = if total == 0 { 0.0 } else { (total - failed) as f64 / total as f64 };
     let mut state = json!({ "succeed": total - failed, "total": total, "ratio": ratio });
     if detail.unwrap_or(false) {
-        let (count, sum_us, max_us) = metrics.push_costs();
+        let (count, sum_us, max_us) = metrics.push_ack_latency();
         let average_us = sum_us.checked_div(count);
         state["detail"] = json!({
             "avgPushCost": average_us.map_or(-1, |us| us as i64 / 1_000),

@@ -209,7 +209,7 @@ impl BackupWriter {
     /// the key service is unavailable or [`BackupWriter::new`] fails.
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
         let envelope = Envelope::read(&data.join(DIR));
-        let create = |envelope: Envelope| Kms::new(envelope.kms).create_key();
+        let create = |envelope: Envelope| Kms::new(envelope.kms).create_data_key();
         let key_store = envelope.and_then(|envelope| envelope.map(create).transpose());
         let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
         let mut writer = Self::new(target, key_store.map_err(no_backup)?)?;

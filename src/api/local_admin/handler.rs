@@ -116,7 +116,7 @@ impl AdminHandler {
     pub fn raft_group(&self) -> Result<Group<Replica>, CommandError> {
         let starting =
             || CommandError::cannot_run("the node is still replaying its log; retry shortly");
-        self.context.replica.group().ok_or_else(starting)
+        self.context.replica.raft_group().ok_or_else(starting)
     }
 
     /// Returns a permit for one event watcher; `None` if [`events::WATCHERS_MAX`] are in use.
@@ -136,7 +136,7 @@ impl AdminHandler {
 
     /// Runs `query` on all cores, and sums the counters of those that respond element-wise.
     pub async fn sum_counters(&self, len: usize, query: impl Fn() -> Inspection) -> Vec<u64> {
-        self.core_query.sum(len, query).await
+        self.core_query.sum_counters(len, query).await
     }
 }
 
@@ -145,7 +145,7 @@ async fn unblock_locks(context: &AdminContext) -> CommandResult {
     let unblocked = context.locks.unblock().await;
     let was_blocked = unblocked
         .map_err(|error| CommandError::rejected(format!("failed to unblock locks: {error}")))?;
-    context.locks.report_blocked(&context.members);
+    context.locks.report_blocked_locks(&context.members);
     let done = if was_blocked { "locks are available again" } else { "locks are not blocked" };
     Ok(json!({ "done": done }))
 }

@@ -2,7 +2,7 @@
 
 use super::labels;
 use crate::local_admin::verify::{EXIT_CORRUPT, EXIT_OK, unreadable_report};
-use nacre_node::kms::open_files;
+use nacre_node::kms::open_store_files;
 use nacre_storage::raft::Directory;
 use nacre_storage::raft::check::{CheckDepth, CheckReport, LogReport, StateReport, check_files};
 use nacre_storage::raft::encoding::table;
@@ -12,7 +12,7 @@ use std::path::Path;
 
 /// Describes the files in a directory as text or JSON. Returns the text and an exit code.
 pub fn inspect(dir: &Path, as_json: bool) -> (String, u8) {
-    let opened = open_files(Directory::open_read_only(dir));
+    let opened = open_store_files(Directory::open_read_only(dir));
     let report = match opened.and_then(|files| check_files(&*files, CheckDepth::Quick)) {
         Ok(report) => report,
         Err(error) => return unreadable_report(dir, &error),

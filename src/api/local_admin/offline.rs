@@ -4,7 +4,7 @@
 
 use super::wire::{CommandError, CommandResult, Request, Sink, SinkWriter};
 use super::{backup, database_marker, lists, staleness, status, users};
-use nacre_node::kms::open_files;
+use nacre_node::kms::open_store_files;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::engine::event_fd;
@@ -67,7 +67,7 @@ pub fn handle(data: &Path, request: &Request, sink: &mut dyn Sink) -> CommandRes
         }
         Request::User(change) => {
             let dir = Directory::open_read_only(&data.join(DIR)).into_writable();
-            let files = open_files(dir).map_err(open_error)?;
+            let files = open_store_files(dir).map_err(open_error)?;
             with_store(data, files, false, async |group| {
                 let tables = group.with_machine(|replica| replica.state().tables().clone());
                 let put = async |command| group.propose_and_wait(command).await;
@@ -81,7 +81,7 @@ fn with_read_only_store(
     data: &Path,
     work: impl AsyncFnOnce(&Group<Replica>) -> CommandResult,
 ) -> CommandResult {
-    let files = open_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
+    let files = open_store_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
     let overlay = ReadOnlyDirectory::new(files);
     with_store(data, Arc::new(overlay), true, work)
 }
@@ -104,7 +104,7 @@ fn with_store(
         );
         return Err(CommandError::cannot_run(text));
     }
-    let files = open_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
+    let files = open_store_files(Directory::open_read_only(&data.join(DIR))).map_err(open_error)?;
     let checked = check::check_files(&*files, CheckDepth::Thorough);
     if let Some(finding) = checked.map_err(open_error)?.findings.first() {
         let text =

@@ -32,7 +32,7 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
     let envelope = Envelope::read(&dir).map_err(failed)?;
     let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
     // Only the backup gets a new data key. The store keeps its key, which other files share.
-    let backup_key_store = kms.as_ref().map(Kms::create_key).transpose().map_err(failed)?;
+    let backup_key_store = kms.as_ref().map(Kms::create_data_key).transpose().map_err(failed)?;
     let key_store = kms.as_ref().zip(envelope).map(|(kms, envelope)| kms.unwrap_key(envelope));
     let key_store = key_store.transpose().map_err(failed)?;
     let backup = data.join(format!("recovery-{now_ms}.backup"));

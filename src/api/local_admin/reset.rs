@@ -52,7 +52,7 @@ pub fn reset(data: &Path, configured: Option<&Kms>, now_ms: u64) -> Result<Strin
     match encryption {
         StoreEncryption::Off => {}
         StoreEncryption::On(kms) => {
-            let key_store = kms.create_key().map_err(failed)?;
+            let key_store = kms.create_data_key().map_err(failed)?;
             Directory::new(&next).and_then(|_| key_store.envelope.write(&next)).map_err(failed)?;
         }
         StoreEncryption::UnknownService(reason) => {

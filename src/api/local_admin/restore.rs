@@ -150,8 +150,8 @@ fn create_store_key(
         return Ok(None);
     }
     match (StoreEncryption::detect(data, options.kms), &manifest.key) {
-        (StoreEncryption::On(kms), _) => kms.create_key().map(Some),
-        (_, Some(envelope)) => Kms::new(envelope.kms.clone()).create_key().map(Some),
+        (StoreEncryption::On(kms), _) => kms.create_data_key().map(Some),
+        (_, Some(envelope)) => Kms::new(envelope.kms.clone()).create_data_key().map(Some),
         (StoreEncryption::Off, None) => Ok(None),
         (StoreEncryption::UnknownService(reason), None) => Err(io::Error::other(format!(
             "{reason}; specify it with -D nacre.data.kms=..., or disable encryption with \

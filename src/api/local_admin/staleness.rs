@@ -25,13 +25,13 @@ pub async fn running_node_stale_reason(
     data: &Path,
 ) -> Option<&'static str> {
     // Check the divergence marker too, because a starting node has not read it yet.
-    if readiness.has(Impairment::Diverged) || has_diverged(group, data) {
+    if readiness.has_impairment(Impairment::Diverged) || has_diverged(group, data) {
         return Some(DIVERGED);
     }
     if group.status().is_forked {
         return Some(FORKED);
     }
-    if readiness.has(Impairment::Foreign) {
+    if readiness.has_impairment(Impairment::Foreign) {
         return Some(FOREIGN);
     }
     if is_only_voter(group).await {
@@ -42,7 +42,7 @@ pub async fn running_node_stale_reason(
             return None;
         }
     }
-    Some(if readiness.has(Impairment::Behind) { BEHIND } else { UNCONFIRMED })
+    Some(if readiness.has_impairment(Impairment::Behind) { BEHIND } else { UNCONFIRMED })
 }
 
 pub async fn stale_reason(group: &Group<Replica>, data: &Path) -> Option<&'static str> {

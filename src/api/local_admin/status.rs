@@ -40,7 +40,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     let responsive = || cores.iter().flatten();
     let sum = |pick: fn(&ShardMetrics) -> usize| responsive().map(pick).sum::<usize>();
     let process = ProcessStats::read();
-    let group = context.replica.group().map(|group| group.status());
+    let group = context.replica.raft_group().map(|group| group.status());
     let state = match context.readiness.state() {
         health::ReadinessState::Starting => "starting",
         health::ReadinessState::Up => "up",
@@ -55,7 +55,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     let is_database_ok = database.as_ref().is_none_or(|database| database.problem_count() == 0);
     let is_up = state == "up" && cores.iter().all(Option::is_some);
     let settings = &context.settings;
-    context.locks.report_blocked(&context.members);
+    context.locks.report_blocked_locks(&context.members);
     let alerts = context.members.alerts();
     let identities = context.replica.tables.identities();
     let known_passwords = settings.known_passwords.affected_users(&identities.load());

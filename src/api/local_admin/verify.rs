@@ -4,7 +4,7 @@ use super::display::plural;
 use super::wire::CommandError;
 use super::{backup, restore};
 use nacre_node::kms::Kms;
-use nacre_node::kms::open_files;
+use nacre_node::kms::open_store_files;
 use nacre_storage::raft::Directory;
 use nacre_storage::raft::check::{CheckDepth, CheckReport, check_files};
 use std::fmt::Write;
@@ -24,7 +24,7 @@ damaged files, and check the host's disk and memory.
 
 /// Checks every page and checksum of the files in a directory. Returns a report and an exit code.
 pub fn verify_data_dir(dir: &Path) -> (String, u8) {
-    let opened = open_files(Directory::open_read_only(dir));
+    let opened = open_store_files(Directory::open_read_only(dir));
     match opened.and_then(|files| check_files(&*files, CheckDepth::Thorough)) {
         Ok(checked) => format_report(&checked),
         Err(error) => unreadable_report(dir, &error),

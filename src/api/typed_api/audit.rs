@@ -4,7 +4,7 @@ use super::access::Caller;
 use super::{METHODS, Op, RpcResult};
 use nacre_auth::Credentials;
 use nacre_node::audit::{self, Request, RequestSource};
-use nacre_node::grpc_api::audit::resource_params;
+use nacre_node::grpc_api::audit::format_resource_params;
 use nacre_shards::auth::{Action, Denial, Resource};
 use nacre_transport::grpc::Status;
 use std::net::IpAddr;
@@ -53,7 +53,7 @@ impl Caller<'_> {
         let Some(request) = (action == Action::Write).then(audit::current).flatten() else {
             return;
         };
-        request.set_params(resource_params(resource));
+        request.set_params(format_resource_params(resource));
         match user {
             Ok(user) => request.set_authorization(user, resource, None),
             Err(denial) => {

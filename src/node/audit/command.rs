@@ -1,7 +1,7 @@
 //! Describes commands for the audit log, without their contents or secrets. The matches are
 //! exhaustive, so a new command does not compile until it has a description.
 
-use super::object_name;
+use super::format_resource;
 use nacre_shards::auth::identities::FIRST_ADMINISTRATOR;
 use nacre_shards::auth::{Resource, ResourceKind};
 use nacre_shards::codec::Reader;
@@ -34,7 +34,7 @@ impl AuditedChange {
             format!("event={kind} reason={reason} stage={stage} digest={digest} text={text}");
         Self {
             operation: "change.transition",
-            object: change_object_name(&change.namespace, change.id),
+            object: change_request_name(&change.namespace, change.id),
             detail,
         }
     }
@@ -90,7 +90,7 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
             let detail = format!("quota={quota} max_bytes={bytes}");
             ("capacity.set", format!("{scope}/{}", draft.id), detail)
         }
-        Command::Change(change) => describe_change(change.decode_request())?,
+        Command::Change(change) => describe_change_request(change.decode_request())?,
         Command::CreateToken { name, token } => {
             let token = api_tokens::decode_token(token).ok()?;
             (
@@ -100,9 +100,9 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
             )
         }
         Command::RevokeToken { name } => ("token.revoke", format!("token/{name}"), String::new()),
-        Command::Sharing { request } => describe_sharing(sharing::decode(request).ok()?),
-        Command::Identity(change) => describe_identity(change)?,
-        Command::Naming(change) => describe_naming(change)?,
+        Command::Sharing { request } => describe_sharing_edit(sharing::decode(request).ok()?),
+        Command::Identity(change) => describe_identity_change(change)?,
+        Command::Naming(change) => describe_naming_change(change)?,
         // Do not audit the stored credential baselines: they are derived from password hashes.
         Command::SetSwitch { entry: BASELINES_ENTRY, .. } => return None,
         Command::SetSwitch { entry, value } => {
@@ -116,11 +116,11 @@ fn describe_command(command: Command<'_>) -> Option<ChangeDescription> {
     })
 }
 
-fn change_object_name(namespace: &str, id: u64) -> String {
+fn change_request_name(namespace: &str, id: u64) -> String {
     format!("change/{namespace}/{id}")
 }
 
-fn describe_change(request: ChangeRequest) -> Option<ChangeDescription> {
+fn describe_change_request(request: ChangeRequest) -> Option<ChangeDescription> {
     let ChangeRequest { namespace, comment, operation, .. } = request;
     let (operation, id) = match operation {
         ChangeOperation::SetPolicy { policy } => {
@@ -159,11 +159,11 @@ fn describe_change(request: ChangeRequest) -> Option<ChangeDescription> {
         ChangeOperation::Step { .. } => return None,
     };
     let object = id
-        .map_or_else(|| format!("namespace/{namespace}"), |id| change_object_name(&namespace, id));
+        .map_or_else(|| format!("namespace/{namespace}"), |id| change_request_name(&namespace, id));
     Some((operation, object, format!("comment={comment}")))
 }
 
-fn describe_sharing(EditRequest { edit, .. }: EditRequest) -> ChangeDescription {
+fn describe_sharing_edit(EditRequest { edit, .. }: EditRequest) -> ChangeDescription {
     let (side, namespace, name) = edit.target_record();
     let detail = |Header { kind, group, pattern, comment, .. }: &Header, rest: String| {
         format!("kind={} pattern={group}/{pattern} {rest} comment={comment}", kind.name())
@@ -191,7 +191,7 @@ fn describe_sharing(EditRequest { edit, .. }: EditRequest) -> ChangeDescription 
     (operation, format!("{}/{namespace}/{name}", side.name()), detail)
 }
 
-fn describe_identity(change: IdentityChange<'_>) -> Option<ChangeDescription> {
+fn describe_identity_change(change: IdentityChange<'_>) -> Option<ChangeDescription> {
     let user = |operation, name| (operation, format!("user/{name}"), String::new());
     let role = |operation, name, detail| (operation, format!("role/{name}"), detail);
     Some(match change {
@@ -218,7 +218,7 @@ fn describe_identity(change: IdentityChange<'_>) -> Option<ChangeDescription> {
     })
 }
 
-fn describe_naming(change: NamingChange<'_>) -> Option<ChangeDescription> {
+fn describe_naming_change(change: NamingChange<'_>) -> Option<ChangeDescription> {
     let (operation, service, detail) = match change {
         NamingChange::Register { service, instance } => {
             let host = Host::decode(&mut Reader::new(instance.0));
@@ -253,7 +253,7 @@ fn describe_naming(change: NamingChange<'_>) -> Option<ChangeDescription> {
     };
     let ServiceRef { namespace, group, service: name } = service;
     let resource = Resource::Item { namespace, group, kind: ResourceKind::Naming, name };
-    Some((operation, object_name(&resource), detail))
+    Some((operation, format_resource(&resource), detail))
 }
 
 fn format_instances(refs: InstanceRefs<'_>) -> String {
@@ -264,5 +264,5 @@ fn format_instances(refs: InstanceRefs<'_>) -> String {
 }
 
 fn config_object_name(ConfigName { data_id, group, namespace }: ConfigName<'_>) -> String {
-    object_name(&Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id })
+    format_resource(&Resource::Item { namespace, group, kind: ResourceKind::Config, name: data_id })
 }

@@ -18,12 +18,12 @@ const BUCKETS: usize = 1_024;
 static LIMITER: LazyLock<Arc<AuditRateLimiter>> =
     LazyLock::new(|| Arc::new(AuditRateLimiter::new()));
 
-pub fn admit(address: &str) -> bool {
+pub fn admit_audit_record(address: &str) -> bool {
     let window = (executor::now() - LIMITER.started).as_secs() / WINDOW_SECONDS;
     LIMITER.admit(address, window as u32)
 }
 
-pub fn count_written() {
+pub fn count_written_record() {
     LIMITER.written.inc();
 }
 

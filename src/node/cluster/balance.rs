@@ -48,7 +48,7 @@ impl Default for RedirectBackoff {
 }
 
 impl RedirectBackoff {
-    pub fn is_due(&mut self, clients: u64) -> bool {
+    pub fn should_redirect(&mut self, clients: u64) -> bool {
         self.waited_rounds = self.waited_rounds.saturating_add(1);
         if self.clients.is_some_and(|before| clients < before) {
             self.pause_rounds = FIRST_PAUSE_ROUNDS / 2;
@@ -68,10 +68,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn optional_redirects_back_off_unless_clients_leave() {
+    fn redirect_pause_doubles_unless_the_client_count_falls() {
         let rounds = |clients: fn(u64) -> u64| {
             let mut backoff = RedirectBackoff::default();
-            (1..=200).filter(|round| backoff.is_due(clients(*round))).collect::<Vec<_>>()
+            (1..=200).filter(|round| backoff.should_redirect(clients(*round))).collect::<Vec<_>>()
         };
         assert_eq!(rounds(|_| 50), [4, 12, 28, 60, 124, 188]);
         assert_eq!(rounds(|round| 10u64.saturating_sub(round)), [4, 6, 8]);

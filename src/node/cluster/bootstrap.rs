@@ -103,7 +103,7 @@ impl<'a> BootstrapCandidate<'a> {
     pub fn nominee(&self) -> Option<&'a str> {
         let takes_part =
             self.policy != Policy::Never && !self.is_joining && !self.has_found_cluster();
-        let others = self.participants().map(|hello| hello.address.as_str());
+        let others = self.bootstrap_participants().map(|hello| hello.address.as_str());
         others.chain([self.address]).min().filter(|_| takes_part)
     }
 
@@ -119,23 +119,23 @@ impl<'a> BootstrapCandidate<'a> {
             });
         };
         let required = self.policy.initial_voters(self.listed.len());
-        if self.participants().count() + 1 < required {
+        if self.bootstrap_participants().count() + 1 < required {
             let is_missing = |address: &&String| {
                 *address != self.address
-                    && self.participants().all(|peer| peer.address != **address)
+                    && self.bootstrap_participants().all(|peer| peer.address != **address)
             };
             let missing = self.listed.iter().filter(is_missing).cloned().collect();
             return Decision::Wait(WaitReason::TooFewNodes(missing));
         }
         let supports = |hello: &&Hello| hello.view.nominee.as_deref() == Some(self.address);
-        let votes = self.participants().filter(supports).count() + 1;
+        let votes = self.bootstrap_participants().filter(supports).count() + 1;
         match nominee == self.address && votes >= required {
             true => Decision::Bootstrap { is_unanimous: votes == self.listed.len() },
             false => Decision::Wait(WaitReason::Nominated(nominee.to_owned())),
         }
     }
 
-    fn participants(&self) -> impl Iterator<Item = &'a Hello> {
+    fn bootstrap_participants(&self) -> impl Iterator<Item = &'a Hello> {
         let list = list_checksum(self.listed);
         let takes_part =
             move |hello: &&Hello| hello.list_checksum == list && hello.view.nominee.is_some();
@@ -148,7 +148,7 @@ impl<'a> BootstrapCandidate<'a> {
             let eligible = self.hellos.iter().filter(|hello| is_eligible(hello));
             eligible.filter_map(|hello| Some(hello.identity?.cluster)).collect()
         };
-        let formed = clusters(Hello::has_formed_quorum);
+        let formed = clusters(Hello::has_multi_node_quorum);
         let live = if formed.is_empty() { clusters(Hello::has_quorum) } else { formed };
         match live.first() {
             None => Decision::Wait(WaitReason::NoLeader),
@@ -170,14 +170,14 @@ mod tests {
     use super::*;
     use crate::cluster::hello::tests::member_hello;
 
-    fn listed() -> Vec<String> {
+    fn member_list() -> Vec<String> {
         ["a", "b", "c"].map(str::to_owned).to_vec()
     }
 
     fn empty_node_hello(address: &str, nominee: &str) -> Hello {
         let mut hello = Hello { identity: None, ..member_hello(address, 0, 0) };
         (hello.list_checksum, hello.view.nominee) =
-            (list_checksum(&listed()), Some(nominee.to_owned()));
+            (list_checksum(&member_list()), Some(nominee.to_owned()));
         hello
     }
 
@@ -188,11 +188,11 @@ mod tests {
     }
 
     fn decide(address: &str, policy: Policy, is_joining: bool, hellos: &[&Hello]) -> Decision {
-        BootstrapCandidate { address, listed: &listed(), policy, is_joining, hellos }.decide()
+        BootstrapCandidate { address, listed: &member_list(), policy, is_joining, hellos }.decide()
     }
 
     #[test]
-    fn only_the_node_that_enough_others_nominate_bootstraps() {
+    fn node_bootstraps_only_if_enough_peers_nominate_it() {
         let (a, b, c) =
             (empty_node_hello("a", "a"), empty_node_hello("b", "a"), empty_node_hello("c", "a"));
         let bootstrap = |is_unanimous| Decision::Bootstrap { is_unanimous };
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_formed_cluster_is_preferred_and_ambiguity_is_reported() {
+    fn multi_voter_cluster_is_joined_over_single_voter_and_a_tie_waits() {
         let (restored, formed) = (hello_with_leader("b", 7, 1), hello_with_leader("c", 8, 3));
         let join = |cluster| Decision::Join { cluster };
         assert_eq!(decide("a", Policy::Never, true, &[&restored]), join(7));

@@ -53,7 +53,7 @@ pub enum Role {
 }
 
 #[derive(Debug)]
-struct Inbox {
+struct LinkInbox {
     connections: ArrayQueue<(DetachedStream, Role)>,
     waker: ArcSwapOption<Waker>,
 }
@@ -61,13 +61,14 @@ struct Inbox {
 /// The state of the inter-node replication links that all cores share. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct CoreLinks {
-    inboxes: Arc<[Inbox]>,
+    inboxes: Arc<[LinkInbox]>,
     pub(super) metrics: Arc<Metrics>,
 }
 
 impl CoreLinks {
     pub fn new(cores: usize) -> Self {
-        let inbox = |_| Inbox { connections: ArrayQueue::new(LINK_INBOX_MAX), waker: None.into() };
+        let inbox =
+            |_| LinkInbox { connections: ArrayQueue::new(LINK_INBOX_MAX), waker: None.into() };
         Self { inboxes: (0..cores).map(inbox).collect(), metrics: Arc::new(Metrics::new(cores)) }
     }
 
@@ -75,7 +76,7 @@ impl CoreLinks {
         self.metrics.clone()
     }
 
-    pub(super) fn send_to_core(
+    pub(super) fn pass_link_to_core(
         &self,
         core: Core,
         stream: DetachedStream,
@@ -91,10 +92,10 @@ impl CoreLinks {
 
     /// Starts the task that runs the links of a core. Call it on that core's thread.
     pub fn start(&self, core: usize, shard_client: ShardClient) {
-        spawn(self.clone().serve(core, shard_client)).detach();
+        spawn(self.clone().run_incoming_links(core, shard_client)).detach();
     }
 
-    async fn serve(self, core: usize, shard_client: ShardClient) {
+    async fn run_incoming_links(self, core: usize, shard_client: ShardClient) {
         let (inbox, core) = (&self.inboxes[core], Core(core as u16));
         let shard = LinkRunner { core, shard_client, metrics: self.metrics.clone() };
         loop {
@@ -122,15 +123,15 @@ impl LinkRunner {
             Role::Sender { link } => (Direction::Sent, LinkRequest::Close { link }),
             Role::Receiver { connection } => (Direction::Received, LinkRequest::End { connection }),
         };
-        self.metrics.link_opened(self.core, direction);
+        self.metrics.count_link_opened(self.core, direction);
         let outcome = match (stream.attach(), role) {
             (Ok(io), Role::Sender { link }) => self.send_messages(io, link).await,
             (Ok(io), Role::Receiver { connection }) => self.receive_messages(io, connection).await,
             (Err(error), _) => Err(error.into()),
         };
-        self.metrics.link_closed(self.core, direction);
+        self.metrics.count_link_closed(self.core, direction);
         if let Err(error) = outcome {
-            self.metrics.link_failed(&error);
+            self.metrics.count_link_failure(&error);
         }
         self.call_shard(end).await;
     }
@@ -141,7 +142,7 @@ impl LinkRunner {
             self.metrics.count_link_bytes(self.core, Direction::Sent, message.len());
             Some(message)
         };
-        http2::send_all(io, next).await
+        http2::send_all_messages(io, next).await
     }
 
     async fn receive_messages(&self, io: TokioStream, connection: u64) -> Result<(), LinkError> {
@@ -149,7 +150,7 @@ impl LinkRunner {
             self.metrics.count_link_bytes(self.core, Direction::Received, message.len());
             self.call_shard(LinkRequest::Receive { connection, message }).await
         };
-        http2::receive_all(io, apply).await
+        http2::receive_all_messages(io, apply).await
     }
 
     /// Passes a request to the shard. Returns bytes for the peer, or `None` if the link is closed.

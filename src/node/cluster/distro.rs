@@ -2,7 +2,7 @@
 //! how to handle departed nodes; this module performs the I/O.
 
 use super::core_links::metrics::Direction;
-use super::core_links::setup::{self, LinkUpgrade};
+use super::core_links::setup::{self, IncomingLinkRequest};
 use super::core_links::{self, CoreLinks, LinkError, Role};
 use super::hello::Hello;
 use super::limits::{CALL_TIMEOUT, DISTRO_TIMEOUT, LINK_SETUP_TIMEOUT, MEMBER_CHECK_INTERVAL};
@@ -33,7 +33,7 @@ pub struct Distro {
     core_links: CoreLinks,
     peers: RefCell<Peers>,
     /// Incoming core link requests that [`Peers`] has not admitted yet, by connection ID.
-    upgrades: RefCell<HashMap<u64, LinkUpgrade>>,
+    upgrades: RefCell<HashMap<u64, IncomingLinkRequest>>,
     /// Reply channels for in-flight messages and calls from other nodes, by request number.
     pending_replies: RefCell<HashMap<u64, LocalOneshotSender<Bytes>>>,
     last_request: Cell<u64>,
@@ -105,7 +105,7 @@ impl Distro {
         self.peers.borrow().inbound_replication_state(node, incarnation)
     }
 
-    pub fn set_assessment(self: &Rc<Self>, assessment: &Assessment) {
+    pub fn set_cluster_assessment(self: &Rc<Self>, assessment: &Assessment) {
         self.peers.borrow_mut().set_assessment(assessment);
         self.run_actions();
     }
@@ -115,16 +115,16 @@ impl Distro {
         self.peers.borrow().initial_sync_status(waited.as_millis() as u64)
     }
 
-    pub fn set_serving(&self, instances: SyncStatus) {
+    pub fn finish_startup(&self, instances: SyncStatus) {
         self.peers.borrow_mut().finish_startup(instances);
     }
 
     /// Number of services that suddenly lost many instances after a node departed.
-    pub fn sudden_losses(&self) -> u64 {
+    pub fn sudden_loss_count(&self) -> u64 {
         self.sudden_losses.get()
     }
 
-    pub fn deferred_losses(&self) -> u64 {
+    pub fn deferred_loss_count(&self) -> u64 {
         self.deferred_losses.get()
     }
 
@@ -134,17 +134,22 @@ impl Distro {
     }
 
     /// Whether many clients of a departed node have not reconnected yet.
-    pub fn awaits_clients(&self) -> bool {
+    pub fn awaits_reconnects(&self) -> bool {
         self.peers.borrow().awaits_reconnecting_clients()
     }
 
-    pub fn links_down(&self) -> Vec<String> {
+    pub fn peers_with_links_down(&self) -> Vec<String> {
         self.peers.borrow().down_peers()
     }
 
     /// Handles a peer's message and returns the encoded reply, which lists the slots whose digests
     /// differ. A newer connection always has a higher `connection` ID.
-    pub async fn receive(self: &Rc<Self>, from: &Hello, connection: u64, message: Bytes) -> Bytes {
+    pub async fn on_message(
+        self: &Rc<Self>,
+        from: &Hello,
+        connection: u64,
+        message: Bytes,
+    ) -> Bytes {
         let Some(run) = from.run_id() else { return Bytes::new() };
         self.core_links.metrics.count_control_bytes(Direction::Received, message.len());
         let caller = MessageSource { run, address: from.address.clone(), connection };
@@ -159,18 +164,18 @@ impl Distro {
         self: &Rc<Self>,
         from: &Hello,
         connection: u64,
-        upgrade: LinkUpgrade,
+        upgrade: IncomingLinkRequest,
     ) {
         let Some((run, slots)) = from.run_id().zip(upgrade.slots()) else {
             let error = LinkError::Protocol("invalid request for a core link");
-            return self.core_links.metrics.link_failed(&error);
+            return self.core_links.metrics.count_link_failure(&error);
         };
         self.upgrades.borrow_mut().insert(connection, upgrade);
         self.peers.borrow_mut().on_link_request(self.now_ms(), run, connection, slots);
         self.run_actions();
     }
 
-    pub async fn handle_call(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
+    pub async fn handle_forwarded_call(self: &Rc<Self>, from: &Hello, message: Bytes) -> Bytes {
         let from = from.identity.map_or(0, |identity| identity.node);
         let (number, reply) = self.register_request();
         self.peers.borrow_mut().on_call(from, number, message);
@@ -220,7 +225,7 @@ impl Distro {
                 PeerAction::Admit { connection, core } => {
                     spawn(async move { distro.admit_link(connection, core).await });
                 }
-                PeerAction::Overflowed { to } => self.report_overflow(&to),
+                PeerAction::Overflowed { to } => self.report_link_overflow(&to),
                 PeerAction::Respond { number, response } => {
                     let sender = self.pending_replies.borrow_mut().remove(&number);
                     // The peer's connection may have closed, so a failed send is ignored.
@@ -249,8 +254,8 @@ impl Distro {
         }
     }
 
-    fn report_overflow(&self, member: &str) {
-        self.core_links.metrics.link_overflowed();
+    fn report_link_overflow(&self, member: &str) {
+        self.core_links.metrics.count_link_overflow();
         tracing::warn!(
             target: "nacre::cluster::distro",
             member,
@@ -294,7 +299,7 @@ impl Distro {
         let stream =
             with_timeout(LINK_SETUP_TIMEOUT, setup::connect(&self.links, to, run, slots)).await;
         let stream = stream.unwrap_or(Err(LinkError::Timeout));
-        let is_open = self.send_to_core(core, stream, Role::Sender { link });
+        let is_open = self.hand_link_to_core(core, stream, Role::Sender { link });
         self.peers.borrow_mut().on_link_connected(self.now_ms(), link, is_open);
         self.run_actions();
     }
@@ -302,21 +307,22 @@ impl Distro {
     async fn admit_link(&self, connection: u64, core: Option<Core>) {
         let upgrade = self.upgrades.borrow_mut().remove(&connection);
         let Some((upgrade, core)) = upgrade.zip(core) else { return };
-        if !self.send_to_core(core, upgrade.accept().await, Role::Receiver { connection }) {
+        if !self.hand_link_to_core(core, upgrade.accept().await, Role::Receiver { connection }) {
             let end = Request::Link(LinkRequest::End { connection });
             core_links::call_core(&self.shard_client, core, end).await;
         }
     }
 
     /// Hands a peer link's socket to the core that serves it. Returns whether that succeeded.
-    fn send_to_core(
+    fn hand_link_to_core(
         &self,
         core: Core,
         stream: Result<DetachedStream, LinkError>,
         role: Role,
     ) -> bool {
-        let passed = stream.and_then(|stream| self.core_links.send_to_core(core, stream, role));
-        passed.inspect_err(|error| self.core_links.metrics.link_failed(error)).is_ok()
+        let passed =
+            stream.and_then(|stream| self.core_links.pass_link_to_core(core, stream, role));
+        passed.inspect_err(|error| self.core_links.metrics.count_link_failure(error)).is_ok()
     }
 
     async fn send_hello(self: &Rc<Self>, feed: u32, to: &str) {

@@ -160,7 +160,7 @@ impl Hello {
         if self.version == 1 { self.is_serving } else { self.view.leader.is_some() }
     }
 
-    pub fn has_formed_quorum(&self) -> bool {
+    pub fn has_multi_node_quorum(&self) -> bool {
         self.has_quorum() && (self.version == 1 || self.view.voters > 1)
     }
 
@@ -170,7 +170,7 @@ impl Hello {
 
     /// Whether rebalancing may send clients to the node. A node that has just started is still
     /// gaining clients, and one without a quorum or complete instance lists is shedding them.
-    pub fn is_balancing_target(&self) -> bool {
+    pub fn accepts_rebalanced_clients(&self) -> bool {
         let report = self.view.report.as_ref();
         self.is_settled && report.is_none_or(|report| report.lists == ListState::Complete)
     }
@@ -180,7 +180,7 @@ impl Hello {
         bytes.put_u32_le(MAGIC);
         bytes.put_u16_le(self.version);
         bytes.put_u8(channel as u8);
-        put_text(&mut bytes, &self.address);
+        write_prefixed_string(&mut bytes, &self.address);
         bytes.put_u64_le(self.incarnation);
         bytes.put_u64_le(self.list_checksum);
         let identity = self.identity.unwrap_or(Identity { node: 0, cluster: 0 });
@@ -210,14 +210,14 @@ impl Hello {
             2 => PeerChannel::Changes,
             channel => return Err(HelloError::Lane(channel)),
         };
-        let address = take_text(&mut bytes)?;
+        let address = read_prefixed_string(&mut bytes)?;
         let incarnation = bytes.try_get_u64_le().map_err(truncated)?;
         let list = bytes.try_get_u64_le().map_err(truncated)?;
         let node = bytes.try_get_u64_le().map_err(truncated)?;
         let cluster = bytes.try_get_u128_le().map_err(truncated)?;
         let identity = (node != 0).then_some(Identity { node, cluster });
         for _ in 0..bytes.try_get_u16_le().map_err(truncated)? {
-            take_text(&mut bytes)?;
+            read_prefixed_string(&mut bytes)?;
             bytes.try_get_u64_le().map_err(truncated)?;
         }
         // Hello messages from the oldest releases end here and lack the following fields.
@@ -254,13 +254,13 @@ impl Hello {
 
 impl ClusterView {
     fn encode(&self, out: &mut Vec<u8>) {
-        put_text(out, self.leader.as_deref().unwrap_or_default());
+        write_prefixed_string(out, self.leader.as_deref().unwrap_or_default());
         out.put_u8(u8::from(self.is_quorum_lost));
         out.put_u8(u8::from(self.is_ready));
         out.put_u64_le(self.applied);
         out.put_u16_le(self.voters);
         out.put_u64_le(self.membership_index);
-        put_text(out, self.nominee.as_deref().unwrap_or_default());
+        write_prefixed_string(out, self.nominee.as_deref().unwrap_or_default());
         out.put_u8(u8::from(self.is_loading));
         out.put_u8(u8::from(self.awaits_clients));
         out.put_u64_le(self.memory_limit);
@@ -279,13 +279,13 @@ impl ClusterView {
         let truncated = |_| HelloError::Truncated;
         let optional = |text: String| Some(text).filter(|text| !text.is_empty());
         Ok(Self {
-            leader: optional(take_text(bytes)?),
+            leader: optional(read_prefixed_string(bytes)?),
             is_quorum_lost: bytes.try_get_u8().map_err(truncated)? != 0,
             is_ready: bytes.try_get_u8().map_err(truncated)? != 0,
             applied: bytes.try_get_u64_le().map_err(truncated)?,
             voters: bytes.try_get_u16_le().map_err(truncated)?,
             membership_index: bytes.try_get_u64_le().map_err(truncated)?,
-            nominee: optional(take_text(bytes)?),
+            nominee: optional(read_prefixed_string(bytes)?),
             is_loading: bytes.try_get_u8().map_err(truncated)? != 0,
             awaits_clients: bytes.try_get_u8().map_err(truncated)? != 0,
             memory_limit: bytes.try_get_u64_le().map_err(truncated)?,
@@ -310,12 +310,12 @@ fn decode_report(bytes: &mut Bytes) -> Result<AssessmentReport, TryGetError> {
     Ok(AssessmentReport { lists, links, reachable_voters: nodes()?, sources: nodes()? })
 }
 
-fn put_text(out: &mut Vec<u8>, text: &str) {
+fn write_prefixed_string(out: &mut Vec<u8>, text: &str) {
     out.put_u16_le(text.len() as u16);
     out.put_slice(text.as_bytes());
 }
 
-fn take_text(bytes: &mut Bytes) -> Result<String, HelloError> {
+fn read_prefixed_string(bytes: &mut Bytes) -> Result<String, HelloError> {
     let length = bytes.try_get_u16_le().map_err(|_| HelloError::Truncated)?;
     let length = usize::from(length);
     if length > ADDRESS_BYTES_MAX || length > bytes.len() {
@@ -409,7 +409,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn balancing_target_needs_complete_lists_and_elapsed_grace_period() {
+    fn node_accepts_rebalanced_clients_only_when_settled_with_complete_instance_lists() {
         for (is_settled, lists, expected) in [
             (true, None, true),
             (true, Some(ListState::Complete), true),
@@ -419,7 +419,7 @@ pub(super) mod tests {
         ] {
             let mut hello = Hello { is_settled, ..member_hello("a:1", 1, 2) };
             hello.view.report = lists.map(|lists| AssessmentReport { lists, ..Default::default() });
-            assert_eq!(hello.is_balancing_target(), expected, "{is_settled}, {lists:?}");
+            assert_eq!(hello.accepts_rebalanced_clients(), expected, "{is_settled}, {lists:?}");
         }
     }
 

@@ -52,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_follower_is_not_behind() {
+    fn busy_follower_that_keeps_applying_entries_is_not_behind() {
         assert_eq!(
             behind_after_each(&[(0, 0, 900), (5, 900, 2_000), (10, 2_000, 3_000)]),
             [false; 3]
@@ -66,13 +66,13 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_with_a_constant_delay_does_not_flap() {
+    fn follower_with_constant_delay_does_not_flap_between_behind_and_current() {
         let observations = [(0, 0, 20), (10, 10, 30), (20, 20, 40), (40, 40, 41), (41, 41, 42)];
         assert_eq!(behind_after_each(&observations), [false, true, true, true, false]);
     }
 
     #[test]
-    fn index_unknown_to_the_leader_is_not_lag() {
+    fn index_that_the_leader_has_not_committed_does_not_count_as_lag() {
         assert_eq!(behind_after_each(&[(0, 5, 50), (9, 5, 50), (10, 5, 5)]), [false, true, false]);
     }
 

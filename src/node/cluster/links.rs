@@ -88,7 +88,7 @@ impl Links {
         self.local.cluster_version.get()
     }
 
-    pub(super) async fn open_dedicated(
+    pub(super) async fn open_dedicated_stream(
         &self,
         address: &str,
         channel: PeerChannel,
@@ -185,7 +185,7 @@ impl Link {
         }
         self.calls.borrow_mut().remove(&number);
         let reason = format!("no response within {} ms", timeout.as_millis());
-        if self.outbox.cancel(number) {
+        if self.outbox.cancel_unsent(number) {
             return Err(CallError::NotSent(reason));
         }
         Err(CallError::NoResponse(reason))
@@ -195,7 +195,7 @@ impl Link {
     fn fail_all(&self, reason: &str) {
         let calls = self.calls.take();
         for (number, done) in calls {
-            let error = match self.outbox.cancel(number) {
+            let error = match self.outbox.cancel_unsent(number) {
                 true => CallError::NotSent(reason.to_owned()),
                 false => CallError::NoResponse(reason.to_owned()),
             };

@@ -1,6 +1,6 @@
 //! The peer port: accepts connections from other nodes and dispatches their requests.
 
-use super::core_links::setup::LinkUpgrade;
+use super::core_links::setup::IncomingLinkRequest;
 use super::hello::{Hello, LocalNode};
 use super::limits::{HANDSHAKE_TIMEOUT, HANDSHAKES_MAX, REQUESTS_MAX, WARN_INTERVAL};
 use super::links::Service;
@@ -33,7 +33,7 @@ pub trait Handler {
     fn handle(&self, from: &Rc<InboundPeer>, service: Service, request: Bytes) -> ResponseFuture;
 
     /// Called when a peer asks to turn its connection into a core link.
-    fn upgrade(&self, from: &InboundPeer, upgrade: LinkUpgrade);
+    fn upgrade(&self, from: &InboundPeer, upgrade: IncomingLinkRequest);
 
     /// Called when a peer's connection for instance changes has closed.
     fn on_disconnect(&self, from: &InboundPeer);
@@ -84,7 +84,7 @@ impl PeerPort {
                     self.handshakes.set(self.handshakes.get() + 1);
                     spawn(self.clone().serve_connection(socket, peer));
                 }
-                Ok((_, peer)) => self.reject(peer, "too many concurrent handshakes"),
+                Ok((_, peer)) => self.record_rejection(peer, "too many concurrent handshakes"),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => listener.readable().await?,
                 // The host lacks descriptors or memory: an immediate retry would spin.
                 Err(_) => sleep(Duration::from_millis(100)).await,
@@ -92,7 +92,7 @@ impl PeerPort {
         }
     }
 
-    fn reject(&self, peer: SocketAddr, reason: &str) {
+    fn record_rejection(&self, peer: SocketAddr, reason: &str) {
         self.rejected_count.set(self.rejected_count.get() + 1);
         let is_due = self.last_warning.get().is_none_or(|last| now() >= last + WARN_INTERVAL);
         if is_due {
@@ -115,8 +115,8 @@ impl PeerPort {
             Some(Ok((stream, reader, hello, channel))) => {
                 self.serve_requests(stream, reader, hello, channel).await;
             }
-            Some(Err(error)) => self.reject(peer, &error.to_string()),
-            None => self.reject(peer, "the handshake timed out"),
+            Some(Err(error)) => self.record_rejection(peer, &error.to_string()),
+            None => self.record_rejection(peer, "the handshake timed out"),
         }
     }
 
@@ -170,19 +170,19 @@ impl PeerPort {
                     responses.outbox.put(call, response);
                     continue;
                 }
-                responses.begin_request().await;
+                responses.acquire_request_slot().await;
                 let responses = responses.clone();
                 spawn(async move {
                     let response = handling.await;
                     responses.outbox.put(call, response);
-                    responses.end_request();
+                    responses.release_request_slot();
                 });
             }
         };
         let sending = async { Err(responses.outbox.send_all(&stream).await) };
         match future::or(receiving, sending).await {
             Ok((call, request)) => {
-                self.handler.upgrade(&from, LinkUpgrade { stream, reader, call, request });
+                self.handler.upgrade(&from, IncomingLinkRequest { stream, reader, call, request });
             }
             Err(error) => tracing::debug!(
                 target: "nacre::cluster::port",
@@ -207,7 +207,7 @@ struct ResponseQueue {
 
 impl ResponseQueue {
     /// Counts a request as in flight, first waiting until fewer than [`REQUESTS_MAX`] are.
-    async fn begin_request(&self) {
+    async fn acquire_request_slot(&self) {
         poll_fn(|cx| {
             if self.in_flight.get() < REQUESTS_MAX {
                 return Poll::Ready(());
@@ -219,7 +219,7 @@ impl ResponseQueue {
         self.in_flight.set(self.in_flight.get() + 1);
     }
 
-    fn end_request(&self) {
+    fn release_request_slot(&self) {
         self.in_flight.set(self.in_flight.get() - 1);
         self.waiters.borrow_mut().wake_all();
     }

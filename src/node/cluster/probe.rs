@@ -41,7 +41,7 @@ impl ProbeObservation {
     }
 }
 
-pub type Observations = BTreeMap<String, ProbeObservation>;
+pub type ObservationsByAddress = BTreeMap<String, ProbeObservation>;
 
 pub struct Prober {
     local: Rc<LocalNode>,
@@ -79,7 +79,7 @@ impl Prober {
         }
     }
 
-    pub fn observations(&self) -> Observations {
+    pub fn observations(&self) -> ObservationsByAddress {
         let targets = self.targets.borrow();
         targets.iter().map(|(address, last)| (address.clone(), last.borrow().clone())).collect()
     }

@@ -6,7 +6,7 @@
 
 use super::hello::Hello;
 use super::limits::MOVE_TIMEOUT;
-use super::probe::{Observations, PeerProbeOutcome, ProbeObservation};
+use super::probe::{ObservationsByAddress, PeerProbeOutcome, ProbeObservation};
 use nacre_storage::raft::network::MemberRoutes;
 use nacre_storage::raft::store::redb_file::Identity;
 
@@ -14,7 +14,7 @@ use nacre_storage::raft::store::redb_file::Identity;
 pub fn resolve_routes<'a>(
     (own, own_address): (Identity, &str),
     members: impl Iterator<Item = (u64, &'a str)>,
-    observations: &Observations,
+    observations: &ObservationsByAddress,
 ) -> MemberRoutes {
     let mut routes = MemberRoutes::default();
     for (node, recorded) in members {
@@ -47,7 +47,7 @@ pub fn resolve_routes<'a>(
             }
             (None, [(address, _)]) if recorded == own_address => address,
             (None, [(address, seen)])
-                if is_checked(seen) && at_recorded.is_some_and(is_vacated) =>
+                if is_checked(seen) && at_recorded.is_some_and(is_address_vacated) =>
             {
                 address
             }
@@ -59,7 +59,7 @@ pub fn resolve_routes<'a>(
 }
 
 /// Whether a member that did not respond at its recorded address can be assumed to have left it.
-fn is_vacated(recorded: &ProbeObservation) -> bool {
+fn is_address_vacated(recorded: &ProbeObservation) -> bool {
     match &recorded.outcome {
         PeerProbeOutcome::Pending => false,
         PeerProbeOutcome::Responded(hello) => !hello.view.is_loading,
@@ -79,11 +79,11 @@ mod tests {
 
     /// Resolves member 2, recorded at "old" and seen at "new" from second 1. Returns its address
     /// and whether "new" is a clone. `home` is the result of probing "old" at second `probed_s`.
-    fn locate(home: PeerProbeOutcome, probed_s: u64) -> (String, bool) {
+    fn resolve(home: PeerProbeOutcome, probed_s: u64) -> (String, bool) {
         let start = now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let outcome = PeerProbeOutcome::Responded(Box::new(member_hello("new", 2, 7)));
-        let observations = Observations::from([
+        let observations = ObservationsByAddress::from([
             (
                 "old".to_owned(),
                 ProbeObservation { outcome: home, probed_at: at(probed_s), since: start },
@@ -114,7 +114,7 @@ mod tests {
             (responded("new", 2), 2, "new", false),
         ] {
             let case = format!("{home:?} at {probed_s} s");
-            assert_eq!(locate(home, probed_s), (address.to_owned(), is_copy), "{case}");
+            assert_eq!(resolve(home, probed_s), (address.to_owned(), is_copy), "{case}");
         }
     }
 }

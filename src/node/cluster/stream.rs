@@ -73,7 +73,7 @@ impl PeerStream {
             if is_over || sent.is_err() {
                 return sent;
             }
-            if let Err(error) = self.receive().await {
+            if let Err(error) = self.read_tls().await {
                 // Try to send the TLS alert to the peer.
                 let _ = self.flush().await;
                 return Err(error);
@@ -91,7 +91,7 @@ impl PeerStream {
             match read {
                 Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
                 Ok(_) => return Ok(()),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => self.receive().await?,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => self.read_tls().await?,
                 Err(error) => return Err(error),
             }
         }
@@ -107,7 +107,7 @@ impl PeerStream {
         Ok(())
     }
 
-    async fn receive(&self) -> io::Result<()> {
+    async fn read_tls(&self) -> io::Result<()> {
         loop {
             let read = self.tls.borrow_mut().read_tls(&mut self.socket.get_ref());
             match read {

@@ -3,7 +3,7 @@
 
 use super::hello::{Hello, LocalNode};
 use super::limits::STARTUP_GRACE;
-use super::probe::{Observations, PeerProbeOutcome};
+use super::probe::{ObservationsByAddress, PeerProbeOutcome};
 use nacre_shards::distro::assessment::{Inbound, ProbeResponse, Voter};
 use nacre_storage::raft::GroupStatus;
 use std::fmt;
@@ -12,7 +12,7 @@ use std::time::Instant;
 /// This node's Raft status together with the latest probe results of the other nodes.
 pub struct ClusterSurvey<'a> {
     pub status: &'a GroupStatus,
-    pub observations: &'a Observations,
+    pub observations: &'a ObservationsByAddress,
     pub listed: &'a [String],
 }
 
@@ -67,7 +67,7 @@ impl<'a> ClusterSurvey<'a> {
 
     /// Returns the nodes of other clusters that respond at members' addresses. A single voter has
     /// no other members, so its configured member list is checked instead.
-    pub fn foreign_nodes(&self) -> Vec<&'a Hello> {
+    pub fn nodes_of_other_clusters(&self) -> Vec<&'a Hello> {
         let status = self.status;
         let is_expected = |address: &String| {
             status.members.iter().any(|(_, at, _)| at == address)
@@ -114,7 +114,7 @@ impl<'a> ClusterSurvey<'a> {
     }
 
     /// Returns the leader's ID, unless it reports a lost quorum (Raft heartbeats do not show that).
-    pub fn leader(&self) -> Option<u64> {
+    pub fn leader_with_quorum(&self) -> Option<u64> {
         let has_lost_quorum = |hello: &Hello| hello.view.is_quorum_lost;
         self.status.leader.filter(|leader| !self.peer(*leader).is_some_and(has_lost_quorum))
     }
@@ -168,14 +168,14 @@ impl<'a> ClusterSurvey<'a> {
 
     /// Whether the peers' addresses now belong to another cluster, which clients with this member
     /// list may be using. `None` means unknown: keep the previous result.
-    pub fn is_superseded(&self) -> Option<bool> {
-        let foreign = self.foreign_nodes();
+    pub fn is_replaced_by_other_cluster(&self) -> Option<bool> {
+        let foreign = self.nodes_of_other_clusters();
         if self.status.voter_count() == 1 {
             return Some(!foreign.is_empty());
         }
-        match self.leader().is_some() {
+        match self.leader_with_quorum().is_some() {
             true => Some(false),
-            false => foreign.iter().any(|hello| hello.has_formed_quorum()).then_some(true),
+            false => foreign.iter().any(|hello| hello.has_multi_node_quorum()).then_some(true),
         }
     }
 
@@ -187,7 +187,7 @@ impl<'a> ClusterSurvey<'a> {
             return None;
         }
         if let Some(other) =
-            self.foreign_nodes().into_iter().find(|hello| hello.has_formed_quorum())
+            self.nodes_of_other_clusters().into_iter().find(|hello| hello.has_multi_node_quorum())
         {
             return Some(HistoryConflict::OtherCluster(other.address.clone()));
         }
@@ -236,7 +236,7 @@ mod tests {
         (hello.view.voters, hello.view.membership_index) = (2, 5);
         let outcome = PeerProbeOutcome::Responded(Box::new(hello));
         let seen = ProbeObservation { outcome, probed_at: now(), since: now() };
-        let observations = Observations::from([("c".to_owned(), seen)]);
+        let observations = ObservationsByAddress::from([("c".to_owned(), seen)]);
         ClusterSurvey { status: &status, observations: &observations, listed: &[] }
             .history_conflict()
     }

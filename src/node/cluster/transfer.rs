@@ -13,9 +13,9 @@ pub struct TransferRequest {
 
 /// Holds a leadership transfer request until the Raft core takes it. Clones share the slot.
 #[derive(Debug, Clone, Default)]
-pub struct TransferSlot(Arc<ArcSwapOption<TransferRequest>>);
+pub struct LeaderTransferSlot(Arc<ArcSwapOption<TransferRequest>>);
 
-impl TransferSlot {
+impl LeaderTransferSlot {
     /// Submits a leadership transfer to `address`. Returns `None` if another one is pending.
     pub fn submit(&self, address: String) -> Option<Arc<TransferRequest>> {
         let request = Arc::new(TransferRequest { address, outcome: OnceLock::new() });

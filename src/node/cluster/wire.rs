@@ -35,7 +35,7 @@ impl Outbox {
     }
 
     /// Removes an unsent message. Returns false if it was not in the queue.
-    pub fn cancel(&self, call: u32) -> bool {
+    pub fn cancel_unsent(&self, call: u32) -> bool {
         let mut queue = self.queue.borrow_mut();
         let Some(at) = queue.iter().position(|(queued, _)| *queued == call) else { return false };
         if let Some((_, message)) = queue.remove(at) {

@@ -97,7 +97,7 @@ impl StateChecker {
             self.report_mismatches(&mismatched, &roster);
             if !is_diverged && round.quorum_disagrees(&roster) {
                 is_diverged = true;
-                if let Err(error) = write_marker(&self.dir, self.group.identity()) {
+                if let Err(error) = write_diverged_marker(&self.dir, self.group.identity()) {
                     tracing::error!(target: "nacre::consistency::state_check", %error, "failed to persist that this node has diverged");
                 }
                 self.stop_serving();
@@ -162,7 +162,7 @@ fn marker_text(identity: Identity) -> String {
 }
 
 /// Writes the file that marks this node as diverged. Blocks the core once, for two fsyncs.
-fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
+fn write_diverged_marker(dir: &Path, identity: Identity) -> io::Result<()> {
     let mut file = File::create(dir.join(MARKER_FILE))?;
     file.write_all(marker_text(identity).as_bytes())?;
     file.sync_all()?;
@@ -173,7 +173,7 @@ fn write_marker(dir: &Path, identity: Identity) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn is_contradicted(voters: &[&[u64]], peer_digests: &[(u64, u32)]) -> bool {
+    fn quorum_disagrees(voters: &[&[u64]], peer_digests: &[(u64, u32)]) -> bool {
         let digest = |checksum| {
             let mut totals = Totals::default();
             totals.add(Table::Config as u8, checksum, 1);
@@ -189,13 +189,13 @@ mod tests {
     #[test]
     fn node_diverges_only_if_a_quorum_agrees_on_another_digest() {
         let three: &[&[u64]] = &[&[0, 1, 2]];
-        assert!(is_contradicted(three, &[(1, 7), (2, 7)]));
-        assert!(!is_contradicted(three, &[(1, 0), (2, 0)]));
-        assert!(!is_contradicted(three, &[(1, 7)]), "one member is unreachable");
-        assert!(!is_contradicted(three, &[(1, 7), (2, 8)]), "all three differ");
-        assert!(!is_contradicted(three, &[(1, 7), (2, 0), (9, 7)]), "learners do not count");
-        assert!(!is_contradicted(&[&[0, 1]], &[(1, 7)]), "one of two is no quorum");
-        assert!(!is_contradicted(&[&[0, 1, 2], &[0, 3, 4]], &[(1, 7), (2, 7)]), "joint consensus");
-        assert!(!is_contradicted(&[], &[(1, 7)]));
+        assert!(quorum_disagrees(three, &[(1, 7), (2, 7)]));
+        assert!(!quorum_disagrees(three, &[(1, 0), (2, 0)]));
+        assert!(!quorum_disagrees(three, &[(1, 7)]), "one member is unreachable");
+        assert!(!quorum_disagrees(three, &[(1, 7), (2, 8)]), "all three differ");
+        assert!(!quorum_disagrees(three, &[(1, 7), (2, 0), (9, 7)]), "learners do not count");
+        assert!(!quorum_disagrees(&[&[0, 1]], &[(1, 7)]), "one of two is no quorum");
+        assert!(!quorum_disagrees(&[&[0, 1, 2], &[0, 3, 4]], &[(1, 7), (2, 7)]), "joint consensus");
+        assert!(!quorum_disagrees(&[], &[(1, 7)]));
     }
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Raises the cluster version until it reaches the highest that this node allows.
-pub async fn raise_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
+pub async fn raise_cluster_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     let mut reported = Vec::new();
     while replica.cluster_version() < group.max_version() {
         if group.status().role == Role::Leader {

@@ -14,7 +14,7 @@ use std::rc::Rc;
 /// Builds the audit context for a gRPC payload that was parsed as `message`. Returns `None` for
 /// reads, and for permitted writes of state that ends with the connection.
 #[inline]
-pub fn request(
+pub fn audit_info(
     authenticator: &Authenticator,
     payload: &[u8],
     message: &Message<'_>,
@@ -34,7 +34,7 @@ pub(super) fn is_durable_write(request: &Request<'_>) -> bool {
         && matches!(requests::permission(request), Some((Action::Write, _)))
 }
 
-fn may_write(kind: Kind) -> bool {
+fn kind_may_write(kind: Kind) -> bool {
     use Kind::{BatchInstance, ConfigPublish, ConfigRemove, Instance, Lock, PersistentInstance};
     matches!(
         kind,
@@ -76,7 +76,7 @@ fn describe_request(
     };
     let resource = match request {
         Some(request) => requests::permission(request).filter(|it| it.0 == Action::Write)?.1,
-        None if may_write(kind) => Resource::Named(""),
+        None if kind_may_write(kind) => Resource::Named(""),
         None => return None,
     };
     let source = RequestSource {
@@ -87,12 +87,12 @@ fn describe_request(
         client_ip: view.client_ip.to_owned(),
     };
     let audited = AuditRequest::new(source, true);
-    audited.set_params(resource_params(&resource));
+    audited.set_params(format_resource_params(&resource));
     audited.set_authorization(&user, &resource, denial);
     Some(audited)
 }
 
-pub fn resource_params(resource: &Resource<'_>) -> String {
+pub fn format_resource_params(resource: &Resource<'_>) -> String {
     let Resource::Item { namespace, group, kind, name } = *resource else { return String::new() };
     let key = match kind {
         Module::Config => "dataId",

@@ -57,8 +57,8 @@ pub fn respond(
 ) -> StandardResponse {
     let schema = reflection_schema(mode);
     match method {
-        CHECK => check(schema, message, serves, has_quorum),
-        LIST => list(schema, serves),
+        CHECK => health(schema, message, serves, has_quorum),
+        LIST => list_health(schema, serves),
         WATCH => match HealthCheckRequest::decode(message) {
             Ok(request) if is_known_service(schema, &request.service) => {
                 StandardResponse::Push(encode_health(serves))
@@ -91,7 +91,7 @@ fn encode_status(status: ServingStatus) -> Vec<u8> {
     HealthCheckResponse::new(status).encode_to_vec()
 }
 
-fn check(schema: &Schema, message: &[u8], serves: bool, has_quorum: bool) -> StandardResponse {
+fn health(schema: &Schema, message: &[u8], serves: bool, has_quorum: bool) -> StandardResponse {
     match HealthCheckRequest::decode(message) {
         Ok(request) if request.service == QUORUM_SERVICE => {
             StandardResponse::Reply(encode_health(serves && has_quorum))
@@ -107,7 +107,7 @@ fn check(schema: &Schema, message: &[u8], serves: bool, has_quorum: bool) -> Sta
     }
 }
 
-fn list(schema: &Schema, serves: bool) -> StandardResponse {
+fn list_health(schema: &Schema, serves: bool) -> StandardResponse {
     let names = std::iter::once(String::new()).chain(schema.services().iter().cloned());
     let status = HealthCheckResponse::new(serving_status(serves));
     let statuses = names.map(|name| (name, status)).collect();
@@ -144,7 +144,7 @@ mod tests {
         super::respond(method, message, serves, true, FunctionMode::All)
     }
 
-    fn request(service: &str) -> Vec<u8> {
+    fn encode_req(service: &str) -> Vec<u8> {
         HealthCheckRequest { service: service.to_owned() }.encode_to_vec()
     }
 
@@ -156,13 +156,16 @@ mod tests {
             ("BiRequestStream", false, ServingStatus::NotServing),
         ] {
             let expected = HealthCheckResponse::new(status).encode_to_vec();
-            let response = respond(CHECK, &request(service), serves);
+            let response = respond(CHECK, &encode_req(service), serves);
             assert_eq!(response, StandardResponse::Reply(expected.clone()), "{service}");
-            assert_eq!(respond(WATCH, &request(service), serves), StandardResponse::Push(expected));
+            assert_eq!(
+                respond(WATCH, &encode_req(service), serves),
+                StandardResponse::Push(expected)
+            );
         }
         let unknown = HealthCheckResponse::new(ServingStatus::ServiceUnknown).encode_to_vec();
-        assert_eq!(respond(WATCH, &request("no.Such"), true), StandardResponse::Push(unknown));
-        let response = respond(CHECK, &request("no.Such"), true);
+        assert_eq!(respond(WATCH, &encode_req("no.Such"), true), StandardResponse::Push(unknown));
+        let response = respond(CHECK, &encode_req("no.Such"), true);
         assert!(matches!(response, StandardResponse::Fail(Status::NotFound, _)), "{response:?}");
         assert!(matches!(
             respond(CHECK, &[0xff], true),

@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn setup_message_keeps_the_client_address_of_the_payload() {
+    fn connection_setup_keeps_the_client_address_from_the_payload() {
         let bytes =
             encode_payload("ConnectionSetupRequest", r#"{"clientVersion":"v","labels":{}}"#);
         match translate(CONN, &bytes) {

@@ -25,7 +25,7 @@ use std::rc::Rc;
 pub enum UnaryOutcome<'a> {
     Message(Message<'a>),
     /// A request that creates a subscription or registers ephemeral instances. The shard must first
-    /// be sent the connection's authenticated user; see [`user_message`].
+    /// be sent the connection's authenticated user; see [`identity_message`].
     MessageWithUser(Rc<Claims>, Message<'a>),
     Response(Body),
     /// The password thread must verify these credentials; then the payload is translated again.
@@ -184,7 +184,7 @@ fn is_registration(kind: Kind) -> bool {
     matches!(kind, Kind::Instance | Kind::BatchInstance)
 }
 
-pub fn user_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
+pub fn identity_message(conn: ConnKey, kind: Kind, claims: &Claims) -> Message<'_> {
     let user = &claims.user;
     if is_registration(kind) {
         Message::PublisherIdentity { conn, user }
@@ -245,7 +245,7 @@ mod tests {
 
     /// Cluster-only request types are rejected even during startup (`grpc-protocol.md` 4).
     #[test]
-    fn connection_independent_rejections_apply_in_order() {
+    fn cluster_only_and_unknown_request_types_are_rejected() {
         let (code, text) =
             rejection_for("DistroDataRequest", false).expect("a cluster-only rejection");
         assert_eq!(code, 502);

@@ -93,7 +93,7 @@ pub fn is_client_encrypted_variant(data_id: &str, variant: &Variant) -> bool {
 
 /// Maps `client_md5` from the plaintext's MD5 to the ciphertext's; `None` if it needs no mapping.
 /// As in Nacos, an encrypted config has its ciphertext's MD5, but HTTP clients may send the other.
-pub fn stored_md5(entry: &Entry, client_md5: &str) -> Result<Option<String>, CallError> {
+pub fn to_ciphertext_md5(entry: &Entry, client_md5: &str) -> Result<Option<String>, CallError> {
     let data_id = entry.key.name().data_id;
     let variants = || entry.formal.iter().chain(entry.grays.iter().map(|gray| &gray.variant));
     if !uses_encryption(data_id) || variants().any(|variant| variant.md5.eq_hex(client_md5)) {

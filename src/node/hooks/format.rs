@@ -62,14 +62,14 @@ pub fn check(config_type: &str, content: &str, deadline: Deadline) -> Result<(),
 
 /// Lists format problems to show to a config's author. Stricter than [`check`]: it also reports
 /// duplicate keys, and checks TOML, which Nacos treats as free text.
-pub fn problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
+pub fn list_problems(config_type: &str, content: &str, deadline: Deadline) -> Vec<Problem> {
     let first = |checked: Result<(), Problem>| checked.err().into_iter().collect();
     match config_type.trim() {
         "json" => first(json::check(content).and_then(|()| json::check_duplicate_keys(content))),
         "yaml" => first(yaml::check(content, deadline)),
         "xml" => first(xml::check(content)),
         "html" => first(check_html(content)),
-        "toml" => toml::problems(content),
+        "toml" => toml::find_problems(content),
         "properties" => duplicate_property_keys(content).unwrap_or_else(|problem| vec![problem]),
         _ => Vec::new(),
     }
@@ -126,7 +126,7 @@ mod tests {
     }
 
     fn problems(config_type: &str, content: &str) -> Vec<Problem> {
-        super::problems(config_type, content, Deadline::after(Duration::from_secs(60)))
+        super::list_problems(config_type, content, Deadline::after(Duration::from_secs(60)))
     }
 
     #[test]
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_that_times_out_does_not_pass() {
+    fn a_format_check_that_times_out_does_not_pass() {
         let expired = Deadline::after(Duration::ZERO);
         let error =
             super::check("yaml", &"- item\n".repeat(100_000), expired).unwrap_err().to_string();
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn content_is_validated_by_type() {
+    fn content_is_validated_according_to_its_config_type() {
         for (config_type, good, bad) in [
             ("json", "{\"a\": [1, 2.5e3, null]}", "{\"a\": }"),
             ("json", " [\"\\u00e9\"]\n", "{} {}"),
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn problems_report_line_and_column() {
+    fn format_problems_report_line_and_column() {
         for (config_type, content, line, column, expected) in [
             ("json", "{\n  \"é\": }", 2, 8, "expected value"),
             (
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn all_problems_are_listed_where_the_format_allows_it() {
+    fn all_format_problems_are_listed_if_the_parser_can_recover() {
         let lines = |of_type, content: &str| {
             problems(of_type, content).iter().map(|problem| problem.line).collect::<Vec<_>>()
         };

@@ -44,7 +44,7 @@ impl PluginSettings {
             self.check_format(request).await?;
         }
         if self.encryption && !has_key {
-            encrypt(tables, request).await?;
+            encrypt_if_required(tables, request).await?;
         }
         hash_content(request).await;
         Ok(())
@@ -60,7 +60,7 @@ impl PluginSettings {
         for item in &mut batch.items {
             let entry = current_entry(tables, &item.request).filter(|_| self.encryption);
             if let Some(entry) = entry
-                && let Some(stored) = encryption::stored_md5(&entry, &item.base_md5)?
+                && let Some(stored) = encryption::to_ciphertext_md5(&entry, &item.base_md5)?
             {
                 item.base_md5 = stored;
             }
@@ -95,7 +95,7 @@ impl PluginSettings {
 }
 
 /// Encrypts the content if its dataId asks for it, in a job if the new or stored content is large.
-async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError> {
+async fn encrypt_if_required(tables: &Tables, request: &mut Request) -> Result<(), CallError> {
     /// Memory needed, in multiples of the content size: 1 for the ciphertext, 2 for its hex form.
     const CIPHERTEXT_COPIES: usize = 3;
     if !encryption::uses_encryption(request.data_id.as_deref().unwrap_or_default()) {
@@ -125,12 +125,12 @@ async fn encrypt(tables: &Tables, request: &mut Request) -> Result<(), CallError
 
 fn encrypt_content(entry: Option<&Entry>, request: &mut Request) -> Result<(), CallError> {
     if let (Some(entry), Some(md5)) = (entry, &request.cas_md5)
-        && let Some(stored) = encryption::stored_md5(entry, md5)?
+        && let Some(stored) = encryption::to_ciphertext_md5(entry, md5)?
     {
         request.cas_md5 = Some(stored.into());
     }
     let data_id = request.data_id.as_deref().unwrap_or_default();
-    let current = entry.and_then(|entry| replaced_variant(entry, request));
+    let current = entry.and_then(|entry| content_replaced_by_publish(entry, request));
     let content = request.content.as_deref().unwrap_or_default();
     if let Some(encrypted) = encryption::encrypt(data_id, content, current) {
         request.content = Some(encrypted.content.into());
@@ -149,7 +149,7 @@ fn current_entry(tables: &Tables, request: &Request) -> Option<Arc<Entry>> {
     if name.is_valid() { tables.get(name) } else { None }
 }
 
-fn replaced_variant<'a>(entry: &'a Entry, request: &Request) -> Option<&'a Variant> {
+fn content_replaced_by_publish<'a>(entry: &'a Entry, request: &Request) -> Option<&'a Variant> {
     let param = |key| request.addition.get(key).filter(|value| !value.trim().is_empty());
     let gray = match (param("betaIps"), param("tag")) {
         (Some(_), _) => entry.gray(BETA),

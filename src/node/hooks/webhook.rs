@@ -12,8 +12,8 @@ mod sign;
 
 pub use post::{AddressError, WebhookAddress};
 pub use queue::{BACKLOG_FILE, Queue, load_backlog};
-pub use sender::run;
-pub use sign::Secret;
+pub use sender::send_events;
+pub use sign::SigningSecret;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Settings {
@@ -21,7 +21,7 @@ pub struct Settings {
     /// Maximum length of the content in an event, in UTF-16 units.
     pub content_units_max: usize,
     pub format: Format,
-    pub secret: Option<Secret>,
+    pub secret: Option<SigningSecret>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

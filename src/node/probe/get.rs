@@ -33,7 +33,7 @@ pub(super) async fn fetch_status(
     let mut start = [0; STATUS_PREFIX_BYTES];
     let mut filled = 0;
     while filled < STATUS_PREFIX_BYTES {
-        match read(peer, &mut start[filled..]).await.map_err(classify_error)? {
+        match read_when_ready(peer, &mut start[filled..]).await.map_err(classify_error)? {
             0 => return Err(ProbeOutcome::Failed),
             count => filled += count,
         }
@@ -59,7 +59,7 @@ pub(super) async fn drain_response(peer: &ProbeSocket, read_before: usize) {
     let mut chunk = [0; READ_CHUNK_BYTES];
     let mut total = read_before;
     while total < RESPONSE_BYTES_MAX {
-        match read(peer, &mut chunk).await {
+        match read_when_ready(peer, &mut chunk).await {
             Ok(0) | Err(_) => return,
             Ok(count) => total += count,
         }
@@ -79,7 +79,7 @@ pub(super) async fn write_all(peer: &ProbeSocket, mut bytes: &[u8]) -> io::Resul
     Ok(())
 }
 
-pub(super) async fn read(peer: &ProbeSocket, buffer: &mut [u8]) -> io::Result<usize> {
+pub(super) async fn read_when_ready(peer: &ProbeSocket, buffer: &mut [u8]) -> io::Result<usize> {
     loop {
         match peer.get_ref().read(buffer) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => {

@@ -60,7 +60,7 @@ async fn drive_protocol(
     loop {
         get::write_all(&peer, &out).await?;
         out.clear();
-        let outcome = match get::read(&peer, &mut chunk).await? {
+        let outcome = match get::read_when_ready(&peer, &mut chunk).await? {
             0 => Some(ProbeOutcome::Failed),
             count => protocol.receive(&chunk[..count], &mut out),
         };

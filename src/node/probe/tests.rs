@@ -50,7 +50,7 @@ fn spawn_server_responding(response: &'static [u8]) -> SocketAddr {
 }
 
 /// Creates a close-on-exec socket, so that no child process of another test inherits it.
-fn stream_socket() -> rustix::fd::OwnedFd {
+fn new_tcp_socket() -> rustix::fd::OwnedFd {
     use rustix::net::{AddressFamily, SocketFlags, SocketType, socket_with};
     socket_with(AddressFamily::INET, SocketType::STREAM, SocketFlags::CLOEXEC, None).unwrap()
 }
@@ -58,7 +58,7 @@ fn stream_socket() -> rustix::fd::OwnedFd {
 /// Returns an address where nothing listens, and the socket that keeps its port reserved.
 fn bind_closed_port() -> (SocketAddr, rustix::fd::OwnedFd) {
     use rustix::net::{bind, getsockname};
-    let socket = stream_socket();
+    let socket = new_tcp_socket();
     bind(&socket, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = SocketAddr::try_from(getsockname(&socket).unwrap()).unwrap();
     (address, socket)
@@ -146,7 +146,7 @@ fn hanging_or_slow_peer_times_out() {
 }
 
 #[test]
-fn endless_response_is_truncated() {
+fn probe_stops_reading_an_endless_response_and_passes() {
     let endless = spawn_scripted_server(|mut stream| {
         let mut written = 0;
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n");
@@ -162,7 +162,7 @@ fn endless_response_is_truncated() {
 fn probe_times_out_if_the_accept_backlog_is_full() {
     // A listener with a full queue drops new connections, like a host that is down.
     use rustix::net::{bind, getsockname, listen};
-    let listener = stream_socket();
+    let listener = new_tcp_socket();
     bind(&listener, &SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     listen(&listener, 0).unwrap();
     let address = SocketAddr::try_from(getsockname(&listener).unwrap()).unwrap();
@@ -171,7 +171,7 @@ fn probe_times_out_if_the_accept_backlog_is_full() {
 }
 
 #[test]
-fn local_errors_do_not_fail_the_instance() {
+fn local_socket_errors_do_not_mark_the_instance_unhealthy() {
     use rustix::io::Errno;
     let table = [
         (Errno::MFILE, ProbeOutcome::NotSent),

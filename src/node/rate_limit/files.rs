@@ -44,7 +44,7 @@ impl RuleTarget {
 /// A control point's rule file. Unknown fields, such as Nacos 2.0's per-key rules, are ignored.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct PointFile {
+struct PointRuleFile {
     point_rule: Option<PointRule>,
 }
 
@@ -59,7 +59,7 @@ struct PointRule {
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct ConnectionFile {
+struct ConnectionRuleFile {
     #[serde(default = "no_limit", deserialize_with = "deserialize_integer")]
     count_limit: i64,
     monitor_ip_list: Option<Vec<String>>,
@@ -165,7 +165,7 @@ impl RuleFiles {
     /// previous one stays active. A missing or blank file removes its rule.
     pub fn reload(&mut self) {
         let now = now();
-        self.limits.update_rates(now.duration_since(self.reloaded_at));
+        self.limits.measure_request_rates(now.duration_since(self.reloaded_at));
         self.reloaded_at = now;
         for point in Point::ALL {
             let path = RuleTarget::Point(*point).path(&self.directory);
@@ -239,7 +239,7 @@ fn parse_point_rule(text: &str) -> Result<Option<RateLimitRule>, RuleError> {
     if text.is_empty() {
         return Ok(None);
     }
-    let file: PointFile = parse_rule_json(text)?;
+    let file: PointRuleFile = parse_rule_json(text)?;
     let Some(rule) = file.point_rule else { return Ok(None) };
     let period = match rule.period {
         Some(Value::String(name)) => name,
@@ -266,7 +266,7 @@ fn parse_connection_rule(text: &str) -> Result<ConnectionRule, RuleError> {
     if text.is_empty() {
         return Ok(ConnectionRule { max: no_limit(), monitored: Vec::new(), invalid: Vec::new() });
     }
-    let file: ConnectionFile = parse_rule_json(text)?;
+    let file: ConnectionRuleFile = parse_rule_json(text)?;
     let (mut watched, mut invalid_entries) = (Vec::new(), Vec::new());
     for text in file.monitor_ip_list.unwrap_or_default() {
         match text.trim().parse::<IpAddr>() {
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_coerced_as_by_jackson() {
+    fn rule_file_numbers_are_coerced_as_by_jackson() {
         let rule = |max: &str| {
             parse_point_rule(&format!(r#"{{"pointRule":{{"maxCount":{max},"period":4}}}}"#))
         };
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_are_saved_and_applied() {
+    fn rate_limit_rules_are_saved_to_files_and_applied() {
         let dir = std::env::temp_dir().join(format!("nacre-rules-{}", std::process::id()));
         let limits = Arc::new(RateLimits::default());
         let publish = RuleTarget::Point(Point::ConfigPublish);

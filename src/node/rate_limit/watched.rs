@@ -58,7 +58,7 @@ impl MonitoredClients {
     }
 
     #[inline]
-    pub fn contains(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
+    pub fn is_monitored(&self, client: impl FnOnce() -> Option<IpAddr>) -> bool {
         self.is_enabled.load(Ordering::Relaxed)
             && client().is_some_and(|client| self.addresses.load().binary_search(&client).is_ok())
     }
@@ -74,7 +74,7 @@ impl MonitoredClients {
         if self.try_acquire_log_line(now_ms) {
             let direction =
                 if matches!(direction, MessageDirection::Received) { "received" } else { "sent" };
-            let named = LoggedFields::from_json(json).format();
+            let named = LoggedFields::from_json(json).into_text();
             tracing::info!(target: "nacre::watched", connection, %named, "{direction} {kind}");
         }
     }
@@ -120,21 +120,21 @@ struct LoggedFields {
     service_name: Option<String>,
     #[serde(rename = "type")]
     action: Option<String>,
-    instance: Option<Instance>,
-    service_info: Option<Service>,
+    instance: Option<LoggedInstance>,
+    service_info: Option<LoggedService>,
     error_code: Option<i64>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Instance {
+struct LoggedInstance {
     ip: Option<String>,
     port: Option<i64>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-struct Service {
+struct LoggedService {
     group_name: Option<String>,
     name: Option<String>,
 }
@@ -144,7 +144,7 @@ impl LoggedFields {
         serde_json::from_slice(json).unwrap_or_default()
     }
 
-    fn format(self) -> String {
+    fn into_text(self) -> String {
         let (instance, service) =
             (self.instance.unwrap_or_default(), self.service_info.unwrap_or_default());
         let number = |number: Option<i64>| number.filter(|it| *it != 0).map(|it| it.to_string());
@@ -171,17 +171,17 @@ mod tests {
     #[test]
     fn only_listed_clients_are_monitored() {
         let watched = MonitoredClients::default();
-        assert!(!watched.contains(|| unreachable!("an empty list needs no address lookup")));
+        assert!(!watched.is_monitored(|| unreachable!("an empty list needs no address lookup")));
         let [one, other] = ["10.0.0.2", "::1"].map(|text| text.parse::<IpAddr>().unwrap());
         watched.set_addresses(vec![other, one, one]);
         assert!(
-            watched.contains(|| Some(one))
-                && watched.contains(|| Some(other))
-                && !watched.contains(|| None)
+            watched.is_monitored(|| Some(one))
+                && watched.is_monitored(|| Some(other))
+                && !watched.is_monitored(|| None)
         );
-        assert!(!watched.contains(|| "10.0.0.3".parse().ok()));
+        assert!(!watched.is_monitored(|| "10.0.0.3".parse().ok()));
         watched.set_addresses(Vec::new());
-        assert!(!watched.contains(|| Some(one)));
+        assert!(!watched.is_monitored(|| Some(one)));
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
             (r#"{"errorCode":503,"message":"no"}"#, r#"errorCode="503""#),
             ("{", ""),
         ] {
-            assert_eq!(LoggedFields::from_json(json.as_bytes()).format(), expected, "{json}");
+            assert_eq!(LoggedFields::from_json(json.as_bytes()).into_text(), expected, "{json}");
         }
     }
 }

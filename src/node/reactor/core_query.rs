@@ -47,7 +47,7 @@ impl CoreQuery {
     }
 
     /// Sums, element by element, the counters that each core returns. Skips cores that time out.
-    pub async fn sum(&self, len: usize, inspection: impl Fn() -> Inspection) -> Vec<u64> {
+    pub async fn sum_counters(&self, len: usize, inspection: impl Fn() -> Inspection) -> Vec<u64> {
         let mut sums = vec![0; len];
         for core in self.cores() {
             if let Some(InspectionReply::Numbers(numbers)) = self.inspect(core, inspection()).await

@@ -1,7 +1,7 @@
 //! One core's state: converts received bytes to shard messages, and shard effects to bytes.
 
 use super::datagram::DatagramSocket;
-use super::deferred::{DeferredCall, DeferredCalls, DeferredOutcome, read_rejection};
+use super::deferred::{DeferredCall, DeferredCalls, DeferredOutcome, failed_read_reply};
 use super::delayed::DelayedReplies;
 use super::incoming::{IncomingHandler, PendingUnaryCall, PostponedActions, UNKNOWN_PEER};
 use super::link::{GrpcConnection, GrpcConnections, conn_key};
@@ -152,7 +152,7 @@ impl CoreState {
             resumed += 1;
             let gate = match &decision {
                 DeferredOutcome::ReadFailed(error) => {
-                    self.effects.push(read_rejection(call.conn, call.stream, *error));
+                    self.effects.push(failed_read_reply(call.conn, call.stream, *error));
                     self.run_effects(sends);
                     continue;
                 }
@@ -188,14 +188,14 @@ impl CoreState {
                     }
                 }
                 (kind, UnaryOutcome::MessageWithUser(claims, message)) => {
-                    let user = unary::user_message(conn, kind, &claims);
+                    let user = unary::identity_message(conn, kind, &claims);
                     self.shard.handle(self.now, user, &mut self.effects);
                     message
                 }
                 (kind, UnaryOutcome::NeedsPolicyCheck(checks)) => {
                     let from = self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
                     let call = DeferredCall { conn, stream, bytes: call.bytes.clone() };
-                    if self.deferred.check_policy(&self.authenticator, checks, from, call) {
+                    if self.deferred.defer_policy_check(&self.authenticator, checks, from, call) {
                         continue;
                     }
                     Message::Denied { conn, stream, kind, denial: Denial::PolicyBusy }
@@ -204,7 +204,8 @@ impl CoreState {
                 (kind, _) => Message::Denied { conn, stream, kind, denial: Denial::Busy },
             };
             let peer = || self.shard.peer_ip(conn).unwrap_or(UNKNOWN_PEER);
-            if let Some(request) = audit::request(&self.authenticator, &call.bytes, &message, peer)
+            if let Some(request) =
+                audit::audit_info(&self.authenticator, &call.bytes, &message, peer)
             {
                 self.shard_client.audit().begin_sdk_call(conn, stream, request, self.now.tick_ms);
             }
@@ -236,7 +237,7 @@ impl CoreState {
     }
 
     /// Sends pending pushes and changes, as far as the channels have capacity.
-    pub fn drain(&mut self, sends: &mut SendQueues, limits: DrainLimits<'_>) {
+    pub fn flush(&mut self, sends: &mut SendQueues, limits: DrainLimits<'_>) {
         self.shard.drain(self.now, limits, &mut self.effects);
         self.run_effects(sends);
     }
@@ -296,9 +297,9 @@ impl CoreState {
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
         let mut result = None;
         let write = |out: &mut Vec<u8>| result = Some(work(grpc, codec, out, &mut incoming));
-        secured::send_encrypted_with(sends, socket, &mut link.tls, write);
+        secured::send_maybe_encrypted(sends, socket, &mut link.tls, write);
         self.read_ns = self.clock.precise_ns();
-        self.send_postponed(sends, socket);
+        self.send_postponed_responses(sends, socket);
         self.run_effects(sends);
         self.track_pending_calls(socket);
         let result = result?;
@@ -343,7 +344,7 @@ impl CoreState {
         link.closed_by_client |= !link.closing;
         link.closing = true;
         let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.push_stream);
-        secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
+        secured::send_maybe_encrypted(sends, socket, &mut link.tls, |out| {
             if let Some(stream) = stream {
                 grpc.finish(stream.get(), codec, out);
             }
@@ -393,7 +394,7 @@ impl CoreState {
 
 impl Handler for CoreState {
     fn on_accepted(&mut self, sends: &mut SendQueues, socket: Socket, peer: SocketAddr) {
-        let open = || self.node.connections() + self.metrics.node_gauge(Gauge::LongPolls);
+        let open = || self.node.connections() + self.metrics.gauge_of_all_cores(Gauge::LongPolls);
         if !self.node.limits.admit_connection(open) || !heap::admit(0) {
             sends.close(socket, ClosePolicy::Immediately);
             return;
@@ -431,7 +432,7 @@ impl Handler for CoreState {
         if grpc.pending_bytes() > 0 || link.has_backlog {
             // Query the socket's backlog again: more may have been queued since this send.
             let (backlog, has_backlog) = (sends.backlog(socket), &mut link.has_backlog);
-            secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
+            secured::send_maybe_encrypted(sends, socket, &mut link.tls, |out| {
                 let flushed = backlog - out.len();
                 *has_backlog = flushed > 0;
                 grpc.set_backlog(flushed, codec, out);
@@ -478,7 +479,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shrink_releases_burst_capacity() {
+    fn shrinking_buffers_releases_capacity_left_by_a_burst() {
         let mut outgoing = OutgoingMessages::default();
         outgoing
             .replies

@@ -46,7 +46,7 @@ impl DatagramSocket {
     }
 
     /// Number of datagrams that the kernel rejected or that were too long.
-    pub fn dropped(&self) -> u64 {
+    pub fn dropped_count(&self) -> u64 {
         self.dropped.get()
     }
 
@@ -84,7 +84,7 @@ fn receive_acks(socket: &UdpSocket, shard_client: &ShardClient) {
         let Ok((length, from)) = socket.recv_from(&mut bytes) else { return };
         let Ok(Some(ack)) = DatagramAck::parse(&bytes[..length]) else { continue };
         if let Some(number) = ack.push_number() {
-            shard_client.queue_ack(from, number);
+            shard_client.queue_datagram_ack(from, number);
         }
     }
 }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn sends_lists_and_counts_failures() {
+    fn udp_socket_sends_instance_lists_and_counts_dropped_datagrams() {
         let peer = UdpSocket::bind("127.0.0.1:0").unwrap();
         let to = peer.local_addr().unwrap();
         let mut datagrams = DatagramSocket::bind("127.0.0.1".parse().unwrap()).unwrap();
@@ -146,6 +146,6 @@ mod tests {
         let length = peer.recv(&mut bytes).unwrap();
         assert_eq!(decode_datagram(&bytes[..length])["data"], "{}");
         datagrams.send("[::1]:9".parse().unwrap(), 7, &Bytes::from_static(b"{}"));
-        assert_eq!(datagrams.dropped(), 1);
+        assert_eq!(datagrams.dropped_count(), 1);
     }
 }

@@ -43,24 +43,24 @@ pub enum DeferredOutcome {
 }
 
 #[derive(Debug, Clone, Copy)]
-enum WaitKind {
+enum WaitCause {
     Passwords,
     Policy,
     ReadIndex,
 }
 
-impl WaitKind {
+impl WaitCause {
     /// Returns the limits on the number of deferred calls and on their total bytes.
     const fn limits(self) -> (usize, usize) {
         match self {
-            WaitKind::Passwords => (PASSWORD_CALLS_MAX, PASSWORD_CALL_BYTES_MAX),
-            WaitKind::Policy => (POLICY_CALLS_MAX, POLICY_CALL_BYTES_MAX),
-            WaitKind::ReadIndex => (READS_WAITING_MAX, READS_WAITING_BYTES_MAX),
+            WaitCause::Passwords => (PASSWORD_CALLS_MAX, PASSWORD_CALL_BYTES_MAX),
+            WaitCause::Policy => (POLICY_CALLS_MAX, POLICY_CALL_BYTES_MAX),
+            WaitCause::ReadIndex => (READS_WAITING_MAX, READS_WAITING_BYTES_MAX),
         }
     }
 }
 
-pub fn read_rejection(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
+pub fn failed_read_reply(conn: ConnKey, stream: u32, error: ReadError) -> Effect {
     let body = response::naming::typed_error(Kind::ConfigQuery, 503, error.text());
     Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS }
 }
@@ -78,8 +78,8 @@ struct DeferredState {
 
 #[derive(Debug, Default)]
 struct DeferredQueue {
-    ready: VecDeque<(WaitKind, DeferredCall, DeferredOutcome)>,
-    /// The number of waiting calls and their total bytes, indexed by [`WaitKind`].
+    ready: VecDeque<(WaitCause, DeferredCall, DeferredOutcome)>,
+    /// The number of waiting calls and their total bytes, indexed by [`WaitCause`].
     waiting: [(usize, usize); 3],
 }
 
@@ -102,9 +102,10 @@ impl DeferredCalls {
 
     /// Rejects an instance list request while this node's instance lists are incomplete. The reply
     /// is delayed, so that the SDK switches to another node before it retries.
-    pub fn list_rejection(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
+    pub fn reject_listing(&self, conn: ConnKey, stream: u32, kind: Kind) -> Option<Effect> {
         let barrier = self.0.read_barrier.as_ref().filter(|_| kind.reads_service_state())?;
-        let body = response::naming::typed_error(kind, 503, &barrier.check_lists(conn).err()?.text);
+        let body =
+            response::naming::typed_error(kind, 503, &barrier.check_can_serve(conn).err()?.text);
         Some(Effect::Reply { conn, stream, body, delay_ms: REJECTION_DELAY_MS })
     }
 
@@ -116,17 +117,17 @@ impl DeferredCalls {
         policy_decisions: Option<Box<[bool]>>,
     ) -> Option<Effect> {
         let (conn, stream, read_barrier) = (call.conn, call.stream, barrier.clone());
-        let is_deferred = self.defer(WaitKind::ReadIndex, call, async move {
+        let is_deferred = self.defer(WaitCause::ReadIndex, call, async move {
             read_barrier.wait().await.map_or_else(DeferredOutcome::ReadFailed, |()| {
                 DeferredOutcome::Linearized(policy_decisions)
             })
         });
         (!is_deferred)
-            .then(|| read_rejection(conn, stream, barrier.count_rejection(ReadError::QueueFull)))
+            .then(|| failed_read_reply(conn, stream, barrier.count_rejection(ReadError::QueueFull)))
     }
 
     /// Defers a call while its password is verified. Returns false if too many calls are waiting.
-    pub fn verify_password(
+    pub fn defer_password_check(
         &self,
         authenticator: &Authenticator,
         credentials: OwnedCredentials,
@@ -134,7 +135,7 @@ impl DeferredCalls {
         call: DeferredCall,
     ) -> bool {
         let authenticator = authenticator.clone();
-        self.defer(WaitKind::Passwords, call, async move {
+        self.defer(WaitCause::Passwords, call, async move {
             match authenticator.verify_credentials(&credentials.as_credentials(), from).await {
                 Ok(_) => DeferredOutcome::Authenticated,
                 Err(denial) => DeferredOutcome::Denied(denial),
@@ -143,7 +144,7 @@ impl DeferredCalls {
     }
 
     /// Defers a call while the policy service is queried. Returns false if too many calls wait.
-    pub fn check_policy(
+    pub fn defer_policy_check(
         &self,
         authenticator: &Authenticator,
         checks: Vec<Option<AuthzCheck>>,
@@ -151,7 +152,7 @@ impl DeferredCalls {
         call: DeferredCall,
     ) -> bool {
         let authenticator = authenticator.clone();
-        self.defer(WaitKind::Policy, call, async move {
+        self.defer(WaitCause::Policy, call, async move {
             match authenticator.run_policy_checks(&checks, from).await {
                 Ok(decisions) => DeferredOutcome::PolicyChecked(decisions),
                 Err(denial) => DeferredOutcome::Denied(denial),
@@ -161,7 +162,7 @@ impl DeferredCalls {
 
     fn defer(
         &self,
-        kind: WaitKind,
+        kind: WaitCause,
         call: DeferredCall,
         decision: impl Future<Output = DeferredOutcome> + 'static,
     ) -> bool {

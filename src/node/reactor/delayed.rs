@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn full_queue_returns_the_reply() {
+    fn full_delay_queue_hands_the_reply_back_to_the_caller() {
         let mut replies = DelayedReplies { len: DELAYED_REPLIES_MAX, ..Default::default() };
         let back = replies.schedule(10, reply_for_stream(7)).expect("full");
         assert_eq!(back.stream, 7);

@@ -44,7 +44,7 @@ impl CoreState {
                 self.task_calls.payloads().complete_internal_call(stream, body);
             }
             Effect::Reply { conn, stream, body, .. } if body.json.len() > RESPONSE_BYTES_MAX => {
-                let text = self.reject_oversized(body.json.len());
+                let text = self.report_oversized_response(body.json.len());
                 let code = Code::ServerError.number();
                 let body = match Kind::ALL.iter().find(|kind| kind.response_kind() == body.kind) {
                     Some(kind) => typed_error(*kind, code, &text),
@@ -92,7 +92,7 @@ impl CoreState {
 
     /// Increments the metric for responses over [`RESPONSE_BYTES_MAX`]; returns the error message.
     #[cold]
-    pub(super) fn reject_oversized(&self, bytes: usize) -> String {
+    pub(super) fn report_oversized_response(&self, bytes: usize) -> String {
         self.metrics.inc(Counter::LimitResponseBytes);
         format!(
             "the response has {bytes} bytes, and gRPC responses are limited to \
@@ -107,8 +107,8 @@ impl CoreState {
         stream: u32,
         body: &Body,
     ) {
-        if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
-            self.log_sent(conn, body);
+        if self.node.limits.monitored.is_monitored(|| self.shard.peer_ip(conn)) {
+            self.log_sent_message(conn, body);
         }
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         if link.closing {
@@ -118,9 +118,10 @@ impl CoreState {
         encode_head(body.kind, "", body.json.len(), &mut self.head_buffer);
         let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head_buffer);
         let mut outcome = Outcome::Gone;
-        let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
-            outcome =
-                with_message(head, &body.json, |message| grpc.reply(stream, message, codec, out));
+        let backlog = secured::send_maybe_encrypted(sends, link.socket, &mut link.tls, |out| {
+            outcome = with_grpc_message(head, &body.json, |message| {
+                grpc.reply(stream, message, codec, out)
+            });
         });
         if let Some(arrival) = take_pending_call(&mut self.new_calls, &mut link.calls, stream) {
             let waited_ns = self.read_ns.saturating_sub(arrival.at_ns);
@@ -130,11 +131,11 @@ impl CoreState {
                 self.metrics.inc(counter);
             }
         }
-        self.after_send(sends, conn, backlog, outcome);
+        self.handle_send_outcome(sends, conn, backlog, outcome);
     }
 
     /// Closes the connection if a send exceeded its backlog limit, else updates its congested flag.
-    pub(super) fn after_send(
+    pub(super) fn handle_send_outcome(
         &mut self,
         sends: &mut SendQueues,
         conn: ConnKey,
@@ -153,7 +154,7 @@ impl CoreState {
     }
 
     /// Logs a message sent to a monitored client.
-    fn log_sent(&self, conn: ConnKey, body: &Body) {
+    fn log_sent_message(&self, conn: ConnKey, body: &Body) {
         let Some(id) = self.shard.connection_id(conn) else { return };
         let (json, now_ms) = (body.json.chunks().concat(), self.now.unix_ms);
         self.node.limits.monitored.log_message(
@@ -166,8 +167,8 @@ impl CoreState {
     }
 
     fn send_push(&mut self, sends: &mut SendQueues, conn: ConnKey, body: &Body) {
-        if self.node.limits.monitored.contains(|| self.shard.peer_ip(conn)) {
-            self.log_sent(conn, body);
+        if self.node.limits.monitored.is_monitored(|| self.shard.peer_ip(conn)) {
+            self.log_sent_message(conn, body);
         }
         let Some(link) = self.conns.get(conn.slot, conn.generation) else { return };
         let Some(stream) = link.push_stream.filter(|_| !link.closing) else { return };
@@ -176,11 +177,12 @@ impl CoreState {
         let (grpc, codec, head) = (&mut link.grpc, &mut self.codec, &mut self.head_buffer);
         let stream = stream.get();
         let mut outcome = Outcome::Gone;
-        let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
-            outcome =
-                with_message(head, &body.json, |message| grpc.push(stream, message, codec, out));
+        let backlog = secured::send_maybe_encrypted(sends, link.socket, &mut link.tls, |out| {
+            outcome = with_grpc_message(head, &body.json, |message| {
+                grpc.push(stream, message, codec, out)
+            });
         });
-        self.after_send(sends, conn, backlog, outcome);
+        self.handle_send_outcome(sends, conn, backlog, outcome);
     }
 
     /// Notifies the shard when a client becomes or stops being congested, which pauses its pushes.
@@ -226,7 +228,7 @@ impl CoreState {
         self.metrics.inc(counter);
         let codec = &mut self.codec;
         let mut tls = link.tls.take();
-        secured::send_encrypted_with(sends, link.socket, &mut tls, |out| {
+        secured::send_maybe_encrypted(sends, link.socket, &mut tls, |out| {
             if reason == CloseReason::Stopping {
                 push_not_serving(link, codec, out);
             }
@@ -237,7 +239,7 @@ impl CoreState {
     }
 }
 
-fn with_message<T>(
+fn with_grpc_message<T>(
     head: &mut Vec<u8>,
     json: &Json,
     send: impl FnOnce(grpc::Message<'_>) -> T,

@@ -28,13 +28,13 @@ pub struct EventReader {
     shard_client: ShardClient,
     filter: EventFilter,
     /// One cursor per core, each with its pending request for the next events.
-    cursors: Vec<Cursor>,
+    cursors: Vec<JournalCursor>,
     /// The core to poll first; it rotates so that no core is starved.
     first: usize,
     is_lost: bool,
 }
 
-struct Cursor {
+struct JournalCursor {
     position: Position,
     pending: Option<Pin<Box<dyn Future<Output = CallResult>>>>,
 }
@@ -65,7 +65,7 @@ impl EventReader {
         };
         let positions = match resume {
             "" => None,
-            text => Some(parse_positions(text).ok_or_else(invalid_token)?),
+            text => Some(parse_resume_token(text).ok_or_else(invalid_token)?),
         };
         let is_lost =
             positions.as_ref().is_some_and(|positions| positions.len() != usize::from(cores));
@@ -78,7 +78,7 @@ impl EventReader {
                     into_event_page(read_events(shard_client.clone(), Core(core), read).await)?.next
                 }
             };
-            cursors.push(Cursor { position, pending: None });
+            cursors.push(JournalCursor { position, pending: None });
         }
         Ok(Self { shard_client, filter, cursors, first: 0, is_lost })
     }
@@ -100,7 +100,7 @@ impl EventReader {
     fn poll_cursors(&mut self, cx: &mut Context<'_>) -> Poll<(usize, CallResult)> {
         let cores = self.cursors.len();
         for core in (self.first..cores).chain(0..self.first) {
-            let Cursor { position, pending: in_flight } = &mut self.cursors[core];
+            let JournalCursor { position, pending: in_flight } = &mut self.cursors[core];
             let request = in_flight.get_or_insert_with(|| {
                 let read = EventsRequest { after: Some(*position), filter: self.filter.clone() };
                 Box::pin(read_events(self.shard_client.clone(), Core(core as u16), read))
@@ -117,14 +117,15 @@ impl EventReader {
     /// Returns a token from which another reader on this node can continue after the last batch.
     /// The token is valid until the node stops, or has had no reader for a minute.
     pub fn resume_token(&self) -> String {
-        let text = |Cursor { position: Position { journal, number }, .. }: &Cursor| {
-            format!("{journal:x}-{number:x}")
-        };
+        let text =
+            |JournalCursor { position: Position { journal, number }, .. }: &JournalCursor| {
+                format!("{journal:x}-{number:x}")
+            };
         self.cursors.iter().map(text).collect::<Vec<_>>().join(".")
     }
 }
 
-fn parse_positions(text: &str) -> Option<Vec<Position>> {
+fn parse_resume_token(text: &str) -> Option<Vec<Position>> {
     let position = |part: &str| {
         let (journal, number) = part.split_once('-')?;
         let hex = |digits| u64::from_str_radix(digits, 16).ok();
@@ -158,9 +159,9 @@ mod tests {
     fn parses_only_valid_resume_tokens() {
         let positions = [(1, 2), (u64::MAX, 0)];
         let positions = positions.map(|(journal, number)| Position { journal, number });
-        assert_eq!(parse_positions("1-2.ffffffffffffffff-0"), Some(positions.to_vec()));
+        assert_eq!(parse_resume_token("1-2.ffffffffffffffff-0"), Some(positions.to_vec()));
         for text in ["", "1", "1-", "-1", "1-2.", "1-2-3", "x-1", "1-10000000000000000", "é-1"] {
-            assert_eq!(parse_positions(text), None, "{text}");
+            assert_eq!(parse_resume_token(text), None, "{text}");
         }
     }
 }

@@ -16,7 +16,7 @@ enum ReadError {
     NoMemory,
 }
 
-pub async fn execute(
+pub async fn execute_history_query(
     group: &Group<Replica>,
     query: &StateQuery,
     selection: RowsToRead,

@@ -100,7 +100,7 @@ impl Service for IncomingHandler<'_> {
 
     fn on_message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_payload = matches!(method, route::UNARY | route::STREAM);
-        if is_payload && self.limits.monitored.contains(|| self.shard.peer_ip(self.conn)) {
+        if is_payload && self.limits.monitored.is_monitored(|| self.shard.peer_ip(self.conn)) {
             self.log_received(message);
         }
         match method {
@@ -153,7 +153,7 @@ impl IncomingHandler<'_> {
         self.new_calls.push(PendingUnaryCall { stream, kind, at_ns: self.now_ns });
         if let unary::UnaryOutcome::Message(message) = &unary {
             let peer = || self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
-            if let Some(request) = audit::request(self.authenticator, bytes, message, peer) {
+            if let Some(request) = audit::audit_info(self.authenticator, bytes, message, peer) {
                 self.audit.begin_sdk_call(self.conn, stream, request, self.now.tick_ms);
             }
         }
@@ -166,14 +166,15 @@ impl IncomingHandler<'_> {
             self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
             return;
         }
-        if let Some(rejection) = self.deferred.list_rejection(self.conn, stream, kind) {
+        if let Some(rejection) = self.deferred.reject_listing(self.conn, stream, kind) {
             return self.effects.push(rejection);
         }
         match unary {
             unary::UnaryOutcome::NeedsPasswordCheck(credentials) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
                 let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
-                if !self.deferred.verify_password(self.authenticator, credentials, from, call) {
+                if !self.deferred.defer_password_check(self.authenticator, credentials, from, call)
+                {
                     let denial = Denial::Busy;
                     self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
@@ -181,7 +182,7 @@ impl IncomingHandler<'_> {
             unary::UnaryOutcome::NeedsPolicyCheck(checks) => {
                 let from = self.shard.peer_ip(self.conn).unwrap_or(UNKNOWN_PEER);
                 let call = DeferredCall { conn: self.conn, stream, bytes: bytes.to_vec() };
-                if !self.deferred.check_policy(self.authenticator, checks, from, call) {
+                if !self.deferred.defer_policy_check(self.authenticator, checks, from, call) {
                     let denial = Denial::PolicyBusy;
                     self.dispatch(Message::Denied { conn: self.conn, stream, kind, denial });
                 }
@@ -203,7 +204,7 @@ impl IncomingHandler<'_> {
                 }
             }
             unary::UnaryOutcome::MessageWithUser(claims, message) => {
-                self.dispatch(unary::user_message(self.conn, kind, &claims));
+                self.dispatch(unary::identity_message(self.conn, kind, &claims));
                 self.dispatch(message);
             }
             unary::UnaryOutcome::Response(body) => {

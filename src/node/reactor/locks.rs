@@ -72,7 +72,7 @@ impl LockService {
             has_maintenance_task: is_maintained,
         });
         let weak = Rc::downgrade(&service);
-        service.replica.on_locks(move |locks, events| {
+        service.replica.watch_locks(move |locks, events| {
             if let Some(service) = weak.upgrade() {
                 service.on_applied(locks, events);
             }
@@ -85,14 +85,14 @@ impl LockService {
         let (ended, release) = match call {
             LockCall::Request(request) => return self.handle_request(waiter, request),
             LockCall::Search(text) => {
-                let reply = self.with_locks(|locks| {
+                let reply = self.read_locks(|locks| {
                     let keys = locks.table().iter().map(|(key, _)| key);
                     LockReply::Keys(keys.filter(|key| key.name.contains(&*text)).cloned().collect())
                 });
                 return self.reply(waiter, reply.unwrap_or_else(LockReply::Failed));
             }
             LockCall::Describe { keys, waiters_max } => {
-                let reply = self.with_locks(|locks| {
+                let reply = self.read_locks(|locks| {
                     LockReply::Locks(
                         keys.iter().map(|it| describe_lock(locks, it, waiters_max)).collect(),
                     )
@@ -117,7 +117,7 @@ impl LockService {
         let action = request.action;
         let cluster = match self.validate_request(&request) {
             Ok(cluster) => cluster,
-            Err(error) => return self.reply(waiter, self.record_result(action, Err(error))),
+            Err(error) => return self.reply(waiter, self.count_and_reply(action, Err(error))),
         };
         let session = match (&request.connection, action) {
             (Some(connection), _) => {
@@ -133,7 +133,7 @@ impl LockService {
         let command = to_lock_operation(&request, predecessor.as_ref(), session, cluster);
         if !matches!(action, LockAction::Renew { .. }) {
             return self.propose_then(command, move |result| {
-                service.reply(waiter, service.record_result(action, result));
+                service.reply(waiter, service.count_and_reply(action, result));
             });
         }
         // Propose before spawning the task, so that a later request cannot overtake this one.
@@ -141,7 +141,7 @@ impl LockService {
         let task = async move {
             let renewal = to_lock_operation(&request, predecessor.as_ref(), session, cluster);
             let result = service.renew_with_retries(renewal, first).await;
-            service.reply(waiter, service.record_result(action, result));
+            service.reply(waiter, service.count_and_reply(action, result));
         };
         executor::spawn(task).detach();
     }
@@ -161,7 +161,7 @@ impl LockService {
         if let Some(seconds @ 1..) = self.blocked_seconds()? {
             return Err(LockError::Restored { seconds });
         }
-        let claims = self.with_locks(|locks| locks.table().claim_count())?;
+        let claims = self.read_locks(|locks| locks.table().claim_count())?;
         let budget = self.replica.tables.budget();
         let is_acquire = matches!(request.action, LockAction::Acquire { .. });
         if is_acquire && claims >= RESERVED_CLAIMS && budget.used() > budget.state_limit() {
@@ -179,7 +179,7 @@ impl LockService {
             return None;
         }
         let holder =
-            self.with_locks(|locks| locks.table().holder(&request.key).cloned()).ok()??;
+            self.read_locks(|locks| locks.table().holder(&request.key).cloned()).ok()??;
         let is_earlier = holder.number < connection.first_token
             && self.sessions.borrow().connection_waiter(holder.session).is_none();
         (holder.address == connection.address && (is_earlier || holder.session == session))
@@ -220,7 +220,7 @@ impl LockService {
                 };
             }
             let reply = match service.sessions.borrow_mut().finish_call(waiter, session) {
-                true => service.record_result(request.action, result),
+                true => service.count_and_reply(request.action, result),
                 false => LockReply::Pending,
             };
             if is_replied { service.notify(waiter, reply) } else { service.reply(waiter, reply) }
@@ -245,7 +245,7 @@ impl LockService {
         }
     }
 
-    fn record_result(
+    fn count_and_reply(
         &self,
         action: LockAction,
         result: Result<LockOutcome, LockError>,
@@ -289,8 +289,8 @@ impl LockService {
         }
     }
 
-    fn with_locks<T>(&self, read: impl FnOnce(&Locks) -> T) -> Result<T, LockError> {
-        let group = self.replica.group().ok_or(STARTING)?;
+    fn read_locks<T>(&self, read: impl FnOnce(&Locks) -> T) -> Result<T, LockError> {
+        let group = self.replica.raft_group().ok_or(STARTING)?;
         group.try_with_machine(|replica| read(replica.state().locks())).ok_or(STARTING)
     }
 

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn connection_churn_keeps_heap_bounded() {
+    fn connection_churn_keeps_the_deadline_heap_bounded() {
         let (mut queue, mut conns) = (DeadlineQueue::default(), GrpcConnections::default());
         let long_lived = open_connection(&mut conns, 0, 1);
         queue.schedule(&mut conns, long_lived, TWO_HOURS_MS);
@@ -121,7 +121,7 @@ mod tests {
     /// The Go SDK sends a HealthCheck with a 3 s deadline every 5 s. Each one replaces the
     /// connection's idle deadline of two hours.
     #[test]
-    fn call_deadlines_keep_heap_bounded() {
+    fn frequent_call_deadlines_keep_the_deadline_heap_bounded() {
         let (mut queue, mut conns) = (DeadlineQueue::default(), GrpcConnections::default());
         let sockets: Vec<_> = (0..100).map(|slot| open_connection(&mut conns, slot, 1)).collect();
         for now_ms in (0..20 * TWO_HOURS_MS).step_by(5_000) {

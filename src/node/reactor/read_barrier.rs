@@ -90,15 +90,15 @@ impl ReadBarrier {
     /// Whether reads must call [`wait`](Self::wait). Costs one atomic load.
     #[inline]
     pub fn is_active(&self) -> bool {
-        self.0.is_linearizable || self.0.readiness.has(Impairment::Diverged)
+        self.0.is_linearizable || self.0.readiness.has_impairment(Impairment::Diverged)
     }
 
     /// If this node's instance lists are incomplete, redirects the client and returns an error.
-    pub fn check_lists(&self, conn: ConnKey) -> Result<(), CallError> {
-        self.0.readiness.check_lists().inspect_err(|_| {
+    pub fn check_can_serve(&self, conn: ConnKey) -> Result<(), CallError> {
+        self.0.readiness.check_can_serve().inspect_err(|_| {
             let reset = Redirect {
                 clients: RedirectScope::Listed(vec![conn]),
-                to: self.0.readiness.replacement(),
+                to: self.0.readiness.replacement_node(),
             };
             let call = Call::Reset { core: conn.home.0, reset: Box::new(reset) };
             let shard_client = self.0.shard_client.clone();
@@ -109,7 +109,7 @@ impl ReadBarrier {
 
     /// Waits until this node's tables contain every write that was acknowledged before this call.
     pub async fn wait(&self) -> Result<(), ReadError> {
-        if self.0.readiness.has(Impairment::Diverged) {
+        if self.0.readiness.has_impairment(Impairment::Diverged) {
             return Err(self.count_rejection(ReadError::Diverged));
         }
         if self.0.queue.borrow().len() >= READS_WAITING_MAX {
@@ -168,7 +168,7 @@ mod tests {
     use nacre_storage::raft::runtime::spawn;
     use std::sync::Arc;
 
-    async fn next_round_ticket(shard_client: &ShardClient) -> u32 {
+    async fn wait_for_read_index_ticket(shard_client: &ShardClient) -> u32 {
         loop {
             if let Some((ticket, _)) = shard_client.take_call() {
                 return ticket;
@@ -183,18 +183,18 @@ mod tests {
             let shard_client = ShardClient::new(Arc::new(CoreWaker::new(event_fd().unwrap())));
             let metrics = Metrics::new(1, &[]);
             let barrier =
-                ReadBarrier::new(shard_client.clone(), metrics.core(0), Readiness::new(), true);
+                ReadBarrier::new(shard_client.clone(), metrics.handle(0), Readiness::new(), true);
             let read = || {
                 let barrier = barrier.clone();
                 spawn(async move { barrier.wait().await })
             };
             let first = read();
-            let round = next_round_ticket(&shard_client).await;
+            let round = wait_for_read_index_ticket(&shard_client).await;
             let later: Vec<_> = (0..READS_WAITING_MAX).map(|_| read()).collect();
             assert_eq!(read().await.unwrap(), Err(ReadError::QueueFull));
             shard_client.complete(round, CallResult::StateReply(Box::new(StateReply::UpToDate)));
             assert_eq!(first.await.unwrap(), Ok(()));
-            let round = next_round_ticket(&shard_client).await;
+            let round = wait_for_read_index_ticket(&shard_client).await;
             shard_client.complete(round, CallResult::Rejected(ReadError::Unconfirmed.into()));
             for read in later {
                 assert_eq!(read.await.unwrap(), Err(ReadError::Unconfirmed));

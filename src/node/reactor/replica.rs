@@ -138,7 +138,7 @@ impl Machine for Replica {
         self.notify_lock_listener(lock_events);
         self.outbox.push_changes(changes, removals, self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());
-        self.share_signing_key();
+        self.copy_signing_key_to_database();
     }
 
     fn next_preload_pass(&mut self) -> bool {
@@ -162,7 +162,7 @@ impl Machine for Replica {
         self.notify_lock_listener(Vec::new());
         self.outbox.push_changes(changes, Vec::new(), self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());
-        self.share_signing_key();
+        self.copy_signing_key_to_database();
     }
 }
 
@@ -174,7 +174,7 @@ impl Replica {
     }
 
     /// Copies the token signing key to the external database, where readers find it with the users.
-    fn share_signing_key(&self) {
+    fn copy_signing_key_to_database(&self) {
         if let Some(database) = &self.database {
             database.copy_signing_key(self.state.identities());
         }
@@ -244,7 +244,7 @@ impl ReplicaHandle {
 
     /// Calls `listener` after each applied batch and after the state is loaded. The group's state
     /// is borrowed during the call. Set it once, before the group is opened.
-    pub(super) fn on_locks(&self, listener: impl Fn(&Locks, Vec<locks::LockEvent>) + 'static) {
+    pub(super) fn watch_locks(&self, listener: impl Fn(&Locks, Vec<locks::LockEvent>) + 'static) {
         let _ = self.lock_listener.set(Box::new(listener));
     }
 
@@ -294,7 +294,7 @@ impl ReplicaHandle {
         let outcome = self.execute_unaudited(command).await;
         match (submission, &outcome) {
             (Some(submission), Ok(decision)) => submission.finish(Ok(decision)),
-            (Some(submission), Err(error)) => submission.finish_unknown(&error.to_string()),
+            (Some(submission), Err(error)) => submission.finish_in_doubt(&error.to_string()),
             (None, _) => {}
         }
         outcome
@@ -322,7 +322,7 @@ impl ReplicaHandle {
         *self.group.borrow_mut() = Some(group);
     }
 
-    pub fn group(&self) -> Option<Group<Replica>> {
+    pub fn raft_group(&self) -> Option<Group<Replica>> {
         self.group.borrow().clone()
     }
 
@@ -347,7 +347,7 @@ impl ReplicaHandle {
                 notify_webhook(webhook, &proposed, purpose, &outcome);
             }
             if let Ok(Decision::Done { revision }) = outcome {
-                transitions::report(&tables, webhook.as_deref(), &proposed, revision);
+                transitions::notify(&tables, webhook.as_deref(), &proposed, revision);
             }
             outbox.push(Message::Proposed { to: from, waiter, purpose, outcome });
         };
@@ -390,7 +390,7 @@ impl ReplicaHandle {
         command: Bytes,
         respond: impl FnOnce(Result<Decision, SubmitError>) + 'static,
     ) {
-        let Some(group) = self.group() else {
+        let Some(group) = self.raft_group() else {
             return respond(Err(SubmitError::Group(ProposeError::Starting)));
         };
         let version = match Command::decode(&command) {
@@ -416,7 +416,7 @@ impl ReplicaHandle {
         if version <= self.cluster_version() {
             return group.propose(command, |outcome| respond(outcome.map_err(SubmitError::Group)));
         }
-        if !can_raise_version(&group, version) {
+        if !can_raise_version_alone(&group, version) {
             return respond(Err(SubmitError::Uncommitted(CommitError::ClusterVersion)));
         }
         // In a single-node cluster, raise the cluster version when a command first needs it.
@@ -442,7 +442,7 @@ impl ReplicaHandle {
         }
         let syncs_log = matches!(query, StateQuery::SyncConfigs(_)) && self.database().is_none();
         if query == StateQuery::ReadIndex || syncs_log {
-            let group = self.group();
+            let group = self.raft_group();
             // These tasks are bounded: each core has at most one query of either kind in flight.
             return executor::spawn(async move {
                 respond(match group {
@@ -454,7 +454,8 @@ impl ReplicaHandle {
             })
             .detach();
         }
-        if let (StateQuery::Baselines { .. }, Some(reason)) = (&query, self.baselines_unsupported())
+        if let (StateQuery::Baselines { .. }, Some(reason)) =
+            (&query, self.why_baselines_unsupported())
         {
             return respond(CallResult::StateReply(Box::new(StateReply::Baselines(Err(reason)))));
         }
@@ -462,7 +463,7 @@ impl ReplicaHandle {
             return database
                 .query(&query, move |reply| respond(CallResult::StateReply(Box::new(reply))));
         }
-        let found = self.group().and_then(|group| {
+        let found = self.raft_group().and_then(|group| {
             Some((group.try_with_machine(|replica| replica.state.lookup(&query))?, group))
         });
         let Some((lookup, group)) = found else {
@@ -479,21 +480,22 @@ impl ReplicaHandle {
         }
         state_reads.set(state_reads.get() + 1);
         executor::spawn(async move {
-            let result = history::execute(&group, &query, rows).await;
+            let result = history::execute_history_query(&group, &query, rows).await;
             state_reads.set(state_reads.get() - 1);
             respond(CallResult::StateReply(Box::new(result)));
         })
         .detach();
     }
 
-    fn baselines_unsupported(&self) -> Option<BaselinesUnsupported> {
+    fn why_baselines_unsupported(&self) -> Option<BaselinesUnsupported> {
         if self.database().is_some() {
             return Some(BaselinesUnsupported::Database);
         }
         // Without a group, the log has not been replayed, so the cluster version may be outdated.
-        let group = self.group()?;
-        (self.cluster_version() < version::BATCHES && !can_raise_version(&group, version::BATCHES))
-            .then_some(BaselinesUnsupported::ClusterVersion)
+        let group = self.raft_group()?;
+        (self.cluster_version() < version::BATCHES
+            && !can_raise_version_alone(&group, version::BATCHES))
+        .then_some(BaselinesUnsupported::ClusterVersion)
     }
 
     pub(super) fn send_to_shard(&self, message: Message<'static>) {
@@ -504,17 +506,17 @@ impl ReplicaHandle {
         self.outbox.messages.borrow_mut().pop_front()
     }
 
-    pub fn in_flight(&self) -> usize {
+    pub fn in_flight_count(&self) -> usize {
         self.proposals.get() + self.state_reads.get()
     }
 
-    pub fn is_idle(&self) -> bool {
+    pub fn is_outbox_empty(&self) -> bool {
         self.outbox.messages.borrow().is_empty()
     }
 }
 
 /// Whether this node is the only member, and may raise the cluster version to `version`.
-fn can_raise_version(group: &Group<Replica>, version: u16) -> bool {
+fn can_raise_version_alone(group: &Group<Replica>, version: u16) -> bool {
     let roster = group.member_list();
     version <= group.max_version() && !roster.voters.is_empty() && roster.peers.is_empty()
 }

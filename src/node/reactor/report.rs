@@ -3,7 +3,7 @@
 use super::core_state::CoreState;
 use super::limits::{IDLE_METRICS_DELAY_MS, METRICS_INTERVAL_MS, TRIM_AGAIN_MS, TRIM_CHURN_MIN};
 use super::replica::ReplicaHandle;
-use crate::telemetry::counter::{Counter, Gauge, Sources};
+use crate::telemetry::counter::{Counter, Gauge, MetricSources};
 use crate::telemetry::metrics;
 use nacre_runtime::engine::SendQueues;
 use nacre_runtime::process::memory;
@@ -43,14 +43,14 @@ impl MetricsReporter {
     ) {
         self.next_ms = now_ms + METRICS_INTERVAL_MS;
         (self.is_stale, self.activity) = (false, socket_activity(sends));
-        self.trimmer.update(now_ms, sends);
+        self.trimmer.trim_if_due(now_ms, sends);
         let metrics = &core_state.metrics;
         metrics.add_busy_us(std::mem::take(&mut self.busy_ns) / 1_000);
-        metrics.rotate_window(now_ms);
-        let status = replica.and_then(ReplicaHandle::group).map(|group| group.status());
+        metrics.rotate_max_latency_window(now_ms);
+        let status = replica.and_then(ReplicaHandle::raft_group).map(|group| group.status());
         let database = replica.and_then(ReplicaHandle::database);
         let policy = core_state.authenticator.ext_authz().map(|service| service.counts());
-        let sources = Sources {
+        let sources = MetricSources {
             engine: sends.counters(),
             grpc: &core_state.codec.counters,
             http2: &core_state.codec.http2.counters,
@@ -63,7 +63,8 @@ impl MetricsReporter {
         copy_component_counters(metrics, sources);
         metrics.set_gauge(Gauge::SendBacklogBytes, sends.unsent_bytes() as u64);
         metrics.set_gauge(Gauge::HttpCalls, core_state.shard_client.in_flight() as u64);
-        let dropped = core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped());
+        let dropped =
+            core_state.datagrams.as_ref().map_or(0, |datagrams| datagrams.dropped_count());
         metrics.set_counter(Counter::DatagramsRefused, dropped);
         core_state.clock.epoch().record_revision(core_state.shard.highest_revision());
         // Only core 0 sets node-wide gauges, because gauges are summed over all cores.
@@ -107,7 +108,7 @@ struct MemoryTrimmer {
 }
 
 impl MemoryTrimmer {
-    fn update(&mut self, now_ms: u64, sends: &SendQueues) {
+    fn trim_if_due(&mut self, now_ms: u64, sends: &SendQueues) {
         let counters = sends.counters();
         let churn = counters.accepted + counters.closed;
         let is_unchanged = churn == std::mem::replace(&mut self.last_churn, churn);
@@ -128,7 +129,7 @@ fn socket_activity(sends: &SendQueues) -> u64 {
     counters.receives + counters.sends + counters.accepted + counters.closed
 }
 
-fn copy_component_counters(metrics: &metrics::CoreMetricsHandle, sources: Sources<'_>) {
+fn copy_component_counters(metrics: &metrics::CoreMetricsHandle, sources: MetricSources<'_>) {
     for &counter in Counter::ALL {
         if let Some(total) = counter.read(sources) {
             metrics.set_counter(counter, total);
@@ -140,11 +141,11 @@ fn copy_component_counters(metrics: &metrics::CoreMetricsHandle, sources: Source
         }
     }
     for (at, (_, closed)) in sources.http2.closed_by_reason().enumerate() {
-        metrics.set_http2_closed(at, closed);
+        metrics.set_http2_close_count(at, closed);
     }
     let home = &sources.shard.home;
     let (sum_us, max_us) = (home.push_ack_ms_sum * 1_000, home.push_ack_ms_max * 1_000);
-    metrics.set_push_cost(sum_us, home.pushes.acknowledged, max_us);
+    metrics.set_push_ack_latency(sum_us, home.pushes.acknowledged, max_us);
     let set_up: u64 = home.modules.iter().sum();
     metrics.set_gauge(
         Gauge::ConnectionsUnset,

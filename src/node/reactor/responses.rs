@@ -14,7 +14,7 @@ use nacre_shards::message::effect::Effect;
 use nacre_transport::grpc::{self, Message, Outcome};
 
 impl CoreState {
-    pub(super) fn send_postponed(&mut self, sends: &mut SendQueues, socket: Socket) {
+    pub(super) fn send_postponed_responses(&mut self, sends: &mut SendQueues, socket: Socket) {
         if self.postponed.responses.is_empty() {
             return;
         }
@@ -22,7 +22,7 @@ impl CoreState {
             let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
             let mut outcome = Outcome::Gone;
-            let backlog = secured::send_encrypted_with(sends, socket, &mut link.tls, |out| {
+            let backlog = secured::send_maybe_encrypted(sends, socket, &mut link.tls, |out| {
                 outcome = match &response {
                     StandardResponse::Reply(bytes) => {
                         grpc.reply(stream, message_from_bytes(bytes), codec, out)
@@ -36,7 +36,7 @@ impl CoreState {
                     }
                 };
             });
-            self.after_send(sends, conn_key(self.home, socket), backlog, outcome);
+            self.handle_send_outcome(sends, conn_key(self.home, socket), backlog, outcome);
         }
     }
 }
@@ -84,7 +84,7 @@ impl CoreState {
             if let CallOutput::Reply(message) | CallOutput::Push(message) = &output
                 && message.parts().len() > RESPONSE_BYTES_MAX
             {
-                let text = self.reject_oversized(message.parts().len());
+                let text = self.report_oversized_response(message.parts().len());
                 let (status, details) = (grpc::Status::ResourceExhausted, Vec::new());
                 output = CallOutput::Fail { status, text, details };
             }
@@ -92,7 +92,7 @@ impl CoreState {
             let Some(link) = link else { continue };
             let (grpc, codec) = (&mut link.grpc, &mut self.codec);
             let mut outcome = Outcome::Gone;
-            let backlog = secured::send_encrypted_with(sends, link.socket, &mut link.tls, |out| {
+            let backlog = secured::send_maybe_encrypted(sends, link.socket, &mut link.tls, |out| {
                 outcome = match &output {
                     CallOutput::Reply(message) => grpc.reply(stream, message.parts(), codec, out),
                     CallOutput::Push(message) => grpc.push(stream, message.parts(), codec, out),
@@ -106,7 +106,7 @@ impl CoreState {
                     }
                 };
             });
-            self.after_send(sends, conn, backlog, outcome);
+            self.handle_send_outcome(sends, conn, backlog, outcome);
             let link = self.conns.get(conn.slot, conn.generation);
             if let Some(link) = link.as_ref().filter(|link| link.congested) {
                 self.task_calls.on_congested(conn, stream, link.grpc.pending_bytes());

@@ -50,7 +50,7 @@ impl HandshakeQueues {
     }
 }
 
-pub(super) fn send_encrypted_with(
+pub(super) fn send_maybe_encrypted(
     sends: &mut SendQueues,
     socket: Socket,
     tls: &mut Option<Box<Session>>,
@@ -97,7 +97,7 @@ impl CoreState {
             // A handshake costs as much CPU as many calls, so spread them over loop iterations.
             Some(session) => {
                 if !session.buffer_input(bytes) {
-                    self.reject_tls(
+                    self.reject_tls_client(
                         sends,
                         socket,
                         "too much data before the TLS handshake completed",
@@ -120,7 +120,7 @@ impl CoreState {
                     }
                 }
                 Err(error) => {
-                    self.reject_tls(sends, socket, error);
+                    self.reject_tls_client(sends, socket, error);
                     return false;
                 }
             }
@@ -132,7 +132,7 @@ impl CoreState {
             if let Some(link) = self.conns.get(socket.slot, socket.generation) {
                 sends.send_with(socket, |out| link.grpc.go_away("this port requires TLS", out));
             }
-            self.reject_tls(sends, socket, "the client does not use TLS");
+            self.reject_tls_client(sends, socket, "the client does not use TLS");
         }
         is_allowed
     }
@@ -140,7 +140,7 @@ impl CoreState {
     fn send_preface(&mut self, sends: &mut SendQueues, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
         let (grpc, codec) = (&mut link.grpc, &mut self.codec);
-        send_encrypted_with(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
+        send_maybe_encrypted(sends, socket, &mut link.tls, |out| grpc.send_preface(codec, out));
     }
 
     /// Continues a bounded number of handshakes per event loop iteration.
@@ -180,7 +180,7 @@ impl CoreState {
                 tracing::debug!(target: "nacre::tls::handshakes", %error, "invalid TLS record");
                 self.close_on_error(sends, socket, nacre_transport::grpc::Reason::Protocol);
             }
-            Err(error) => self.reject_tls(sends, socket, error),
+            Err(error) => self.reject_tls_client(sends, socket, error),
         }
         plaintext.clear();
         plaintext.shrink_to(PLAINTEXT_BYTES_KEPT);
@@ -196,7 +196,7 @@ impl CoreState {
         }
     }
 
-    fn reject_tls(&mut self, sends: &mut SendQueues, socket: Socket, reason: impl Display) {
+    fn reject_tls_client(&mut self, sends: &mut SendQueues, socket: Socket, reason: impl Display) {
         let peer = self.shard.peer_ip(conn_key(self.home, socket));
         let peer = peer.map_or("unknown".to_owned(), |peer| peer.to_string());
         self.node.tls.iter().for_each(|port| port.handshakes.record_failure(&peer, &reason));

@@ -66,7 +66,7 @@ impl ShardClient {
 
     /// Returns a client whose writes the audit log attributes to the server component `api`.
     pub fn for_component(&self, api: &'static str) -> Self {
-        Self(self.0.clone(), Some(Request::from_component(api)))
+        Self(self.0.clone(), Some(Request::for_server_component(api)))
     }
 
     pub(super) fn audit(&self) -> &AuditTrail {
@@ -88,7 +88,7 @@ impl ShardClient {
 
     /// Like [`ShardClient::call`], but passes the reply to `then`. This avoids spawning a task.
     pub fn call_with_callback(&self, call: Call, then: impl FnOnce(CallResult) + 'static) {
-        let Some(ticket) = self.allocate_ticket() else { return then(busy_result()) };
+        let Some(ticket) = self.allocate_ticket() else { return then(server_busy_result()) };
         self.0.inner.borrow_mut().pending[ticket_index(ticket)].then = Some(Box::new(then));
         self.submit(ticket, call);
     }
@@ -123,7 +123,7 @@ impl ShardClient {
     }
 
     /// Queues a datagram acknowledgement. Drops it if the queue is full, which UDP permits.
-    pub fn queue_ack(&self, from: SocketAddr, number: u64) {
+    pub fn queue_datagram_ack(&self, from: SocketAddr, number: u64) {
         let mut inner = self.0.inner.borrow_mut();
         if inner.acks.len() < DATAGRAMS_RECEIVED_MAX {
             inner.acks.push_back((from, number));
@@ -136,7 +136,7 @@ impl ShardClient {
         self.0.inner.borrow_mut().calls.pop_front()
     }
 
-    pub fn take_ack(&self) -> Option<(SocketAddr, u64)> {
+    pub fn take_datagram_ack(&self) -> Option<(SocketAddr, u64)> {
         self.0.inner.borrow_mut().acks.pop_front()
     }
 
@@ -180,7 +180,7 @@ pub struct ReplyFuture<'a> {
     cancel: Option<Box<Call>>,
 }
 
-fn busy_result() -> CallResult {
+fn server_busy_result() -> CallResult {
     CallResult::Rejected(CallError::busy("Server is busy, please try again later."))
 }
 
@@ -194,7 +194,7 @@ impl Future for ReplyFuture<'_> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<CallResult> {
         let shard_client = self.shard_client;
         let Some(ticket) = self.ticket else {
-            return Poll::Ready(busy_result());
+            return Poll::Ready(server_busy_result());
         };
         let mut inner = shard_client.0.inner.borrow_mut();
         let call = &mut inner.pending[ticket_index(ticket)];
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn completed_call_frees_its_slot() {
+    fn completed_call_frees_its_slot_in_the_pending_call_table() {
         let shard_client = shard_client();
         let mut future = Box::pin(shard_client.call(call()));
         assert!(block_on(poll_once(&mut future)).is_none());
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_call_frees_its_slot() {
+    fn dropped_call_frees_its_slot_in_the_pending_call_table() {
         let shard_client = shard_client();
         let mut future = Box::pin(shard_client.call(call()));
         assert!(block_on(poll_once(&mut future)).is_none());
@@ -320,9 +320,9 @@ mod tests {
     fn datagram_ack_queue_is_bounded() {
         let shard_client = shard_client();
         for number in 0..=DATAGRAMS_RECEIVED_MAX as u64 {
-            shard_client.queue_ack("127.0.0.1:1".parse().unwrap(), number);
+            shard_client.queue_datagram_ack("127.0.0.1:1".parse().unwrap(), number);
         }
-        let taken = std::iter::from_fn(|| shard_client.take_ack()).count();
+        let taken = std::iter::from_fn(|| shard_client.take_datagram_ack()).count();
         assert_eq!(taken, DATAGRAMS_RECEIVED_MAX);
     }
 }

@@ -12,7 +12,7 @@ use super::payload_calls::PayloadCalls;
 use bytes::Bytes;
 use gate::SendGate;
 pub use inbox::Inbox;
-use inbox::{InboxBytes, InboxFullError, InboxQueue};
+use inbox::{InboxFullError, InboxQueue, TotalInboxBytes};
 use nacre_runtime::channels::CoreWaker;
 use nacre_runtime::executor::{self, Task};
 use nacre_runtime::heap;
@@ -130,7 +130,7 @@ struct TaskCallsInner {
     core_waker: Arc<CoreWaker>,
     /// The handlers, each with its first method ID, in ascending order.
     handlers: RefCell<Vec<(u8, Rc<dyn TaskCallHandler>)>>,
-    inbox_bytes: InboxBytes,
+    inbox_bytes: TotalInboxBytes,
     output: RefCell<VecDeque<(ConnKey, u32, CallOutput)>>,
     /// Limits the bytes of small messages that tasks may build per event-loop iteration.
     small_gate: SendGate,
@@ -263,7 +263,7 @@ impl TaskCalls {
             payloads: PayloadCalls::new(Arc::clone(&core_waker)),
             core_waker,
             handlers: RefCell::default(),
-            inbox_bytes: InboxBytes::default(),
+            inbox_bytes: TotalInboxBytes::default(),
             output: RefCell::default(),
             small_gate: SendGate::default(),
             large_gate: SendGate::default(),
@@ -364,7 +364,7 @@ impl TaskCalls {
         let all = self.0.running.borrow();
         let running = all.get(&conn).and_then(|all| all.iter().find(|call| call.stream == stream));
         if let Some(running) = running {
-            return running.inbox.end();
+            return running.inbox.end_stream();
         }
         drop(all);
         let text = "the client closed the stream without sending a message".to_owned();
@@ -393,7 +393,7 @@ impl TaskCalls {
 
     pub(super) fn drop_connection(&self, conn: ConnKey) {
         // Few connections have task calls, so skip the lookups in empty maps.
-        self.unblock(conn);
+        self.clear_blocked(conn);
         if !self.0.metadata.borrow().is_empty() {
             self.0.metadata.borrow_mut().remove(&conn);
         }
@@ -433,7 +433,7 @@ impl TaskCalls {
         }
     }
 
-    fn unblock(&self, conn: ConnKey) {
+    fn clear_blocked(&self, conn: ConnKey) {
         let mut blocked = self.0.blocked.borrow_mut();
         if !blocked.is_empty() {
             blocked.remove(&conn);
@@ -442,7 +442,7 @@ impl TaskCalls {
 
     /// Resumes `stream` after its message was written, or all streams (`None`) after congestion.
     pub(super) fn resume_streams(&self, conn: ConnKey, stream: Option<u32>) {
-        self.unblock(conn);
+        self.clear_blocked(conn);
         let all = self.0.running.borrow();
         let Some(calls) = all.get(&conn) else { return };
         let is_selected =

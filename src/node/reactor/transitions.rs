@@ -13,7 +13,7 @@ use nacre_shards::durable::changes::contents;
 use nacre_shards::durable::command::Command;
 use nacre_shards::message::waiter::Purpose;
 
-pub(super) fn report(tables: &Tables, webhook: Option<&Queue>, command: &[u8], revision: u64) {
+pub(super) fn notify(tables: &Tables, webhook: Option<&Queue>, command: &[u8], revision: u64) {
     let changes = tables.changes();
     if !changes.may_have_events_at(revision) {
         return;

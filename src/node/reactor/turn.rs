@@ -71,7 +71,7 @@ impl Reactor {
             if let Some(cpu_us) =
                 timer.begin_turn(started_ns).filter(|_| self.core_state.shard.is_started())
             {
-                self.core_state.metrics.record_turn(cpu_us);
+                self.core_state.metrics.record_loop_iteration(cpu_us);
             }
             self.core_state.read_ns = started_ns;
             self.core_state.shard.set_loop_start_us(started_ns / 1_000);
@@ -96,7 +96,7 @@ impl Reactor {
                     && deferred.has_no_ready_calls()
                     && prober.has_no_results();
                 let calls_idle = calls_idle && tasks.is_idle();
-                let raft_idle = replica.as_ref().is_none_or(|replica| replica.is_idle());
+                let raft_idle = replica.as_ref().is_none_or(|replica| replica.is_outbox_empty());
                 port.is_idle() && raft_idle && shard_client.is_idle() && calls_idle && keeps_running
             };
             let (parker, engine) = (&self.parker, &mut self.engine);
@@ -173,7 +173,7 @@ impl Reactor {
     fn handle_task_calls(&mut self) -> usize {
         let (core_state, sends) = (&mut self.core_state, self.engine.sends());
         let mut count = core_state.resume_deferred(sends);
-        while let Some((from, number)) = core_state.shard_client.take_ack() {
+        while let Some((from, number)) = core_state.shard_client.take_datagram_ack() {
             core_state.dispatch(sends, Message::DatagramAck { from, number });
             count += 1;
         }
@@ -234,7 +234,7 @@ impl Reactor {
         };
         loop {
             let batch = pushes.min(PUSHES_PER_SUBMIT);
-            self.drain_shard(batch);
+            self.drain_shard_output(batch);
             pushes -= batch;
             self.push_budget = self.push_budget.saturating_sub(batch);
             if !self.core_state.shard.has_work() {
@@ -253,12 +253,12 @@ impl Reactor {
         }
     }
 
-    fn drain_shard(&mut self, pushes: usize) {
+    fn drain_shard_output(&mut self, pushes: usize) {
         self.port.report_reply_capacity(|core, free| {
             self.capacity[usize::from(core.0)] =
                 free.saturating_sub(self.queue_limits.requests_max);
         });
-        self.core_state.drain(self.engine.sends(), DrainLimits { changes: &self.capacity, pushes });
+        self.core_state.flush(self.engine.sends(), DrainLimits { changes: &self.capacity, pushes });
     }
 
     fn flush_outgoing(&mut self) {

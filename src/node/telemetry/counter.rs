@@ -13,7 +13,7 @@ use nacre_transport::{grpc, http2};
 
 /// The components of one core that keep their own counters. Absent components export no metrics.
 #[derive(Clone, Copy)]
-pub(crate) struct Sources<'a> {
+pub(crate) struct MetricSources<'a> {
     pub engine: &'a engine::Counters,
     pub grpc: &'a grpc::Counters,
     pub http2: &'a http2::Counters,
@@ -59,7 +59,7 @@ macro_rules! entries {
             }
 
             /// Reads the metric; `None` if this core has no component that supplies it.
-            pub(crate) fn read(self, $sources: Sources<'_>) -> Option<u64> {
+            pub(crate) fn read(self, $sources: MetricSources<'_>) -> Option<u64> {
                 $(let $alias = &$part;)*
                 match self {
                     $($( Self::$id => { $(return Some($source as u64);)? } )*)*
@@ -72,7 +72,7 @@ macro_rules! entries {
 
 entries! {
     /// Monotonic counters.
-    Counter, reading Sources { engine, grpc, http2, shard, passwords, policy, store, database } => {
+    Counter, reading MetricSources { engine, grpc, http2, shard, passwords, policy, store, database } => {
         home = shard.home, configs = home.configs, owner = shard.owner, checks = shard.checks
     }
     "nacre_connections_accepted", "gRPC connections accepted" { Accepted [] = engine.accepted }
@@ -413,7 +413,7 @@ entries! {
 
 entries! {
     /// Gauges. Each core sets its own share, and a scrape adds them up.
-    Gauge, reading Sources { shard, store, database, .. } => {
+    Gauge, reading MetricSources { shard, store, database, .. } => {
         home = shard.home, owner = shard.owner, checks = shard.checks
     }
     "nacre_connections", "Open gRPC connections, by the client's module (empty before the setup)" {
@@ -560,7 +560,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_unique_and_families_are_adjacent() {
+    fn metric_names_are_unique_and_each_family_is_listed_contiguously() {
         assert_unique_and_grouped(&Counter::ENTRIES, true);
         assert_unique_and_grouped(&Gauge::ENTRIES, false);
         for (at, counter) in Counter::ALL.iter().enumerate() {

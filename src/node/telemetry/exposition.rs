@@ -49,7 +49,7 @@ impl Format {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Page {
+pub enum MetricsPage {
     /// For `/metrics`: only metrics that pass `promtool check metrics`.
     Conformant,
     /// For `/actuator/prometheus`: adds the metrics that Nacos' dashboards use although their names
@@ -59,7 +59,7 @@ pub enum Page {
 
 /// Renders a metrics page. The base page has 16 KiB and takes 0.5 ms on the serving core; each
 /// request type and path in use adds to that.
-pub fn render_metrics(metrics: &Arc<Metrics>, format: Format, page: Page) -> String {
+pub fn render_metrics(metrics: &Arc<Metrics>, format: Format, page: MetricsPage) -> String {
     let mut registry = Registry::default();
     let scrape = Scrape { metrics: Arc::clone(metrics), process: ProcessStats::read(), page };
     registry.register_collector(Box::new(scrape));
@@ -103,7 +103,7 @@ type Labels<'a> = &'a [(&'a str, &'a str)];
 struct Scrape {
     metrics: Arc<Metrics>,
     process: ProcessStats,
-    page: Page,
+    page: MetricsPage,
 }
 
 impl Collector for Scrape {
@@ -153,7 +153,7 @@ impl Scrape {
         let help = "Connections closed by the HTTP/2 layer, by reason";
         let mut metric =
             out.encode_descriptor("nacre_http2_closed", help, None, MetricType::Counter)?;
-        for (reason, count) in self.metrics.http2_closed() {
+        for (reason, count) in self.metrics.http2_close_counts() {
             write_counter(&mut metric, &[("reason", reason)], count)?;
         }
         Ok(())
@@ -170,7 +170,7 @@ impl Scrape {
         let name = "nacre_core_longest_turn_seconds";
         let help = "CPU time of the longest event loop iteration in the last one to two minutes";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
-        for (core, cpu_us) in self.metrics.longest_turn_us_by_core().enumerate() {
+        for (core, cpu_us) in self.metrics.longest_iteration_us_by_core().enumerate() {
             write_gauge(&mut metric, &[("core", core.to_string().as_str())], to_seconds(cpu_us))?;
         }
         Ok(())
@@ -202,7 +202,7 @@ impl Scrape {
         let help = "HTTP requests, by path, method and status";
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Histogram)?;
         let mut written = Ok(());
-        self.metrics.for_each_path(|path, method, status, count, sum_us| {
+        self.metrics.for_each_series(|path, method, status, count, sum_us| {
             let (status, outcome) = request::status_labels(status);
             let labels: Labels = &[
                 ("exception", "None"),
@@ -233,7 +233,8 @@ impl Scrape {
 
     fn limit_usage(&self) -> [(&'static str, u64, u64); 12] {
         let (metrics, bounds) = (&self.metrics, self.metrics.configured_limits());
-        let (all, fullest) = (|gauge| metrics.gauge(gauge), |gauge| metrics.highest_gauge(gauge));
+        let (all, fullest) =
+            (|gauge| metrics.gauge(gauge), |gauge| metrics.max_gauge_of_any_core(gauge));
         // Writes stop once free space falls to the reserve, so report the ratio reserve / free.
         let free = all(Gauge::StoreFreeBytes);
         [
@@ -285,7 +286,7 @@ impl Scrape {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             write_gauge(&mut metric, &[], value)?;
         }
-        if self.page == Page::Full {
+        if self.page == MetricsPage::Full {
             let (name, help) = ("system_cpu_count", "Number of CPUs of the host");
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Gauge)?;
             write_gauge(&mut metric, &[], process.cpus as f64)?;
@@ -374,19 +375,19 @@ impl Scrape {
             (
                 "nacre_member_connections_refused",
                 "Connections rejected on the peer port",
-                cluster_members.rejected_connections(),
+                cluster_members.rejected_connection_count(),
             ),
             (
                 "nacre_member_services_halved",
                 "Services that lost more than nacre.naming.sudden-loss of their instances when a \
                  member left",
-                cluster_members.sudden_losses(),
+                cluster_members.sudden_loss_count(),
             ),
             (
                 "nacre_member_services_spared",
                 "Services whose instances were retained for another 15 s because of \
                  nacre.naming.sudden-loss",
-                cluster_members.deferred_losses(),
+                cluster_members.deferred_loss_count(),
             ),
         ] {
             let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;

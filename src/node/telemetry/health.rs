@@ -70,7 +70,7 @@ impl Readiness {
         };
     }
 
-    pub fn has(&self, impairment: Impairment) -> bool {
+    pub fn has_impairment(&self, impairment: Impairment) -> bool {
         self.0.impairments.load(Ordering::Acquire) & impairment as u8 != 0
     }
 
@@ -81,7 +81,7 @@ impl Readiness {
 
     /// Fails if this node is impaired and a replacement node exists; without one, stale instance
     /// lists are better than none. Every client API that reads services or instances calls this.
-    pub fn check_lists(&self) -> Result<(), CallError> {
+    pub fn check_can_serve(&self) -> Result<(), CallError> {
         let is_impaired = self.0.impairments.load(Ordering::Acquire) != 0;
         match is_impaired && self.0.replacement.load().is_some() {
             true => {
@@ -95,7 +95,7 @@ impl Readiness {
         self.0.replacement.store(to.map(Arc::new));
     }
 
-    pub fn replacement(&self) -> Option<ServerAddr> {
+    pub fn replacement_node(&self) -> Option<ServerAddr> {
         self.0.replacement.load().as_deref().cloned()
     }
 
@@ -105,7 +105,7 @@ impl Readiness {
     }
 
     /// A counter that [`Self::redirect_streams`] increments. Streams end when it changes.
-    pub fn stream_redirects(&self) -> u64 {
+    pub fn stream_redirect_count(&self) -> u64 {
         self.0.stream_redirects.load(Ordering::Acquire)
     }
 
@@ -118,11 +118,11 @@ impl Readiness {
         self.0.is_isolated.load(Ordering::Acquire)
     }
 
-    /// Calls `shed` periodically while [`Self::check_lists`] fails. Never returns.
-    pub async fn shed_streams(self, shed: impl Fn(CallError)) {
+    /// Calls `shed` periodically while [`Self::check_can_serve`] fails. Never returns.
+    pub async fn shed_streams_while_incomplete(self, shed: impl Fn(CallError)) {
         loop {
             sleep(SHED_INTERVAL).await;
-            if let Err(error) = self.check_lists() {
+            if let Err(error) = self.check_can_serve() {
                 shed(error);
             }
         }
@@ -161,7 +161,7 @@ pub enum ResponseFormat {
 /// The message that Nacos returns when it is not ready.
 const NOT_READY: &str = "naming not in readiness";
 
-pub fn respond(probe: HealthProbe, shape: ResponseFormat, state: ReadinessState) -> Reply {
+pub fn health_response(probe: HealthProbe, shape: ResponseFormat, state: ReadinessState) -> Reply {
     let is_healthy = probe == HealthProbe::Liveness || state == ReadinessState::Up;
     match (shape, is_healthy) {
         (ResponseFormat::Text, true) => reply::text(StatusCode::OK, "OK"),
@@ -199,10 +199,10 @@ mod tests {
             (ResponseFormat::StrictEnvelope, ReadinessState::Up, 200, ok),
             (ResponseFormat::StrictEnvelope, ReadinessState::Stopping, 500, no),
         ] {
-            let reply = respond(HealthProbe::Readiness, format, state);
+            let reply = health_response(HealthProbe::Readiness, format, state);
             assert_eq!(reply.status(), status, "{format:?} {state:?}");
             assert_eq!(reply.body().bytes(), body.as_bytes(), "{format:?} {state:?}");
-            let alive = respond(HealthProbe::Liveness, format, state);
+            let alive = health_response(HealthProbe::Liveness, format, state);
             assert_eq!(alive.status(), 200, "{format:?} {state:?}");
             assert!(
                 alive.body().bytes().to_ascii_lowercase().ends_with(b"ok\"}")
@@ -215,11 +215,11 @@ mod tests {
     fn the_actuator_is_down_unless_the_node_is_ready() {
         for state in [ReadinessState::Starting, ReadinessState::Stopping, ReadinessState::Impaired]
         {
-            let reply = respond(HealthProbe::Readiness, ResponseFormat::Actuator, state);
+            let reply = health_response(HealthProbe::Readiness, ResponseFormat::Actuator, state);
             assert_eq!(reply.status(), 503);
             assert_eq!(reply.body().bytes(), br#"{"status":"DOWN"}"#);
             assert_eq!(
-                respond(HealthProbe::Liveness, ResponseFormat::Actuator, state).status(),
+                health_response(HealthProbe::Liveness, ResponseFormat::Actuator, state).status(),
                 200
             );
         }
@@ -236,16 +236,16 @@ mod tests {
     }
 
     #[test]
-    fn list_reads_fail_only_if_impaired_and_another_node_can_serve() {
+    fn instance_list_reads_fail_only_if_node_is_impaired_and_another_can_serve() {
         use Impairment::{Behind, Diverged, Foreign, Forked, IncompleteView};
         for impairment in [Behind, Diverged, Foreign, Forked, IncompleteView] {
             let readiness = Readiness::new();
             readiness.set_impairment(impairment, true);
-            assert!(readiness.check_lists().is_ok(), "no replacement node: {impairment:?}");
+            assert!(readiness.check_can_serve().is_ok(), "no replacement node: {impairment:?}");
             readiness.set_replacement(ServerAddr::from_member("127.0.0.1:8848"));
-            assert!(readiness.check_lists().is_err(), "{impairment:?}");
+            assert!(readiness.check_can_serve().is_err(), "{impairment:?}");
             readiness.set_impairment(impairment, false);
-            assert!(readiness.check_lists().is_ok(), "{impairment:?}");
+            assert!(readiness.check_can_serve().is_ok(), "{impairment:?}");
         }
     }
 

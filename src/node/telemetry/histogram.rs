@@ -118,7 +118,7 @@ mod tests {
         let edges =
             (0..BUCKETS).map(bucket_lower_bound_ns).flat_map(|ns| [ns, ns.saturating_sub(1)]);
         for (at, ns) in edges.chain([u64::MAX]).enumerate() {
-            metrics.core(at % 2).record_latency(series, ns);
+            metrics.handle(at % 2).record_latency(series, ns);
             expected.record(ns.min(LATENCY_NS_MAX)).unwrap();
         }
         let counts = metrics.merged_histogram(&[series]);

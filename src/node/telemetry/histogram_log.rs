@@ -1,7 +1,7 @@
 //! Exports the latency histograms as a result file of `nacre-loadgen`: an HdrHistogram log of
 //! nanoseconds, with a description in one comment line.
 //!
-//! [`reset`] and [`export`] read the histograms of all cores, so call them off the core threads.
+//! [`reset_histograms`] and [`export`] read the histograms of all cores, so call them off the core threads.
 
 use crate::telemetry::histogram::{BucketCounts, Series};
 use crate::telemetry::metrics::Metrics;
@@ -29,8 +29,8 @@ struct HistogramSnapshot {
     counts: Vec<BucketCounts>,
 }
 
-pub fn reset(metrics: &Metrics, epoch: Epoch) {
-    metrics.reset_longest_turns();
+pub fn reset_histograms(metrics: &Metrics, epoch: Epoch) {
+    metrics.reset_longest_iterations();
     let counts = Series::all().map(|(series, _)| metrics.merged_histogram(&[series])).collect();
     metrics.baseline.0.store(Arc::new(HistogramSnapshot { at_ms: epoch.elapsed_ms(), counts }));
 }
@@ -45,7 +45,7 @@ pub fn export(metrics: &Metrics, epoch: Epoch) -> io::Result<Vec<u8>> {
         "target": "nacre", "scenario": "server", "workload": "live traffic",
         "context": {
             "version": env!("CARGO_PKG_VERSION"),
-            "cores_usable": metrics.cores(),
+            "cores_usable": metrics.core_count(),
             "unix_seconds": start.as_secs(),
         },
         "figures": {}, "notes": [], "faults": [],

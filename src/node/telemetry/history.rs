@@ -58,13 +58,13 @@ impl MetricsHistory {
 }
 
 #[derive(Debug, Default)]
-struct Sampler {
+struct MetricsSampler {
     at_ms: u64,
     requests: u64,
     pushes: BucketCounts,
 }
 
-impl Sampler {
+impl MetricsSampler {
     fn sample(&mut self, metrics: &Metrics, at_ms: u64, unix_ms: u64) -> Sample {
         let requests = metrics.request_count() + metrics.counter(Counter::HttpRequests);
         let pushes = metrics.merged_histogram(&Series::PUSHES);
@@ -76,7 +76,7 @@ impl Sampler {
             |quantile| Some((pushes.as_ref()?.value_at_quantile(quantile) / 1_000) as f64 / 1e3);
         Sample {
             unix_ms,
-            connections: metrics.connections(),
+            connections: metrics.connection_count(),
             requests_per_second: (rate * 100.0).round() / 100.0,
             push_p50_ms: push_ms(0.5),
             push_p99_ms: push_ms(0.99),
@@ -94,7 +94,7 @@ fn replication_lag(metrics: &Metrics) -> Option<u64> {
 
 /// Samples the metrics every ten seconds. Runs once per node, from startup.
 pub async fn sample_periodically(metrics: Arc<Metrics>, epoch: Epoch) {
-    let mut sampler = Sampler { at_ms: epoch.elapsed_ms(), ..Sampler::default() };
+    let mut sampler = MetricsSampler { at_ms: epoch.elapsed_ms(), ..MetricsSampler::default() };
     loop {
         sleep(Duration::from_millis(INTERVAL_MS)).await;
         metrics.history.push(sampler.sample(&metrics, epoch.elapsed_ms(), epoch.unix_ms()));
@@ -108,20 +108,20 @@ mod tests {
     use nacre_proto::request::Kind;
 
     #[test]
-    fn sample_covers_only_the_last_interval() {
-        let (metrics, mut sampler) = (Metrics::new(2, &[]), Sampler::default());
+    fn metrics_sample_covers_only_the_last_interval() {
+        let (metrics, mut sampler) = (Metrics::new(2, &[]), MetricsSampler::default());
         for at in 0..100 {
-            let core = metrics.core(at % 2);
+            let core = metrics.handle(at % 2);
             core.record_request(Kind::Instance, 0, 1);
             core.record_latency(
                 Series::PUSHES[at % 2],
                 if at < 90 { 1_000_000 } else { 50_000_000 },
             );
         }
-        metrics.core(0).set_counter(Counter::HttpRequests, 5);
-        metrics.core(1).set_gauge(Gauge::ConnectionsNaming, 3);
+        metrics.handle(0).set_counter(Counter::HttpRequests, 5);
+        metrics.handle(1).set_gauge(Gauge::ConnectionsNaming, 3);
         metrics.history.push(sampler.sample(&metrics, 10_000, 1));
-        metrics.config().members.set(vec![Member {
+        metrics.config().members.set_members(vec![Member {
             address: "127.0.0.1:8848".into(),
             node: 2,
             status: MemberStatus::Up,
@@ -141,8 +141,8 @@ mod tests {
     }
 
     #[test]
-    fn the_history_is_bounded_and_ordered() {
-        let (metrics, mut sampler) = (Metrics::new(1, &[]), Sampler::default());
+    fn metrics_history_is_bounded_and_ordered() {
+        let (metrics, mut sampler) = (Metrics::new(1, &[]), MetricsSampler::default());
         for at in 0..1_000 {
             metrics.history.push(sampler.sample(&metrics, at, at));
         }

@@ -67,9 +67,9 @@ pub fn init_with_writer<W: io::Write + 'static>(
     result.map_err(LogError::Init)
 }
 
-type FilterUpdate = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
+type AddFilterDirective = dyn Fn(Directive) -> Result<(), LogError> + Send + Sync;
 
-static FILTER: OnceLock<Box<FilterUpdate>> = OnceLock::new();
+static FILTER: OnceLock<Box<AddFilterDirective>> = OnceLock::new();
 
 fn store_reload_handle<S: 'static>(handle: reload::Handle<EnvFilter, S>) {
     let change = move |directive: Directive| {

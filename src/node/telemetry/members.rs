@@ -64,7 +64,7 @@ impl Members {
         self.0.members.load_full()
     }
 
-    pub fn set(&self, members: Vec<Member>) {
+    pub fn set_members(&self, members: Vec<Member>) {
         self.0.members.store(Arc::new(members));
     }
 
@@ -97,21 +97,21 @@ impl Members {
         true
     }
 
-    pub fn rejected_connections(&self) -> u64 {
+    pub fn rejected_connection_count(&self) -> u64 {
         self.0.rejected.load(Ordering::Relaxed)
     }
 
     /// Number of services that had a sudden loss of instances after a member departed.
-    pub fn sudden_losses(&self) -> u64 {
+    pub fn sudden_loss_count(&self) -> u64 {
         self.0.sudden_losses.load(Ordering::Relaxed)
     }
 
     /// Number of services whose sudden loss of instances was postponed by a grace period.
-    pub fn deferred_losses(&self) -> u64 {
+    pub fn deferred_loss_count(&self) -> u64 {
         self.0.deferred_losses.load(Ordering::Relaxed)
     }
 
-    pub fn set_losses(&self, sudden: u64, deferred: u64) {
+    pub fn set_sudden_loss_counts(&self, sudden: u64, deferred: u64) {
         self.0.sudden_losses.store(sudden, Ordering::Relaxed);
         self.0.deferred_losses.store(deferred, Ordering::Relaxed);
     }

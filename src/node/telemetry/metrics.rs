@@ -147,7 +147,7 @@ impl CoreMetrics {
     }
 
     /// Sets the sum, count and maximum of the latencies from push to acknowledgement.
-    pub fn set_push_cost(&self, sum_us: u64, count: u64, max_us: u64) {
+    pub fn set_push_ack_latency(&self, sum_us: u64, count: u64, max_us: u64) {
         self.push_cost_us.set(sum_us);
         self.push_cost_count.set(count);
         self.push_cost_max_us.set(max_us);
@@ -157,21 +157,21 @@ impl CoreMetrics {
         self.busy_us.add(worked_us);
     }
 
-    pub fn record_turn(&self, cpu_us: u64) {
+    pub fn record_loop_iteration(&self, cpu_us: u64) {
         self.longest_turn_us[0].raise_to(cpu_us);
         if cpu_us > TURN_BUDGET_US {
             self.inc(Counter::LongTurns);
         }
     }
 
-    pub fn set_http2_closed(&self, reason: usize, total: u64) {
+    pub fn set_http2_close_count(&self, reason: usize, total: u64) {
         if let Some(cell) = self.http2_closed.get(reason) {
             cell.set(total);
         }
     }
 
     /// Starts a new window for the maximum latencies if the current one has ended. Call regularly.
-    pub fn rotate_window(&self, tick_ms: u64) {
+    pub fn rotate_max_latency_window(&self, tick_ms: u64) {
         if tick_ms.saturating_sub(self.window_start_ms.get()) < MAX_WINDOW_MS {
             return;
         }
@@ -188,7 +188,7 @@ impl CoreMetrics {
 
 #[derive(Debug, Clone, Default)]
 pub struct MetricsConfig {
-    /// The HTTP/2 close reasons that [`CoreMetrics::set_http2_closed`] counts.
+    /// The HTTP/2 close reasons that [`CoreMetrics::set_http2_close_count`] counts.
     pub http2_reasons: Vec<&'static str>,
     /// The paths of the HTTP port. [`CoreMetrics::record_http`] takes an index into this list.
     pub paths: Vec<&'static str>,
@@ -235,7 +235,7 @@ pub struct CoreMetricsHandle {
 }
 
 impl CoreMetricsHandle {
-    pub fn node_gauge(&self, gauge: Gauge) -> u64 {
+    pub fn gauge_of_all_cores(&self, gauge: Gauge) -> u64 {
         self.metrics.gauge(gauge)
     }
 }
@@ -264,9 +264,9 @@ impl Metrics {
         })
     }
 
-    pub fn core(self: &Arc<Self>, core: usize) -> CoreMetricsHandle {
-        assert!(core < self.cores.len(), "a core of this node");
-        CoreMetricsHandle { metrics: Arc::clone(self), core }
+    pub fn handle(self: &Arc<Self>, handle: usize) -> CoreMetricsHandle {
+        assert!(handle < self.cores.len(), "a core of this node");
+        CoreMetricsHandle { metrics: Arc::clone(self), core: handle }
     }
 
     pub fn config(&self) -> &MetricsConfig {
@@ -289,12 +289,12 @@ impl Metrics {
         self.sum_over_cores(|core| core.gauges[gauge as usize].get())
     }
 
-    pub fn connections(&self) -> u64 {
+    pub fn connection_count(&self) -> u64 {
         CONNECTION_GAUGES.iter().map(|gauge| self.gauge(*gauge)).sum()
     }
 
     /// A gauge's highest value on any core, for comparison with per-core limits.
-    pub fn highest_gauge(&self, gauge: Gauge) -> u64 {
+    pub fn max_gauge_of_any_core(&self, gauge: Gauge) -> u64 {
         self.max_over_cores(|core| core.gauges[gauge as usize].get())
     }
 
@@ -302,13 +302,16 @@ impl Metrics {
         &self.config.bounds
     }
 
-    pub fn cores(&self) -> usize {
+    pub fn core_count(&self) -> usize {
         self.cores.len()
     }
 
     /// Calls `row` with the path (`None` if unknown), method, status, request count and total
     /// latency of each combination that has occurred.
-    pub fn for_each_path(&self, mut row: impl FnMut(Option<&'static str>, usize, usize, u64, u64)) {
+    pub fn for_each_series(
+        &self,
+        mut row: impl FnMut(Option<&'static str>, usize, usize, u64, u64),
+    ) {
         let names = self.config.paths.iter().copied().map(Some).chain([None]);
         for (at, name) in names.enumerate() {
             let seen = |core: &CoreMetrics| core.paths[at].get().is_some();
@@ -374,7 +377,7 @@ impl Metrics {
     }
 
     /// Returns the count, sum and maximum of the push acknowledgement latencies.
-    pub fn push_costs(&self) -> (u64, u64, u64) {
+    pub fn push_ack_latency(&self) -> (u64, u64, u64) {
         let count = self.sum_over_cores(|core| core.push_cost_count.get());
         let sum = self.sum_over_cores(|core| core.push_cost_us.get());
         (count, sum, self.max_over_cores(|core| core.push_cost_max_us.get()))
@@ -385,18 +388,18 @@ impl Metrics {
     }
 
     /// Each core's longest event loop iteration in the last one to two minutes.
-    pub fn longest_turn_us_by_core(&self) -> impl Iterator<Item = u64> {
+    pub fn longest_iteration_us_by_core(&self) -> impl Iterator<Item = u64> {
         self.cores
             .iter()
             .map(|core| core.longest_turn_us[0].get().max(core.longest_turn_us[1].get()))
     }
 
     /// Resets the maximum event loop iteration times. A concurrent update may be kept or lost.
-    pub(super) fn reset_longest_turns(&self) {
+    pub(super) fn reset_longest_iterations(&self) {
         self.cores.iter().flat_map(|core| &core.longest_turn_us).for_each(|cell| cell.set(0));
     }
 
-    pub fn http2_closed(&self) -> impl Iterator<Item = (&'static str, u64)> {
+    pub fn http2_close_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         let reasons = self.config.http2_reasons.iter();
         reasons
             .enumerate()
@@ -411,7 +414,7 @@ mod tests {
     #[test]
     fn counters_and_gauges_are_summed_over_cores() {
         let metrics = Metrics::new(2, &["rapid_reset", "ping_flood"]);
-        let (first, second) = (metrics.core(0), metrics.core(1));
+        let (first, second) = (metrics.handle(0), metrics.handle(1));
         first.inc(Counter::Accepted);
         second.add(Counter::Accepted, 2);
         second.set_counter(Counter::SentBytes, 7);
@@ -419,14 +422,14 @@ mod tests {
         first.set_gauge(Gauge::Services, 3);
         second.set_gauge(Gauge::Services, 4);
         second.set_gauge(Gauge::Services, 1);
-        first.set_http2_closed(1, 5);
-        second.set_http2_closed(9, 5);
+        first.set_http2_close_count(1, 5);
+        second.set_http2_close_count(9, 5);
         first.add_busy_us(10);
         first.add_busy_us(5);
         assert_eq!(metrics.counter(Counter::Accepted), 3);
         assert_eq!(metrics.counter(Counter::SentBytes), 9);
         assert_eq!(metrics.gauge(Gauge::Services), 4);
-        let closed: Vec<_> = metrics.http2_closed().collect();
+        let closed: Vec<_> = metrics.http2_close_counts().collect();
         assert_eq!(closed, [("rapid_reset", 0), ("ping_flood", 5)]);
         assert_eq!(metrics.busy_us_by_core().collect::<Vec<_>>(), [15, 0]);
     }
@@ -434,7 +437,7 @@ mod tests {
     #[test]
     fn counts_requests_by_type_outcome_and_latency() {
         let metrics = Metrics::new(2, &[]);
-        let (first, second) = (metrics.core(0), metrics.core(1));
+        let (first, second) = (metrics.handle(0), metrics.handle(1));
         first.record_request(Kind::Instance, 0, 3);
         second.record_request(Kind::Instance, 0, 1_500);
         first.record_request(Kind::Instance, 503, 20_000_000);
@@ -452,14 +455,14 @@ mod tests {
     #[test]
     fn max_latency_expires_after_two_windows() {
         let metrics = Metrics::new(1, &[]);
-        let core = metrics.core(0);
+        let core = metrics.handle(0);
         core.record_request(Kind::HealthCheck, 0, 900);
-        core.rotate_window(1_000);
+        core.rotate_max_latency_window(1_000);
         assert_eq!(metrics.max_latency_us(Kind::HealthCheck), 900);
-        core.rotate_window(MAX_WINDOW_MS);
+        core.rotate_max_latency_window(MAX_WINDOW_MS);
         core.record_request(Kind::HealthCheck, 0, 100);
         assert_eq!(metrics.max_latency_us(Kind::HealthCheck), 900);
-        core.rotate_window(2 * MAX_WINDOW_MS);
+        core.rotate_max_latency_window(2 * MAX_WINDOW_MS);
         assert_eq!(metrics.max_latency_us(Kind::HealthCheck), 100);
     }
 
@@ -467,12 +470,12 @@ mod tests {
     fn counts_http_requests_by_path_method_and_status() {
         let config = MetricsConfig { paths: vec!["/a", "/b"], ..MetricsConfig::default() };
         let metrics = Metrics::with_config(2, config);
-        metrics.core(0).record_http(1, "GET", 200, 7);
-        metrics.core(1).record_http(1, "GET", 200, 5);
-        metrics.core(1).record_http(1, "POST", 418, 3);
-        metrics.core(0).record_http(99, "BREW", 404, 1);
+        metrics.handle(0).record_http(1, "GET", 200, 7);
+        metrics.handle(1).record_http(1, "GET", 200, 5);
+        metrics.handle(1).record_http(1, "POST", 418, 3);
+        metrics.handle(0).record_http(99, "BREW", 404, 1);
         let mut rows = Vec::new();
-        metrics.for_each_path(|path, method, status, count, sum_us| {
+        metrics.for_each_series(|path, method, status, count, sum_us| {
             let status = request::status_labels(status);
             rows.push((path, request::METHOD_TAGS[method], status, count, sum_us));
         });
@@ -488,10 +491,10 @@ mod tests {
     }
 
     #[test]
-    fn push_costs_are_aggregated_over_cores() {
+    fn push_ack_latencies_are_aggregated_over_cores() {
         let metrics = Metrics::new(2, &[]);
-        metrics.core(0).set_push_cost(10, 1, 10);
-        metrics.core(1).set_push_cost(30, 1, 30);
-        assert_eq!(metrics.push_costs(), (2, 40, 30));
+        metrics.handle(0).set_push_ack_latency(10, 1, 10);
+        metrics.handle(1).set_push_ack_latency(30, 1, 30);
+        assert_eq!(metrics.push_ack_latency(), (2, 40, 30));
     }
 }

@@ -9,9 +9,9 @@ use std::sync::OnceLock;
 static STARTED_AT: OnceLock<f64> = OnceLock::new();
 
 /// Records this program's start time. The process may be older: `cargo run` builds, then execs.
-pub fn record_start() {
+pub fn record_start_time() {
     let since_boot = fs::read_to_string("/proc/uptime").unwrap_or_default();
-    STARTED_AT.get_or_init(|| first_number(&since_boot));
+    STARTED_AT.get_or_init(|| first_number_or_zero(&since_boot));
 }
 
 /// Process statistics at one scrape. Unreadable values are 0.
@@ -65,7 +65,7 @@ pub fn memory_usage_ratio() -> f64 {
 fn used_memory_ratio(meminfo: &str) -> f64 {
     let (all, free) =
         (rest_of_line_after(meminfo, "MemTotal:"), rest_of_line_after(meminfo, "MemAvailable:"));
-    match (all.map(first_number), free.map(first_number)) {
+    match (all.map(first_number_or_zero), free.map(first_number_or_zero)) {
         (Some(all), Some(free)) if all > 0.0 => (all - free) / all,
         _ => 0.0,
     }
@@ -86,7 +86,7 @@ fn parse_proc_files(
     let field =
         |number: usize| fields.get(number - 3).and_then(|text| text.parse().ok()).unwrap_or(0);
     let cpu_seconds = (field(14) + field(15)) as f64 / TICKS_PER_SEC;
-    let since_boot = first_number(uptime);
+    let since_boot = first_number_or_zero(uptime);
     let process_started = field(22) as f64 / TICKS_PER_SEC;
     let started = program_started.max(process_started);
     let age_seconds = since_boot - process_started;
@@ -106,11 +106,11 @@ fn parse_proc_files(
         threads: field(20),
         open_files: 0,
         open_files_max: rest_of_line_after(limits, "Max open files")
-            .map_or(0, |text| first_number(text) as u64),
+            .map_or(0, |text| first_number_or_zero(text) as u64),
         start_seconds: boot_time + started,
         uptime_seconds: (since_boot - started).max(0.0),
         cpus: system.lines().filter(per_cpu).count() as u64,
-        load_average_1m: first_number(load),
+        load_average_1m: first_number_or_zero(load),
         system_cpu_usage: if all > 0.0 { (all - idle) / all } else { 0.0 },
         cpu_usage: if age_seconds > 0.0 { cpu_seconds / age_seconds } else { 0.0 },
     }
@@ -120,7 +120,7 @@ fn rest_of_line_after<'a>(text: &'a str, start: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(start)).map(str::trim)
 }
 
-fn first_number(text: &str) -> f64 {
+fn first_number_or_zero(text: &str) -> f64 {
     text.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or(0.0)
 }
 
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_current_process() {
+    fn process_stats_can_be_read_for_the_current_process() {
         let process = ProcessStats::read();
         assert!(process.resident_bytes > 0 && process.open_files > 0 && process.cpus > 0);
         assert!(process.start_seconds > 1.6e9 && process.open_files_max > 0, "{process:?}");

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn released_labels_are_stable() {
+    fn request_type_labels_match_those_of_earlier_releases() {
         for (kind, class, module) in [
             (Kind::ServerCheck, "ServerCheckRequest", "internal"),
             (Kind::HealthCheck, "HealthCheckRequest", "internal"),

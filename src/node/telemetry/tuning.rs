@@ -38,7 +38,7 @@ pub enum SettingStatus {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SettingRow {
+pub struct HostSettingRow {
     pub setting: &'static str,
     pub current: String,
     pub recommended: String,
@@ -48,7 +48,7 @@ pub struct SettingRow {
     pub command: String,
 }
 
-pub fn evaluate_settings(host: &HostInfo, load: &TargetLoad) -> Vec<SettingRow> {
+pub fn evaluate_settings(host: &HostInfo, load: &TargetLoad) -> Vec<HostSettingRow> {
     rows::all_rows(host, load.clients, load.cores.unwrap_or(host.cores).max(1))
 }
 

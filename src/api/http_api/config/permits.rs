@@ -105,7 +105,7 @@ mod tests {
 
     #[test]
     fn one_tenant_cannot_hold_all_permits() {
-        let imports = Permits::for_imports(Metrics::new(1, &[]).core(0));
+        let imports = Permits::for_imports(Metrics::new(1, &[]).handle(0));
         let enter = |user| imports.acquire_as(Tenant::new(user, ""));
         let permits = ["a", "a", "a", "b", "c", "d"].map(enter);
         assert_eq!(permits.each_ref().map(Result::is_ok), [true, true, false, true, true, false]);
@@ -115,7 +115,7 @@ mod tests {
     fn exports_and_searches_have_separate_limits() {
         let metrics = Metrics::new(1, &[]);
         let (searches, exports) =
-            (Permits::for_searches(metrics.core(0)), Permits::for_exports(metrics.core(0)));
+            (Permits::for_searches(metrics.handle(0)), Permits::for_exports(metrics.handle(0)));
         let mut permits: Vec<Permit> =
             (0..EXPORTS.per_tenant).map(|_| exports.acquire().unwrap()).collect();
         let error = exports.clone().acquire().unwrap_err();

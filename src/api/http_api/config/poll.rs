@@ -60,7 +60,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
         deadline.extend_to(seconds.saturating_add(POLL_GRACE_SECONDS));
     }
     let open_connections =
-        || api.info.metrics.connections() + api.info.metrics.gauge(Gauge::LongPolls);
+        || api.info.metrics.connection_count() + api.info.metrics.gauge(Gauge::LongPolls);
     if hold_ms.is_some() && !api.info.limits.admit_connection(open_connections) {
         return Err(CallError::busy("too many connections and long polls").into());
     }
@@ -137,7 +137,7 @@ fn use_stored_md5s(api: &Api, watched: &mut [PollItem]) -> Result<(), HandlerErr
         let entries =
             encryption::uses_encryption(name.data_id).then(|| api.tables.candidate_configs(name));
         for entry in entries.unwrap_or_default() {
-            if let Some(md5) = encryption::stored_md5(&entry, &item.md5)? {
+            if let Some(md5) = encryption::to_ciphertext_md5(&entry, &item.md5)? {
                 item.md5 = md5.into();
             }
         }

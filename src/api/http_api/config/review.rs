@@ -113,7 +113,7 @@ fn check_size<'a>(text: &'a str, name: &str) -> Result<&'a str, CallError> {
 fn run_review(input: &ReviewInput, deadline: Deadline) -> Option<Value> {
     let ReviewInput { config_type, draft, before, base } = input;
     let problem = |problem: format::Problem| json!({ "line": problem.line, "column": problem.column, "why": problem.reason });
-    let problems = format::problems(config_type, draft, deadline);
+    let problems = format::list_problems(config_type, draft, deadline);
     if deadline.has_passed() && !problems.is_empty() {
         return None;
     }

@@ -34,7 +34,7 @@ pub fn local_rules(api: &Api) -> Value {
         "rules": limits.rule_statuses().iter().map(rule_json).collect::<Vec<_>>(),
         "connections": {
             "countLimit": max,
-            "open": metrics.connections() + metrics.gauge(Gauge::LongPolls),
+            "open": metrics.connection_count() + metrics.gauge(Gauge::LongPolls),
             "refused": rejected,
             "monitorIpList": *limits.monitored.addresses(),
         },

@@ -191,7 +191,7 @@ async fn scan_node(api: &Api) -> Result<ProblemScan, CallError> {
             }
             let services = || rows.iter().map(|row| row.service.clone()).collect();
             let query = || Inspection::SubscriberCounts { services: services() };
-            let counts = api.core_query.sum(rows.len(), query).await;
+            let counts = api.core_query.sum_counters(rows.len(), query).await;
             problems.extend(rows.into_iter().zip(counts).filter_map(|(row, count)| {
                 let subscribers = count + u64::from(row.pollers);
                 // A service without instances is no problem if only DNS, xDS or consoles watch it.

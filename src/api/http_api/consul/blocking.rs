@@ -122,7 +122,7 @@ impl BlockingQuery<'_> {
     /// incomplete, or if the user was revoked or has lost a permission.
     pub fn is_finished(&mut self) -> Result<bool, CallError> {
         let (request, api) = (self.request, self.request.api);
-        api.info.readiness.check_lists()?;
+        api.info.readiness.check_can_serve()?;
         let epoch = Some(api.authenticator.identities().load().epoch());
         if let Some(claims) = &request.claims
             && std::mem::replace(&mut self.epoch, epoch) != epoch
@@ -164,7 +164,7 @@ pub async fn respond(
     let bytes: usize = chunks.iter().map(Bytes::len).sum();
     wait_for_budget(RESPONSE_WORK + bytes.min(2 * CHUNK_BYTES)).await;
     // The node may have lost its peers while the documents were built.
-    request.api.info.readiness.check_lists()?;
+    request.api.info.readiness.check_can_serve()?;
     let index = consul_index(&documents);
     let mut reply = match bytes < GZIP_BYTES_MIN {
         true => reply::json(StatusCode::OK, chunks.concat()),

@@ -18,7 +18,7 @@ const PATH: &str = "/distro";
 const HEADER_BYTES_MAX: u32 = 4_096;
 
 /// Sends messages until `next`, which is given the previous response, returns `None`.
-pub async fn send_all(
+pub async fn send_all_messages(
     io: impl AsyncRead + AsyncWrite + Unpin,
     mut next: impl AsyncFnMut(Option<Bytes>) -> Option<Bytes>,
 ) -> Result<(), LinkError> {
@@ -54,7 +54,7 @@ pub async fn send_all(
 }
 
 /// Passes each message to `apply` and sends its result, until the link fails or it gives `None`.
-pub async fn receive_all(
+pub async fn receive_all_messages(
     io: impl AsyncRead + AsyncWrite + Unpin,
     mut apply: impl AsyncFnMut(Bytes) -> Option<Bytes>,
 ) -> Result<(), LinkError> {
@@ -111,7 +111,7 @@ mod tests {
     use std::net::TcpListener;
 
     /// Sends messages of these sizes over TLS. Returns the acked sizes and the receiver's error.
-    fn transfer(sizes: &[usize]) -> (Vec<usize>, LinkError) {
+    fn transfer_messages(sizes: &[usize]) -> (Vec<usize>, LinkError) {
         let secret = Secret::parse("a secret of sufficient length").unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
@@ -123,14 +123,14 @@ mod tests {
                 acknowledged.extend(response.map(size));
                 sizes.next().map(|size| vec![7; *size].into())
             };
-            send_all(io(PeerStream::connect(&address, &secret).await.unwrap()), next).await
+            send_all_messages(io(PeerStream::connect(&address, &secret).await.unwrap()), next).await
         };
         let receiving = async {
             let listener = Pollable::new(listener).unwrap();
             listener.readable().await.unwrap();
             let stream = PeerStream::accept(listener.get_ref().accept().unwrap().0, &secret).await;
             let apply = async |message: Bytes| Some(message.len().to_string().into());
-            receive_all(io(stream.unwrap()), apply).await
+            receive_all_messages(io(stream.unwrap()), apply).await
         };
         let (_, received) = executor::run(future::zip(sending, receiving)).unwrap();
         (acknowledged, received.unwrap_err())
@@ -139,7 +139,7 @@ mod tests {
     #[test]
     fn messages_may_exceed_the_window_but_not_the_size_limit() {
         let large = 3 * LINK_WINDOW_BYTES as usize;
-        let (acknowledged, error) = transfer(&[1, large, 4, MESSAGE_BYTES_MAX + 1, 5]);
+        let (acknowledged, error) = transfer_messages(&[1, large, 4, MESSAGE_BYTES_MAX + 1, 5]);
         assert_eq!(acknowledged, [1, large, 4]);
         assert!(error.to_string().contains("size limit"), "{error}");
     }

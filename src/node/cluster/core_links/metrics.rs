@@ -16,14 +16,14 @@ const DIRECTIONS: [&str; 2] = ["sent", "received"];
 
 /// One core's counters, indexed by direction. Only that core writes them; a scrape sums all cores.
 #[derive(Debug, Default)]
-struct CoreCounts {
+struct CoreLinkCounters {
     bytes: [AtomicU64; 2],
     links: [AtomicU64; 2],
 }
 
 #[derive(Debug)]
 pub struct Metrics {
-    cores: Vec<CachePadded<CoreCounts>>,
+    cores: Vec<CachePadded<CoreLinkCounters>>,
     link_bytes: [SharedCounter; 2],
     control_bytes: [SharedCounter; 2],
     errors: SharedCounter,
@@ -67,15 +67,15 @@ impl Metrics {
         self.cores[usize::from(core.0)].bytes[direction as usize].fetch_add(bytes as u64, Relaxed);
     }
 
-    pub fn link_opened(&self, core: Core, direction: Direction) {
+    pub fn count_link_opened(&self, core: Core, direction: Direction) {
         self.cores[usize::from(core.0)].links[direction as usize].fetch_add(1, Relaxed);
     }
 
-    pub fn link_closed(&self, core: Core, direction: Direction) {
+    pub fn count_link_closed(&self, core: Core, direction: Direction) {
         self.cores[usize::from(core.0)].links[direction as usize].fetch_sub(1, Relaxed);
     }
 
-    pub fn link_failed(&self, error: &LinkError) {
+    pub fn count_link_failure(&self, error: &LinkError) {
         tracing::debug!(target: "nacre::cluster::distro", %error, "a core link has failed");
         match error {
             LinkError::Timeout => self.timeouts.inc(),
@@ -84,7 +84,7 @@ impl Metrics {
         }
     }
 
-    pub fn link_overflowed(&self) {
+    pub fn count_link_overflow(&self) {
         self.overflows.inc();
     }
 }

@@ -24,7 +24,8 @@ pub(in crate::cluster) async fn connect(
     slots: SlotRange,
 ) -> Result<DetachedStream, LinkError> {
     // Use the bulk channel: closing a `Changes` connection would signal this node's departure.
-    let (stream, mut reader, hello) = links.open_dedicated(address, PeerChannel::Bulk).await?;
+    let (stream, mut reader, hello) =
+        links.open_dedicated_stream(address, PeerChannel::Bulk).await?;
     if hello.run_id() != Some(run) {
         return Err(LinkError::Rejected);
     }
@@ -36,14 +37,14 @@ pub(in crate::cluster) async fn connect(
 }
 
 /// An authenticated connection on which a peer has requested a link.
-pub struct LinkUpgrade {
+pub struct IncomingLinkRequest {
     pub(in crate::cluster) stream: PeerStream,
     pub(in crate::cluster) reader: MessageReader,
     pub(in crate::cluster) call: u32,
     pub(in crate::cluster) request: Bytes,
 }
 
-impl LinkUpgrade {
+impl IncomingLinkRequest {
     pub(in crate::cluster) fn slots(&self) -> Option<SlotRange> {
         SlotRange::decode(&self.request)
     }

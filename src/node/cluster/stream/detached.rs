@@ -63,7 +63,7 @@ impl AsyncRead for TokioStream {
             let read = stream.tls.get_mut().reader().read(buffer.initialize_unfilled());
             match read {
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    ready!(pin!(stream.receive()).poll(cx))?;
+                    ready!(pin!(stream.read_tls()).poll(cx))?;
                 }
                 read => return Poll::Ready(read.map(|count| buffer.advance(count))),
             }

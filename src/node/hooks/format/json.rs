@@ -11,7 +11,7 @@ pub fn check(content: &str) -> Result<(), Problem> {
     let read = serde_json::from_str::<IgnoredAny>(content);
     read.map(drop).map_err(|error| {
         let (line, end) = locate_error(content, &error);
-        to_problem(&error, line, line.floor_char_boundary(end.saturating_sub(1)))
+        error_to_problem(&error, line, line.floor_char_boundary(end.saturating_sub(1)))
     })
 }
 
@@ -27,7 +27,7 @@ pub fn check_duplicate_keys(content: &str) -> Result<(), Problem> {
             slashes % 2 == 1
         };
         let start = key.rmatch_indices('"').map(|(at, _)| at).find(|at| !is_escaped(*at));
-        to_problem(&error, line, start.unwrap_or(end))
+        error_to_problem(&error, line, start.unwrap_or(end))
     })
 }
 
@@ -37,7 +37,7 @@ fn locate_error<'a>(content: &'a str, error: &serde_json::Error) -> (&'a str, us
     (line, line.floor_char_boundary(error.column()))
 }
 
-fn to_problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
+fn error_to_problem(error: &serde_json::Error, line: &str, at: usize) -> Problem {
     let reason = error.to_string();
     let reason = reason.rsplit_once(" at line ").map_or(&*reason, |(reason, _)| reason).to_owned();
     let column = 1 + line[..at].chars().count();

@@ -10,7 +10,7 @@ const ALL_PROBLEMS_BYTES_MAX: usize = 64 * 1024;
 const COST_MAX: usize = 200_000;
 
 /// An upper bound of the parsing cost: characters in strings and comments count too.
-fn cost(content: &str) -> usize {
+fn estimate_parse_cost(content: &str) -> usize {
     let cost = |byte| match byte {
         b'.' | b'[' | b'{' => 8,
         b'=' | b',' | b']' | b'}' | b'#' | b'"' | b'\'' | b' ' | b'\t' | b'\r' | b'\n' => 1,
@@ -20,8 +20,8 @@ fn cost(content: &str) -> usize {
 }
 
 /// Returns the problems in the parser's order; for long content, only the first.
-pub fn problems(content: &str) -> Vec<Problem> {
-    if cost(content) > COST_MAX {
+pub fn find_problems(content: &str) -> Vec<Problem> {
+    if estimate_parse_cost(content) > COST_MAX {
         return vec![Problem::at_offset(
             content,
             0,

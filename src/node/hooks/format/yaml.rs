@@ -58,12 +58,12 @@ struct Parser<'a> {
     deadline: Deadline,
 }
 
-struct Mapping {
+struct MappingBuilder {
     node: Node,
     keys: HashSet<u64>,
 }
 
-impl Mapping {
+impl MappingBuilder {
     fn new() -> Self {
         Self { node: Node::collection(NodeKind::Mapping { entries: 0 }), keys: HashSet::new() }
     }
@@ -76,7 +76,7 @@ impl<'a> Parser<'a> {
             self.parse_document()?;
         }
         loop {
-            while self.tokens.skip(DocumentEnd)? {}
+            while self.tokens.skip_if(DocumentEnd)? {}
             self.parse_directives()?;
             if self.tokens.next_is(&[StreamEnd])? {
                 return Ok(());
@@ -120,7 +120,7 @@ impl<'a> Parser<'a> {
 
     /// Parses a document. Unlike SnakeYAML, rejects a lone scalar, as almost any text is one.
     fn parse_document(&mut self) -> Result<()> {
-        let offset = self.tokens.offset()?;
+        let offset = self.tokens.next_token_offset()?;
         let node = self.parse_value(Context::Block)?;
         self.anchors = HashMap::new();
         match node.kind {
@@ -130,7 +130,7 @@ impl<'a> Parser<'a> {
     }
 
     fn parse_value(&mut self, context: Context) -> Result<Node> {
-        let offset = self.tokens.offset()?;
+        let offset = self.tokens.next_token_offset()?;
         let node = self.parse_node(context)?;
         match node.kind {
             NodeKind::MergeKey => Err(Error::new(offset, "<< is only allowed as a key; quote it")),
@@ -143,7 +143,7 @@ impl<'a> Parser<'a> {
     }
 
     fn parse_node(&mut self, context: Context) -> Result<Node> {
-        let offset = self.tokens.offset()?;
+        let offset = self.tokens.next_token_offset()?;
         self.nodes += 1;
         if self.nodes.is_multiple_of(DEADLINE_CHECK_NODES) && self.deadline.has_passed() {
             let reason = "the format check timed out; the rest of the content was not checked";
@@ -222,15 +222,15 @@ impl<'a> Parser<'a> {
     fn parse_collection(&mut self, context: Context) -> Result<Option<Node>> {
         Ok(Some(if context == Context::Mapping && self.tokens.next_is(&[Kind::Item])? {
             self.parse_block_list(&[Kind::Item, Kind::Key, Kind::Value, Kind::BlockEnd])?
-        } else if context != Context::Flow && self.tokens.skip(Kind::BlockList)? {
+        } else if context != Context::Flow && self.tokens.skip_if(Kind::BlockList)? {
             let list = self.parse_block_list(&[Kind::Item, Kind::BlockEnd])?;
             self.tokens.expect(Kind::BlockEnd, "expected a list item; check the indentation")?;
             list
-        } else if context != Context::Flow && self.tokens.skip(Kind::BlockMapping)? {
+        } else if context != Context::Flow && self.tokens.skip_if(Kind::BlockMapping)? {
             self.parse_block_mapping()?
-        } else if self.tokens.skip(Kind::ListStart)? {
+        } else if self.tokens.skip_if(Kind::ListStart)? {
             self.parse_flow_list()?
-        } else if self.tokens.skip(Kind::MappingStart)? {
+        } else if self.tokens.skip_if(Kind::MappingStart)? {
             self.parse_flow_mapping()?
         } else {
             return Ok(None);
@@ -239,15 +239,15 @@ impl<'a> Parser<'a> {
 
     fn parse_block_list(&mut self, ends: &[Kind]) -> Result<Node> {
         let mut list = Node::collection(NodeKind::EMPTY_LIST);
-        while self.tokens.skip(Kind::Item)? {
+        while self.tokens.skip_if(Kind::Item)? {
             list.add_item(self.parse_optional_value(Context::Block, ends)?);
         }
         Ok(list)
     }
 
     fn parse_block_mapping(&mut self) -> Result<Node> {
-        let mut mapping = Mapping::new();
-        while self.tokens.skip(Kind::Key)? {
+        let mut mapping = MappingBuilder::new();
+        while self.tokens.skip_if(Kind::Key)? {
             self.entry(&mut mapping, Context::Mapping, &[Kind::Key, Kind::Value, Kind::BlockEnd])?;
         }
         self.tokens.expect(Kind::BlockEnd, "expected a key; check the indentation and quotes")?;
@@ -257,8 +257,8 @@ impl<'a> Parser<'a> {
     fn parse_flow_list(&mut self) -> Result<Node> {
         let mut list = Node::collection(NodeKind::EMPTY_LIST);
         while !self.tokens.next_is(&[Kind::ListEnd])? {
-            if self.tokens.skip(Kind::Key)? {
-                let mut pair = Mapping::new();
+            if self.tokens.skip_if(Kind::Key)? {
+                let mut pair = MappingBuilder::new();
                 self.depth += 1;
                 self.entry(&mut pair, Context::Flow, &[Kind::Value, Kind::Comma, Kind::ListEnd])?;
                 self.depth -= 1;
@@ -266,7 +266,7 @@ impl<'a> Parser<'a> {
             } else {
                 list.add_item(self.parse_value(Context::Flow)?);
             }
-            if !self.tokens.skip(Kind::Comma)? {
+            if !self.tokens.skip_if(Kind::Comma)? {
                 break;
             }
         }
@@ -275,16 +275,16 @@ impl<'a> Parser<'a> {
     }
 
     fn parse_flow_mapping(&mut self) -> Result<Node> {
-        let mut mapping = Mapping::new();
+        let mut mapping = MappingBuilder::new();
         while !self.tokens.next_is(&[Kind::MappingEnd])? {
-            if self.tokens.skip(Kind::Key)? {
+            if self.tokens.skip_if(Kind::Key)? {
                 let ends = [Kind::Value, Kind::Comma, Kind::MappingEnd];
                 self.entry(&mut mapping, Context::Flow, &ends)?;
             } else {
-                let (position, key) = (self.tokens.position()?, self.parse_node(Context::Flow)?);
-                mapping.add(position, key, Node::NULL)?;
+                let (position, key) = (self.tokens.peek_source()?, self.parse_node(Context::Flow)?);
+                mapping.add_entry(position, key, Node::NULL)?;
             }
-            if !self.tokens.skip(Kind::Comma)? {
+            if !self.tokens.skip_if(Kind::Comma)? {
                 break;
             }
         }
@@ -293,20 +293,25 @@ impl<'a> Parser<'a> {
     }
 
     /// Parses a key and its value. Each is null if one of the `ends` tokens comes in its place.
-    fn entry(&mut self, mapping: &mut Mapping, context: Context, ends: &[Kind]) -> Result<()> {
-        let position = self.tokens.position()?;
+    fn entry(
+        &mut self,
+        mapping: &mut MappingBuilder,
+        context: Context,
+        ends: &[Kind],
+    ) -> Result<()> {
+        let position = self.tokens.peek_source()?;
         let key = if self.tokens.next_is(ends)? { Node::NULL } else { self.parse_node(context)? };
         // In a block, SnakeYAML accepts a scalar without the colon after an explicit key.
-        let has_value = self.tokens.skip(Kind::Value)?
+        let has_value = self.tokens.skip_if(Kind::Value)?
             || (context == Context::Mapping && self.tokens.next_is(&[Kind::Scalar])?);
         let value = if has_value { self.parse_optional_value(context, ends)? } else { Node::NULL };
-        mapping.add(position, key, value)
+        mapping.add_entry(position, key, value)
     }
 }
 
-impl Mapping {
+impl MappingBuilder {
     /// Adds an entry. `offset` and `source` describe the key's first token.
-    fn add(&mut self, (offset, source): (usize, &str), key: Node, value: Node) -> Result<()> {
+    fn add_entry(&mut self, (offset, source): (usize, &str), key: Node, value: Node) -> Result<()> {
         if key.kind == NodeKind::MergeKey && !value.is_mergeable() {
             return Err(Error::new(offset, "expected a mapping or a list of mappings after <<"));
         }

@@ -1,6 +1,6 @@
 //! Sends one event as an HTTP POST on a new connection. Redirects are not followed.
 
-use super::Secret;
+use super::SigningSecret;
 use super::event::Event;
 use nacre_runtime::panic;
 use nacre_transport::outbound::http::{self, Agent, RequestError};
@@ -120,7 +120,7 @@ pub(super) fn request_headers(
     event: &Event,
     content_type: &str,
     at_s: u64,
-    secret: Option<&Secret>,
+    secret: Option<&SigningSecret>,
 ) -> Vec<(&'static str, String)> {
     let mut headers = vec![
         ("content-type", content_type.to_owned()),

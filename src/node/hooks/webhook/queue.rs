@@ -42,7 +42,7 @@ pub struct Queue {
 }
 
 /// The webhook events that the previous run did not deliver, oldest first.
-pub type Backlog = VecDeque<Event>;
+pub type EventBacklog = VecDeque<Event>;
 
 impl Queue {
     pub fn new(settings: Settings) -> Arc<Self> {
@@ -101,7 +101,7 @@ impl Queue {
         Some(event)
     }
 
-    pub(super) fn set_sender(&self, thread: Thread) {
+    pub(super) fn set_sender_thread(&self, thread: Thread) {
         let _ = self.thread.set(thread);
     }
 
@@ -126,14 +126,14 @@ impl MetricSource for Queue {
 
 /// Loads the undelivered events of the previous run. The file remains until they are sent, so after
 /// a crash some events may be delivered twice, with the same ID.
-pub fn load_backlog(data: &Path, cipher: &SmallFileCipher) -> Backlog {
+pub fn load_backlog(data: &Path, cipher: &SmallFileCipher) -> EventBacklog {
     let read = fs::read(data.join(BACKLOG_FILE)).and_then(|bytes| cipher.open(BACKLOG_FILE, bytes));
     let text = match read.and_then(|bytes| String::from_utf8(bytes).map_err(io::Error::other)) {
         Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Backlog::new(),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return EventBacklog::new(),
         Err(error) => {
             tracing::warn!(target: "nacre::plugins::webhook::queue", %error, file = BACKLOG_FILE, "failed to read undelivered webhook events");
-            return Backlog::new();
+            return EventBacklog::new();
         }
     };
     let event = |line: &str| {
@@ -176,14 +176,14 @@ mod tests {
         Queue::new(Settings { address, content_units_max: 10, format, secret: None })
     }
 
-    fn event(id: usize, bytes: usize) -> Event {
+    fn test_event(id: usize, bytes: usize) -> Event {
         Event { id: id.to_string(), body: "x".repeat(bytes) }
     }
 
     #[test]
     fn oldest_events_are_dropped_at_count_limit() {
         let queue = new_queue();
-        (0..EVENTS_MAX + 3).for_each(|id| queue.push_event(event(id, 1)));
+        (0..EVENTS_MAX + 3).for_each(|id| queue.push_event(test_event(id, 1)));
         assert_eq!(queue.dropped.count(), 3);
         assert_eq!(queue.pop().unwrap().id, "3");
         assert_eq!(queue.bytes.load(Ordering::Relaxed), EVENTS_MAX - 1);
@@ -192,15 +192,15 @@ mod tests {
     #[test]
     fn oldest_events_are_dropped_at_byte_limit() {
         let queue = new_queue();
-        (0..5).for_each(|id| queue.push_event(event(id, BYTES_MAX / 4)));
+        (0..5).for_each(|id| queue.push_event(test_event(id, BYTES_MAX / 4)));
         assert_eq!((queue.dropped.count(), queue.pop().unwrap().id), (1, "1".to_owned()));
     }
 
     #[test]
-    fn undelivered_events_survive_restart() {
+    fn undelivered_webhook_events_survive_restart() {
         let data = std::env::temp_dir().join(format!("nacre-webhook-{}", std::process::id()));
         fs::create_dir_all(&data).unwrap();
-        let events = [event(1, 3), event(2, 4)];
+        let events = [test_event(1, 3), test_event(2, 4)];
         let cipher = SmallFileCipher::default();
         assert_eq!(save_backlog(&data, &cipher, events.clone().into_iter()).unwrap(), 2);
         assert_eq!(Vec::from(load_backlog(&data, &cipher)), events);

@@ -2,7 +2,7 @@
 
 use super::event::Event;
 use super::post::{self, Outcome, WebhookClient};
-use super::queue::{self, Backlog, Queue};
+use super::queue::{self, EventBacklog, Queue};
 use super::{Format, Settings};
 use nacre_runtime::clock::Epoch;
 use nacre_storage::at_rest::SmallFileCipher;
@@ -17,14 +17,14 @@ const FAILED_ATTEMPTS_MAX: u32 = 7;
 const BACKOFF_SECONDS_MAX: u64 = 10;
 
 /// Sends events until [`Queue::stop`], then saves the remaining ones in the data directory.
-pub fn run(
+pub fn send_events(
     queue: &Queue,
-    mut backlog: Backlog,
+    mut backlog: EventBacklog,
     data: &Path,
     cipher: &SmallFileCipher,
     epoch: Epoch,
 ) {
-    queue.set_sender(current());
+    queue.set_sender_thread(current());
     let mut client = WebhookClient::new(&queue.settings.address);
     let mut has_file = !backlog.is_empty();
     while !queue.is_stopping() {
@@ -101,13 +101,13 @@ fn deliver_event(queue: &Queue, client: &mut WebhookClient, event: &Event, epoch
         if tries == 1 {
             tracing::warn!(target: "nacre::plugins::webhook::sender", receiver, error = reason.as_str(), "webhook delivery failed; retrying");
         }
-        backoff(queue, Duration::from_secs((tries * tries).min(BACKOFF_SECONDS_MAX)), epoch);
+        back_off(queue, Duration::from_secs((tries * tries).min(BACKOFF_SECONDS_MAX)), epoch);
     }
     false
 }
 
 /// Sleeps for `wait` or until the node stops. Loops because new events end `park_timeout` early.
-fn backoff(queue: &Queue, wait: Duration, epoch: Epoch) {
+fn back_off(queue: &Queue, wait: Duration, epoch: Epoch) {
     let until_us = epoch.elapsed_us() + wait.as_micros() as u64;
     while !queue.is_stopping() {
         match until_us.saturating_sub(epoch.elapsed_us()) {

@@ -12,15 +12,15 @@ const SECRET_BYTES_MIN: usize = 24;
 const SECRET_PREFIX: &str = "whsec_";
 
 #[derive(Clone, PartialEq, Eq)]
-pub struct Secret(Vec<u8>);
+pub struct SigningSecret(Vec<u8>);
 
-impl fmt::Debug for Secret {
+impl fmt::Debug for SigningSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Secret")
     }
 }
 
-impl Secret {
+impl SigningSecret {
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let bytes = STANDARD.decode(text.strip_prefix(SECRET_PREFIX).unwrap_or(text)).ok()?;
@@ -43,7 +43,7 @@ mod tests {
     /// Uses the test vector of the Standard Webhooks libraries.
     #[test]
     fn signature_matches_the_specification() {
-        let secret = Secret::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
+        let secret = SigningSecret::parse("whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw").unwrap();
         let signature =
             secret.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, "{\"test\": 2432232314}");
         assert_eq!(signature, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn short_secrets_are_rejected() {
-        assert_eq!(Secret::parse("c2hvcnQ="), None);
-        assert_eq!(Secret::parse("no Base64 at all, but long enough"), None);
+        assert_eq!(SigningSecret::parse("c2hvcnQ="), None);
+        assert_eq!(SigningSecret::parse("no Base64 at all, but long enough"), None);
     }
 }

@@ -66,7 +66,7 @@ fn outcome_for_response(bytes: &[u8]) -> ProbeOutcome {
 }
 
 #[test]
-fn responses_map_to_outcomes() {
+fn health_check_responses_map_to_probe_outcomes() {
     let only = |status| headers_frame(&[(":status", status)], frame::END_STREAM);
     for (bytes, outcome) in [
         (health_response(ServingStatus::Serving), ProbeOutcome::Passed),

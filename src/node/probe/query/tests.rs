@@ -99,7 +99,7 @@ fn encodes_native_password_login() {
 }
 
 #[test]
-fn outcome_is_independent_of_chunking() {
+fn mysql_probe_outcome_is_independent_of_input_chunking() {
     let error = |number| packet(number, b"\xff\x15\x04#28000Access denied");
     let logged_in = || vec![greeting(CAPABILITIES, "mysql_native_password"), ok_packet(2)];
     let with_response = |response: Vec<u8>| [logged_in(), vec![response]].concat();
@@ -141,7 +141,7 @@ fn outcome_is_independent_of_chunking() {
 }
 
 #[test]
-fn auth_switch_never_sends_plaintext_password() {
+fn mysql_auth_switch_never_sends_a_plaintext_password() {
     let other = |plugin: &str| {
         let payload = [b"\xfe", plugin.as_bytes(), b"\0ABCDEFGHIJKLMNOPQRST\0"].concat();
         vec![greeting(CAPABILITIES, "mysql_native_password"), packet(2, &payload)]
@@ -183,7 +183,7 @@ fn tls_starts_before_the_login_is_sent() {
 }
 
 #[test]
-fn endless_result_set_is_truncated() {
+fn probe_stops_reading_an_endless_result_set() {
     let row = ["x"; 2];
     let mut endless = result_set(&vec![row; 20_000]);
     endless.truncate(endless.len() - 9);
@@ -197,7 +197,7 @@ fn endless_result_set_is_truncated() {
 
 proptest::proptest! {
     #[test]
-    fn arbitrary_input_never_panics(
+    fn arbitrary_server_input_never_panics_the_mysql_probe(
         stage in 0..3_usize,
         payloads in proptest::collection::vec(proptest::collection::vec(0_u8.., 0..40), 0..12),
     ) {

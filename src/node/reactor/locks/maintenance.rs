@@ -31,21 +31,21 @@ impl LockService {
         loop {
             sleep(TICK).await;
             let previous = std::mem::replace(&mut last_tick, now());
-            if self.with_locks(|locks| locks.table().claim_count()) == Ok(0) {
+            if self.read_locks(|locks| locks.table().claim_count()) == Ok(0) {
                 break;
             }
             let leader_term = self.leader_term();
             if std::mem::replace(&mut term, leader_term) != leader_term {
                 timers = LeaseTimers::default();
             }
-            let expired = self.with_locks(|locks| {
+            let expired = self.read_locks(|locks| {
                 // Resend lock offers with exponential backoff, because the Java client drops a
                 // notification that arrives before it starts waiting.
                 self.offers.borrow_mut().retain_mut(|offer| {
                     offer.age += 1;
                     !offer.age.is_power_of_two() || self.push_offer(offer, locks)
                 });
-                term.map(|_| timers.tick(last_tick - previous, locks.table()))
+                term.map(|_| timers.advance(last_tick - previous, locks.table()))
             });
             for version in expired.ok().flatten().unwrap_or_default() {
                 let metrics = self.metrics.clone();
@@ -62,7 +62,7 @@ impl LockService {
 
     /// The Raft term, if this node is the leader, has a quorum and accepts renewals.
     pub(super) fn leader_term(&self) -> Option<u64> {
-        let status = self.replica.group()?.status();
+        let status = self.replica.raft_group()?.status();
         let accepts_writes = status.state == nacre_storage::raft::group::State::Ok;
         let is_serving = accepts_writes && self.replica.tables.is_ready();
         (is_serving && status.leader == Some(status.node)).then_some(status.term)

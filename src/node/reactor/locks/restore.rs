@@ -20,13 +20,13 @@ const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 impl LockService {
     /// This cluster's id in lock commands. Never 0, which marks a state without any acquisition.
     pub(super) fn cluster_id(&self) -> Result<u64, LockError> {
-        Ok(self.replica.group().ok_or(STARTING)?.identity().cluster as u64 | 1)
+        Ok(self.replica.raft_group().ok_or(STARTING)?.identity().cluster as u64 | 1)
     }
 
     /// The seconds for which leases of the previous cluster may still be valid. `None` if that
     /// cluster granted no lease, or locks have been unblocked.
     pub(super) fn blocked_seconds(&self) -> Result<Option<u64>, LockError> {
-        let header = self.with_locks(|locks| locks.header())?;
+        let header = self.read_locks(|locks| locks.header())?;
         let left_ms = u64::from(header.longest_lease_ms).saturating_sub(self.epoch.elapsed_ms());
         let is_inherited = header.longest_lease_ms > 0 && header.cluster != self.cluster_id()?;
         Ok(is_inherited.then_some(left_ms.div_ceil(1_000)))
@@ -46,7 +46,7 @@ impl LockService {
         Ok(true)
     }
 
-    pub fn report_blocked(&self, members: &Members) {
+    pub fn report_blocked_locks(&self, members: &Members) {
         let seconds = self.blocked_seconds().ok().flatten().unwrap_or(0);
         self.metrics.set_gauge(Gauge::LocksBlockedSeconds, seconds);
         let alert = (seconds > 0).then(|| {
@@ -71,9 +71,9 @@ impl LockService {
 
     /// Reports locks blocked by a restore, and commits their unblocking after the wait, so that a
     /// restart does not repeat it. Never returns, because a joining node receives the state later.
-    pub async fn monitor_blocked(self: Rc<Self>, members: Members) {
+    pub async fn monitor_blocked_locks(self: Rc<Self>, members: Members) {
         loop {
-            self.report_blocked(&members);
+            self.report_blocked_locks(&members);
             if self.blocked_seconds() == Ok(Some(0))
                 && self.leader_term().is_some()
                 && let Err(error) = self.unblock().await

@@ -30,7 +30,7 @@ pub struct LeaseTimers {
 
 impl LeaseTimers {
     /// Advances the time, and returns the versions of the lock claims that have expired.
-    pub fn tick(&mut self, elapsed: Duration, locks: &LockTable) -> Vec<u64> {
+    pub fn advance(&mut self, elapsed: Duration, locks: &LockTable) -> Vec<u64> {
         self.now += elapsed.min(TICK_MAX);
         for (version, timeout_ms) in locks.claim_timeouts_from(self.next_version) {
             let deadline = self.now + Duration::from_millis(timeout_ms.into());
@@ -90,7 +90,7 @@ mod tests {
         tick_ms: u64,
     ) -> Option<usize> {
         let elapsed = Duration::from_millis(tick_ms);
-        (0..100).position(|_| !timers.tick(elapsed, state.locks().table()).is_empty())
+        (0..100).position(|_| !timers.advance(elapsed, state.locks().table()).is_empty())
     }
 
     #[test]
@@ -112,7 +112,7 @@ mod tests {
             (ReplicatedState::new(Arc::default()), LeaseTimers::default());
         for _ in 0..100 {
             acquire_lease(&mut state);
-            timers.tick(Duration::from_millis(1), state.locks().table());
+            timers.advance(Duration::from_millis(1), state.locks().table());
             assert!(timers.deadlines.len() <= 2);
         }
     }

@@ -48,7 +48,7 @@ fn engine_and_parker(core_waker: Arc<CoreWaker>) -> (Engine, Parker) {
 }
 
 #[test]
-fn echo_core_sleeps_between_requests_and_replies_to_all() {
+fn echo_server_core_sleeps_between_requests_and_answers_all_of_them() {
     let (sender, receiver) = std::sync::mpsc::sync_channel(1);
     let core = spawn_core(0, move || async move {
         let (mut engine, parker) = engine_and_parker(core_waker());

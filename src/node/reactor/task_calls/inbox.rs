@@ -9,7 +9,7 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::{Poll, Waker};
 
-pub type InboxBytes = Rc<Cell<usize>>;
+pub type TotalInboxBytes = Rc<Cell<usize>>;
 
 #[derive(Debug, PartialEq, Eq)]
 pub struct InboxFullError(pub String);
@@ -37,7 +37,7 @@ impl Default for InboxQueue {
 
 impl InboxQueue {
     /// Adds a message, unless the task has dropped its inbox or an earlier message was rejected.
-    pub fn put(&self, message: Vec<u8>, total: &InboxBytes) -> Result<(), InboxFullError> {
+    pub fn put(&self, message: Vec<u8>, total: &TotalInboxBytes) -> Result<(), InboxFullError> {
         self.modify_and_wake(|messages| {
             if messages.has_failed {
                 return Ok(());
@@ -47,7 +47,7 @@ impl InboxQueue {
         .unwrap_or(Ok(()))
     }
 
-    pub fn end(&self) {
+    pub fn end_stream(&self) {
         self.modify_and_wake(|messages| messages.has_ended = true);
     }
 
@@ -64,7 +64,7 @@ impl InboxQueue {
 }
 
 impl InboxMessages {
-    fn add(&mut self, message: Vec<u8>, total: &InboxBytes) -> Result<(), InboxFullError> {
+    fn add(&mut self, message: Vec<u8>, total: &TotalInboxBytes) -> Result<(), InboxFullError> {
         let bytes = self.bytes + message.len();
         if self.queue.len() >= TASK_MESSAGES_MAX {
             let text = format!("the stream's queue is full: {TASK_MESSAGES_MAX} messages");
@@ -89,11 +89,11 @@ impl InboxMessages {
 #[derive(Debug)]
 pub struct Inbox {
     queue: Rc<InboxQueue>,
-    total: InboxBytes,
+    total: TotalInboxBytes,
 }
 
 impl Inbox {
-    pub(super) fn new(queue: &Rc<InboxQueue>, total: &InboxBytes) -> Self {
+    pub(super) fn new(queue: &Rc<InboxQueue>, total: &TotalInboxBytes) -> Self {
         Self { queue: Rc::clone(queue), total: Rc::clone(total) }
     }
 
@@ -130,21 +130,21 @@ mod tests {
     use futures_lite::future::{block_on, poll_once};
 
     #[test]
-    fn yields_messages_in_order_then_ends() {
-        let (queue, total) = (Rc::<InboxQueue>::default(), InboxBytes::default());
+    fn inbox_yields_messages_in_order_then_ends() {
+        let (queue, total) = (Rc::<InboxQueue>::default(), TotalInboxBytes::default());
         let mut inbox = Inbox::new(&queue, &total);
         assert!(block_on(poll_once(inbox.next())).is_none());
         for number in 0..3 {
             queue.put(vec![number], &total).expect("the inbox has capacity");
         }
-        queue.end();
+        queue.end_stream();
         let all: Vec<_> = std::iter::from_fn(|| block_on(inbox.next())).collect();
         assert_eq!((all, total.get()), (vec![vec![0], vec![1], vec![2]], 0));
     }
 
     #[test]
-    fn enforces_count_and_byte_limits() {
-        let total = InboxBytes::default();
+    fn inbox_enforces_message_count_and_byte_limits() {
+        let total = TotalInboxBytes::default();
         let queue = Rc::<InboxQueue>::default();
         let inbox = Inbox::new(&queue, &total);
         let error = (0..=TASK_MESSAGES_MAX).find_map(|_| queue.put(vec![0], &total).err());
@@ -164,8 +164,8 @@ mod tests {
     }
 
     #[test]
-    fn enforces_per_core_byte_limit() {
-        let total = InboxBytes::default();
+    fn inbox_enforces_the_per_core_byte_limit() {
+        let total = TotalInboxBytes::default();
         let mut all = Vec::new();
         let error = loop {
             let queue = Rc::<InboxQueue>::default();

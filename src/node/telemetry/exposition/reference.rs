@@ -4,7 +4,8 @@
 //! (certain queues) are 0. Misleading ones are omitted: `jvm_*`, data sources, top lists.
 
 use super::{
-    CONNECTION_GAUGES, Labels, Page, Scrape, to_seconds, write_counter, write_gauge, write_timer,
+    CONNECTION_GAUGES, Labels, MetricsPage, Scrape, to_seconds, write_counter, write_gauge,
+    write_timer,
 };
 use crate::telemetry::counter::{Counter, Gauge};
 use crate::telemetry::request::{self, OUTCOMES};
@@ -25,8 +26,8 @@ pub(super) fn write_nacos_metrics(scrape: &Scrape, out: &mut DescriptorEncoder) 
     scrape.write_nacos_exceptions(out)?;
     scrape.write_executor_gauges(out)?;
     match scrape.page {
-        Page::Conformant => Ok(()),
-        Page::Full => {
+        MetricsPage::Conformant => Ok(()),
+        MetricsPage::Full => {
             scrape.write_server_requests(out)?;
             scrape.write_summaries(out)
         }
@@ -38,7 +39,7 @@ impl Scrape {
         let help = "Values of Nacos' dashboards, by module and name";
         let mut metric = out.encode_descriptor("nacos_monitor", help, None, MetricType::Gauge)?;
         for (module, name, value) in
-            self.naming_values().into_iter().chain(self.non_naming_values())
+            self.naming_monitor_values().into_iter().chain(self.non_naming_monitor_values())
         {
             write_gauge(&mut metric, &[("module", module), ("name", name)], value)?;
         }
@@ -59,10 +60,10 @@ impl Scrape {
         Ok(())
     }
 
-    fn naming_values(&self) -> Vec<MonitorValue> {
+    fn naming_monitor_values(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
-        let (costs, cost_us, cost_max_us) = self.metrics.push_costs();
+        let (costs, cost_us, cost_max_us) = self.metrics.push_ack_latency();
         let milliseconds = |us: u64| us as f64 / 1_000.0;
         let average = if costs == 0 { 0.0 } else { milliseconds(cost_us) / costs as f64 };
         let services = gauge(Gauge::Services);
@@ -90,7 +91,7 @@ impl Scrape {
         values.map(|(name, value)| ("naming", name, value)).into()
     }
 
-    fn non_naming_values(&self) -> Vec<MonitorValue> {
+    fn non_naming_monitor_values(&self) -> Vec<MonitorValue> {
         let gauge = |gauge| self.metrics.gauge(gauge) as f64;
         let counter = |counter| self.metrics.counter(counter) as f64;
         let config = [
@@ -195,7 +196,7 @@ impl Scrape {
         let help = "The cores, as Nacos' gRPC executor";
         let mut metric =
             out.encode_descriptor("grpc_server_executor", help, None, MetricType::Gauge)?;
-        let cores = self.metrics.cores() as f64;
+        let cores = self.metrics.core_count() as f64;
         let started = self.metrics.counter(Counter::StreamsOpened) as f64;
         let waiting = self.metrics.gauge(Gauge::PendingCoreRequests) as f64;
         for (name, value) in [

@@ -9,7 +9,7 @@ use std::collections::HashSet;
 fn sample_members() -> Members {
     let members = Members::default();
     let (address, status) = ("10.0.0.1:8848".to_owned(), MemberStatus::Up);
-    members.set(vec![Member {
+    members.set_members(vec![Member {
         address,
         node: 1,
         status,
@@ -37,7 +37,7 @@ fn sample_metrics() -> Arc<Metrics> {
             sources: vec![Arc::new(RateLimits::default())],
         },
     );
-    let core = metrics.core(0);
+    let core = metrics.handle(0);
     core.add(Counter::Accepted, 5);
     core.inc(Counter::ClosedPeer);
     core.set_gauge(Gauge::Services, 2);
@@ -49,10 +49,10 @@ fn sample_metrics() -> Arc<Metrics> {
     core.record_http(0, "GET", 404, 2_000);
     core.add(Counter::StoreFsyncMicroseconds, 1_500);
     core.set_gauge(Gauge::HttpConnections, 3);
-    core.set_push_cost(3_000, 2, 2_500);
+    core.set_push_ack_latency(3_000, 2, 2_500);
     core.add_busy_us(1_500_000);
-    core.set_http2_closed(0, 4);
-    metrics.core(1).add(Counter::Accepted, 2);
+    core.set_http2_close_count(0, 4);
+    metrics.handle(1).add(Counter::Accepted, 2);
     metrics
 }
 
@@ -62,7 +62,7 @@ fn assert_has_line(text: &str, line: &str) {
 
 #[test]
 fn exports_nacos_dashboard_series() {
-    let text = render_metrics(&sample_metrics(), Format::OpenMetrics, Page::Full);
+    let text = render_metrics(&sample_metrics(), Format::OpenMetrics, MetricsPage::Full);
     for line in [
         "nacos_monitor{module=\"naming\",name=\"serviceCount\"} 2.0",
         "nacos_monitor{module=\"naming\",name=\"avgPushCost\"} 1.5",
@@ -85,8 +85,8 @@ fn exports_nacos_dashboard_series() {
 }
 
 #[test]
-fn exports_nacre_series() {
-    let text = render_metrics(&sample_metrics(), Format::OpenMetrics, Page::Conformant);
+fn exports_nacre_and_http_request_metrics() {
+    let text = render_metrics(&sample_metrics(), Format::OpenMetrics, MetricsPage::Conformant);
     for line in [
         "nacre_connections_accepted_total 7",
         "nacre_connections_closed_total{reason=\"peer_closed\"} 1",
@@ -117,7 +117,7 @@ fn exports_nacre_series() {
 /// Checks, like `promtool`, that names are valid, types are declared once and series are unique.
 #[test]
 fn classic_and_openmetrics_output_is_well_formed() {
-    let pages = [Page::Conformant, Page::Full];
+    let pages = [MetricsPage::Conformant, MetricsPage::Full];
     let formats = [Format::Classic, Format::OpenMetrics];
     for (format, page) in formats.into_iter().flat_map(|it| pages.map(|page| (it, page))) {
         let text = render_metrics(&sample_metrics(), format, page);

@@ -58,15 +58,15 @@ impl HostInfo {
         host.memlock_bytes = hard_limit(&limits, "Max locked memory");
         let status = read_or_empty("/proc/self/status");
         let capabilities =
-            field_after_label(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
+            first_word_after_label(&status, "CapEff:").map(|bits| u64::from_str_radix(bits, 16));
         host.ipc_lock = matches!(capabilities, Some(Ok(bits)) if bits & (1 << CAP_IPC_LOCK) != 0);
         host.huge_pages =
             selected_option(&read_or_empty("/sys/kernel/mm/transparent_hugepage/enabled"));
-        host.nics = read_nics();
+        host.nics = read_physical_nics();
         host.numa_nodes = count_numbered_entries("/sys/devices/system/node", "node");
         host.cores = std::thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
         let available = read_or_empty("/proc/meminfo");
-        let kib = field_after_label(&available, "MemAvailable:")
+        let kib = first_word_after_label(&available, "MemAvailable:")
             .and_then(|text| text.parse::<u64>().ok());
         host.memory_available = kib.unwrap_or(0) * 1_024;
         host
@@ -94,7 +94,7 @@ fn read_or_empty(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
-fn field_after_label<'a>(text: &'a str, label: &str) -> Option<&'a str> {
+fn first_word_after_label<'a>(text: &'a str, label: &str) -> Option<&'a str> {
     text.lines().find_map(|line| line.strip_prefix(label)?.split_whitespace().next())
 }
 
@@ -123,7 +123,7 @@ fn count_numbered_entries(dir: &str, prefix: &str) -> u64 {
     entries.filter(|entry| entry.file_name().to_str().is_some_and(is_numbered)).count() as u64
 }
 
-fn read_nics() -> Vec<(String, u64)> {
+fn read_physical_nics() -> Vec<(String, u64)> {
     let mut nics = Vec::new();
     for entry in fs::read_dir("/sys/class/net").into_iter().flatten().flatten() {
         let path = entry.path();
@@ -150,11 +150,11 @@ mod tests {
         assert_eq!(hard_limit(limits, "Max nothing"), 0);
         assert_eq!(selected_option("always [madvise] never\n"), "madvise");
         assert_eq!(selected_option(""), "");
-        assert_eq!(field_after_label("MemAvailable:   23 kB\n", "MemAvailable:"), Some("23"));
+        assert_eq!(first_word_after_label("MemAvailable:   23 kB\n", "MemAvailable:"), Some("23"));
     }
 
     #[test]
-    fn reads_current_host() {
+    fn host_info_can_be_read_on_this_machine() {
         let host = HostInfo::from_host();
         assert!(host.nofile > 0 && host.cores > 0 && host.memory_available > 0, "{host:?}");
         assert!(host.sysctl_number("net.core.somaxconn").is_some(), "{host:?}");

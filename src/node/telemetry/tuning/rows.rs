@@ -1,6 +1,6 @@
 //! The rows of the `nacre tuning` report: each host setting with its recommended value.
 
-use super::{HostInfo, SettingRow, SettingStatus};
+use super::{HostInfo, HostSettingRow, SettingStatus};
 use nacre_runtime::engine::limits::MEMLOCK_BYTES_PER_CORE;
 
 /// The recommended accept backlog per listener: 100 ms of connections in a reconnect storm.
@@ -31,7 +31,7 @@ const MEMLOCK_BYTES_PER_RING: u64 = 2 << 20;
 const BUFFER_PAGES_PER_THOUSAND: u64 = 600;
 
 /// Returns one report row for each host setting, in the order of `tuning/README.md`.
-pub(super) fn all_rows(host: &HostInfo, clients: u64, cores: u64) -> Vec<SettingRow> {
+pub(super) fn all_rows(host: &HostInfo, clients: u64, cores: u64) -> Vec<HostSettingRow> {
     vec![
         open_files_row(host, clients, cores),
         sysctl_minimum_row(
@@ -67,7 +67,7 @@ pub(super) fn all_rows(host: &HostInfo, clients: u64, cores: u64) -> Vec<Setting
         socket_buffers_row(host, "net.ipv4.tcp_wmem"),
         reserved_ports_row(host),
         port_range_row(host),
-        congestion_row(host),
+        tcp_congestion_row(host),
         rp_filter_row(host),
         conntrack_row(host, clients),
         huge_pages_row(host),
@@ -82,9 +82,9 @@ fn row(
     current: String,
     recommended: impl Into<String>,
     is_good: bool,
-) -> SettingRow {
+) -> HostSettingRow {
     let status = if is_good { SettingStatus::Good } else { SettingStatus::Change };
-    SettingRow {
+    HostSettingRow {
         setting,
         current,
         recommended: recommended.into(),
@@ -106,12 +106,12 @@ fn format_sysctl(host: &HostInfo, name: &str) -> String {
     }
 }
 
-fn info_row(setting: &'static str, current: String, recommended: &str) -> SettingRow {
-    SettingRow { status: SettingStatus::Info, ..row(setting, current, recommended, true) }
+fn info_row(setting: &'static str, current: String, recommended: &str) -> HostSettingRow {
+    HostSettingRow { status: SettingStatus::Info, ..row(setting, current, recommended, true) }
 }
 
 /// A row for a sysctl that cannot be read, as in a container.
-fn unavailable_row(setting: &'static str) -> SettingRow {
+fn unavailable_row(setting: &'static str) -> HostSettingRow {
     info_row(
         setting,
         "unavailable".to_owned(),
@@ -124,10 +124,10 @@ fn sysctl_minimum_row(
     name: &'static str,
     recommended: u64,
     reason: &'static str,
-) -> SettingRow {
+) -> HostSettingRow {
     let Some(current) = host.sysctl_number(name) else { return unavailable_row(name) };
     let command = format!("sysctl -w {name}={recommended}");
-    SettingRow {
+    HostSettingRow {
         reason,
         command,
         ..row(name, current.to_string(), format!(">= {recommended}"), current >= recommended)
@@ -138,11 +138,11 @@ fn sockets_per_core(clients: u64, cores: u64) -> u64 {
     clients * UNEVEN_PERCENT / 100 / cores + 1
 }
 
-fn open_files_row(host: &HostInfo, clients: u64, cores: u64) -> SettingRow {
+fn open_files_row(host: &HostInfo, clients: u64, cores: u64) -> HostSettingRow {
     let table = sockets_per_core(clients, cores).min(TABLE_MAX) + EXTRA_FDS;
     let needed = table.clamp(NOFILE_MIN, TABLE_MAX);
     let is_good = host.nofile >= needed;
-    SettingRow {
+    HostSettingRow {
         reason: "client sockets use no file descriptors, but this limit bounds a ring's file table; \
              with a lower limit each core needs several rings and more system calls",
         command: format!("ulimit -n {needed}, or LimitNOFILE={needed} in the unit"),
@@ -150,7 +150,7 @@ fn open_files_row(host: &HostInfo, clients: u64, cores: u64) -> SettingRow {
     }
 }
 
-fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> SettingRow {
+fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> HostSettingRow {
     let table = host.nofile.saturating_sub(EXTRA_FDS).clamp(1, TABLE_MAX);
     let rings = cores * sockets_per_core(clients, cores).div_ceil(table);
     let needed = cores * MEMLOCK_BYTES_PER_CORE + rings * MEMLOCK_BYTES_PER_RING;
@@ -163,7 +163,7 @@ fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> SettingRow {
         );
     }
     let is_good = host.memlock_bytes >= needed;
-    SettingRow {
+    HostSettingRow {
         reason: "io_uring memory counts against this limit; if it is too low, the server falls back \
              to epoll",
         command: format!("LimitMEMLOCK={needed} in the unit, or grant CAP_IPC_LOCK"),
@@ -171,23 +171,23 @@ fn locked_memory_row(host: &HostInfo, clients: u64, cores: u64) -> SettingRow {
     }
 }
 
-fn io_uring_row(host: &HostInfo) -> SettingRow {
+fn io_uring_row(host: &HostInfo) -> HostSettingRow {
     let name = "kernel.io_uring_disabled";
     let Some(current) = host.sysctl_number(name) else { return unavailable_row(name) };
-    SettingRow {
+    HostSettingRow {
         reason: "without io_uring the server falls back to epoll, which costs more CPU",
         command: format!("sysctl -w {name}=0"),
         ..row(name, current.to_string(), "0", current == 0)
     }
 }
 
-fn tcp_mem_row(host: &HostInfo, clients: u64) -> SettingRow {
+fn tcp_mem_row(host: &HostInfo, clients: u64) -> HostSettingRow {
     let name = "net.ipv4.tcp_mem";
     let needed = clients * BUFFER_PAGES_PER_THOUSAND / 1_000;
     let current = host.sysctl_numbers(name);
     let [_, pressure, _] = current[..] else { return unavailable_row(name) };
     let (low, high) = (needed * 3 / 4, needed * 3 / 2);
-    SettingRow {
+    HostSettingRow {
         reason: "pages for all socket buffers; above the second value the kernel shrinks windows, \
              above the third it drops packets",
         command: format!("sysctl -w {name}=\"{low} {needed} {high}\""),
@@ -201,11 +201,11 @@ fn tcp_mem_row(host: &HostInfo, clients: u64) -> SettingRow {
 }
 
 /// Checks a socket buffer's minimum and initial size. Idle sockets never grow to the maximum.
-fn socket_buffers_row(host: &HostInfo, name: &'static str) -> SettingRow {
+fn socket_buffers_row(host: &HostInfo, name: &'static str) -> HostSettingRow {
     let current = host.sysctl_numbers(name);
     let [min, initial, max] = current[..] else { return unavailable_row(name) };
     let is_good = min <= 4_096 && initial <= 131_072;
-    SettingRow {
+    HostSettingRow {
         reason: "the second value is a socket's initial buffer size; a larger one increases the \
              memory per active client",
         command: format!("sysctl -w {name}=\"4096 {} {max}\"", initial.min(131_072)),
@@ -213,17 +213,17 @@ fn socket_buffers_row(host: &HostInfo, name: &'static str) -> SettingRow {
     }
 }
 
-fn reserved_ports_row(host: &HostInfo) -> SettingRow {
+fn reserved_ports_row(host: &HostInfo) -> HostSettingRow {
     let name = "net.ipv4.ip_local_reserved_ports";
     let current = host.sysctl(name).unwrap_or_default();
-    let spans: Vec<(u64, u64)> = current.split(',').filter_map(parse_range).collect();
+    let spans: Vec<(u64, u64)> = current.split(',').filter_map(parse_port_range).collect();
     let is_reserved = |port: &u64| spans.iter().any(|(low, high)| (low..=high).contains(&port));
     let range = host.sysctl_numbers("net.ipv4.ip_local_port_range");
     let is_outside = |port: &u64| range.len() == 2 && !(range[0]..=range[1]).contains(port);
     let is_good = SERVER_PORTS.iter().all(|port| is_reserved(port) || is_outside(port));
     let all = SERVER_PORTS.map(|port| port.to_string()).join(",");
     let merged = if current.is_empty() { all.clone() } else { format!("{current},{all}") };
-    SettingRow {
+    HostSettingRow {
         reason: "the ephemeral port range contains the server's ports; an outgoing connection may \
              occupy one during a restart",
         command: format!("sysctl -w {name}={merged}"),
@@ -237,17 +237,17 @@ fn reserved_ports_row(host: &HostInfo) -> SettingRow {
 }
 
 /// Parses a port (`8848`) or a port range (`9848-9849`).
-fn parse_range(text: &str) -> Option<(u64, u64)> {
+fn parse_port_range(text: &str) -> Option<(u64, u64)> {
     let (low, high) = text.trim().split_once('-').unwrap_or((text.trim(), text.trim()));
     Some((low.parse().ok()?, high.parse().ok()?))
 }
 
-fn port_range_row(host: &HostInfo) -> SettingRow {
+fn port_range_row(host: &HostInfo) -> HostSettingRow {
     let name = "net.ipv4.ip_local_port_range";
     info_row(name, format_sysctl(host, name), "any: only outgoing connections use ephemeral ports")
 }
 
-fn congestion_row(host: &HostInfo) -> SettingRow {
+fn tcp_congestion_row(host: &HostInfo) -> HostSettingRow {
     let name = "net.ipv4.tcp_congestion_control";
     let current = format_sysctl(host, name);
     let offered = host.sysctl("net.ipv4.tcp_available_congestion_control").unwrap_or_default();
@@ -255,7 +255,7 @@ fn congestion_row(host: &HostInfo) -> SettingRow {
         return info_row(name, current, "cubic, which this kernel does not offer");
     }
     let is_good = current != "bbr";
-    SettingRow {
+    HostSettingRow {
         reason: "bbr paces each small response with a timer; cubic served 10 % more requests on 1,000 \
              connections of one link",
         command: format!("sysctl -w {name}=cubic"),
@@ -263,7 +263,7 @@ fn congestion_row(host: &HostInfo) -> SettingRow {
     }
 }
 
-fn rp_filter_row(host: &HostInfo) -> SettingRow {
+fn rp_filter_row(host: &HostInfo) -> HostSettingRow {
     let name = "net.ipv4.conf.all.rp_filter";
     let Some(current) = host.sysctl_number(name) else { return unavailable_row(name) };
     if current == 1 {
@@ -273,7 +273,7 @@ fn rp_filter_row(host: &HostInfo) -> SettingRow {
     row(name, current.to_string(), "0 or 2", true)
 }
 
-fn conntrack_row(host: &HostInfo, clients: u64) -> SettingRow {
+fn conntrack_row(host: &HostInfo, clients: u64) -> HostSettingRow {
     let name = "net.netfilter.nf_conntrack_max";
     let needed = clients + clients / 5 + 65_536;
     let (Some(max), Some(used)) =
@@ -290,7 +290,7 @@ fn conntrack_row(host: &HostInfo, clients: u64) -> SettingRow {
         // The conntrack module is loaded, but no firewall rule uses it.
         return info_row(name, current, "no change: no connections are tracked");
     }
-    SettingRow {
+    HostSettingRow {
         reason: "a full table drops new connections; not tracking these ports costs less than a \
               larger table",
         command: format!("sysctl -w {name}={needed}, or a notrack rule for the server's ports"),
@@ -298,13 +298,13 @@ fn conntrack_row(host: &HostInfo, clients: u64) -> SettingRow {
     }
 }
 
-fn huge_pages_row(host: &HostInfo) -> SettingRow {
+fn huge_pages_row(host: &HostInfo) -> HostSettingRow {
     let name = "transparent huge pages";
     let advice = "any: the server does not request huge pages";
     info_row(name, host.huge_pages.clone(), advice)
 }
 
-fn nic_queues_row(host: &HostInfo, cores: u64) -> SettingRow {
+fn nic_queues_row(host: &HostInfo, cores: u64) -> HostSettingRow {
     let name = "NIC receive queues";
     let labels: Vec<_> =
         host.nics.iter().map(|(card, queues)| format!("{card}: {queues}")).collect();
@@ -315,13 +315,13 @@ fn nic_queues_row(host: &HostInfo, cores: u64) -> SettingRow {
     };
     let mask = (1u128 << cores.min(127)) - 1;
     let path = format!("/sys/class/net/{card}/queues/rx-0/rps_cpus");
-    SettingRow {
+    HostSettingRow {
         command: format!("echo {mask:x} > {path}, or ethtool -L {card} combined {cores}"),
         ..info_row(name, labels.join(", "), "one per core, or RPS over the server's cores")
     }
 }
 
-fn busy_poll_row(host: &HostInfo) -> SettingRow {
+fn busy_poll_row(host: &HostInfo) -> HostSettingRow {
     let name = "net.core.busy_read";
     info_row(
         name,
@@ -330,7 +330,7 @@ fn busy_poll_row(host: &HostInfo) -> SettingRow {
     )
 }
 
-fn numa_nodes_row(host: &HostInfo) -> SettingRow {
+fn numa_nodes_row(host: &HostInfo) -> HostSettingRow {
     let advice = if host.numa_nodes > 1 { "one node's cores: numactl -N 0 -m 0" } else { "1" };
     info_row("NUMA nodes", host.numa_nodes.to_string(), advice)
 }
@@ -371,7 +371,7 @@ mod tests {
         host
     }
 
-    fn find_row(host: &HostInfo, setting: &str) -> SettingRow {
+    fn find_row(host: &HostInfo, setting: &str) -> HostSettingRow {
         let rows = all_rows(host, 1_000_000, 2);
         rows.into_iter().find(|row| row.setting == setting).unwrap()
     }
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn each_wrong_setting_is_reported() {
+    fn each_badly_tuned_host_setting_is_reported() {
         for (name, value, command) in [
             ("fs.file-max", "1000000", "fs.file-max=1165536"),
             ("kernel.io_uring_disabled", "2", "disabled=0"),
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn limits_scale_with_clients_and_cores() {
+    fn recommended_host_limits_scale_with_clients_and_cores() {
         let mut host = tuned_host();
         host.nofile = 20_000;
         let row = find_row(&host, "open files (ulimit -n)");
@@ -421,7 +421,7 @@ mod tests {
     }
 
     #[test]
-    fn inapplicable_settings_need_no_change() {
+    fn host_settings_that_do_not_apply_are_not_flagged_for_change() {
         let mut host = tuned_host();
         host.set_sysctl("net.ipv4.ip_local_reserved_ports", "");
         host.set_sysctl("net.ipv4.ip_local_port_range", "32768 60999");

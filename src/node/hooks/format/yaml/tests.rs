@@ -4,7 +4,7 @@ use super::*;
 use proptest::prelude::*;
 use std::time::Duration;
 
-fn check(content: &str) -> Result<(), Problem> {
+fn check_yaml(content: &str) -> Result<(), Problem> {
     super::check(content, Deadline::after(Duration::from_secs(600)))
 }
 
@@ -26,7 +26,7 @@ fn accepts_what_snakeyaml_loads() {
         "a: \"\\ud83d\\ude00\\\n  x\"\n",
         "? [a, b]\n: >-\n x\n\n y\n",
     ] {
-        assert_eq!(check(content), Ok(()), "{content:?}");
+        assert_eq!(check_yaml(content), Ok(()), "{content:?}");
     }
 }
 
@@ -57,30 +57,30 @@ fn invalid_yaml_is_rejected_with_position_and_reason() {
         ("<<: 1\n", 1, 1, "after <<"),
         ("a: <<\n", 1, 4, "only allowed as a key"),
     ] {
-        let problem = check(content).expect_err(content);
+        let problem = check_yaml(content).expect_err(content);
         assert_eq!((problem.line, problem.column), (line, column), "{content:?}: {problem}");
         assert!(problem.reason.contains(reason), "{content:?}: {problem}");
     }
 }
 
 #[test]
-fn aliases_are_counted_and_not_expanded() {
+fn yaml_aliases_count_towards_limits_without_being_expanded() {
     let many = format!("a: &a [{}]\nb: [{}]", "1,".repeat(999), "*a,".repeat(10_000));
-    assert_eq!(check(&many), Ok(()));
+    assert_eq!(check_yaml(&many), Ok(()));
     let level = |it: usize| format!("k{}: &a{0} [*a{it}, *a{it}]\n", it + 1);
     let doubling = format!("k0: &a0 x\n{}", (0..99).map(level).collect::<String>());
-    assert!(check(&doubling).unwrap_err().reason.contains("aliases repeat"));
-    assert!(check("a: &a [*a]").unwrap_err().reason.contains("contains it"));
+    assert!(check_yaml(&doubling).unwrap_err().reason.contains("aliases repeat"));
+    assert!(check_yaml("a: &a [*a]").unwrap_err().reason.contains("contains it"));
 }
 
 #[test]
-fn nesting_is_limited_on_a_small_stack() {
+fn excessive_yaml_nesting_is_rejected_without_overflowing_a_small_stack() {
     let nested = |depth: usize| format!("{}a{}", "[".repeat(depth), "]".repeat(depth));
     let test = move || {
-        assert_eq!(check(&nested(DEPTH_MAX)), Ok(()));
+        assert_eq!(check_yaml(&nested(DEPTH_MAX)), Ok(()));
         let levels = ["[", "{a: ", "[a: ", "- ", "? "].map(|level| level.repeat(100_000));
         for content in levels.into_iter().chain([nested(DEPTH_MAX + 1)]) {
-            assert!(check(&content).unwrap_err().reason.contains("nested"), "{content:.9}");
+            assert!(check_yaml(&content).unwrap_err().reason.contains("nested"), "{content:.9}");
         }
     };
     std::thread::Builder::new().stack_size(512 << 10).spawn(test).unwrap().join().unwrap();
@@ -89,6 +89,6 @@ fn nesting_is_limited_on_a_small_stack() {
 proptest! {
     #[test]
     fn arbitrary_input_never_panics(content in r#"[-?:,\[\]{}#&*!|>'"%\\ \t\r\n.<0aé\x{2028}]{0,24}"#) {
-        let _ = check(&content);
+        let _ = check_yaml(&content);
     }
 }

@@ -56,7 +56,7 @@ struct KeyCandidate<'a> {
 }
 
 impl KeyCandidate<'_> {
-    fn discard(self) -> Result<()> {
+    fn discard_unless_required(self) -> Result<()> {
         match self.is_required {
             true => Err(self.start.error("expected a key, followed by a colon and a space")),
             false => Ok(()),
@@ -114,11 +114,11 @@ impl<'a> Tokenizer<'a> {
         Ok(token)
     }
 
-    pub fn offset(&mut self) -> Result<usize> {
+    pub fn next_token_offset(&mut self) -> Result<usize> {
         Ok(self.peek()?.offset)
     }
 
-    pub fn position(&mut self) -> Result<(usize, &'a str)> {
+    pub fn peek_source(&mut self) -> Result<(usize, &'a str)> {
         self.peek().map(|token| (token.offset, token.source))
     }
 
@@ -130,12 +130,16 @@ impl<'a> Tokenizer<'a> {
         self.next_is(&[kind])?.then(|| self.next()).transpose()
     }
 
-    pub fn skip(&mut self, kind: Kind) -> Result<bool> {
+    pub fn skip_if(&mut self, kind: Kind) -> Result<bool> {
         Ok(self.next_if(kind)?.is_some())
     }
 
     pub fn expect(&mut self, kind: Kind, reason: &str) -> Result<()> {
-        if self.skip(kind)? { Ok(()) } else { Err(Error::new(self.offset()?, reason)) }
+        if self.skip_if(kind)? {
+            Ok(())
+        } else {
+            Err(Error::new(self.next_token_offset()?, reason))
+        }
     }
 
     /// Queues the next token, and any implied tokens such as the start or end of a block.
@@ -150,17 +154,17 @@ impl<'a> Tokenizer<'a> {
         while self.candidates.front().is_some_and(|KeyCandidate { start: key, .. }| {
             key.line != start.line || start.char_index - key.char_index > KEY_CHARS_MAX
         }) {
-            self.candidates.pop_front().map_or(Ok(()), KeyCandidate::discard)?;
+            self.candidates.pop_front().map_or(Ok(()), KeyCandidate::discard_unless_required)?;
         }
         self.close_blocks(start.column);
-        let kind = self.classify()?;
+        let kind = self.next_token_kind()?;
         self.track_structure(kind)?;
         let source = self.read_token(kind)?;
         self.queue.push_back(Token { kind, offset: start.offset, source });
         Ok(())
     }
 
-    fn classify(&self) -> Result<Kind> {
+    fn next_token_kind(&self) -> Result<Kind> {
         let (cursor, is_in_flow) = (&self.cursor, self.flow_level > 0);
         let is_alone = is_separator(cursor.peek_at(1));
         Ok(match cursor.peek() {
@@ -193,16 +197,16 @@ impl<'a> Tokenizer<'a> {
         self.may_start_key = match kind {
             Kind::Directive | Kind::DocumentStart | Kind::DocumentEnd | Kind::StreamEnd => {
                 self.close_blocks(-1);
-                self.candidates.drain(..).try_for_each(KeyCandidate::discard)?;
+                self.candidates.drain(..).try_for_each(KeyCandidate::discard_unless_required)?;
                 false
             }
             Kind::ListStart | Kind::MappingStart => {
-                self.add_candidate()?;
+                self.add_key_candidate()?;
                 self.flow_level += 1;
                 true
             }
             Kind::ListEnd | Kind::MappingEnd => {
-                self.discard_candidate()?;
+                self.discard_key_candidate()?;
                 self.flow_level = self.flow_level.saturating_sub(1);
                 false
             }
@@ -215,7 +219,8 @@ impl<'a> Tokenizer<'a> {
                 is_in_block
             }
             Kind::Value => {
-                if let Some(KeyCandidate { start, token_index: number, .. }) = self.take_candidate()
+                if let Some(KeyCandidate { start, token_index: number, .. }) =
+                    self.take_key_candidate()
                 {
                     let key = Token { kind: Kind::Key, offset: start.offset, source: "" };
                     self.queue.insert(number - self.consumed, key);
@@ -227,11 +232,11 @@ impl<'a> Tokenizer<'a> {
                 }
             }
             _ if matches!(self.cursor.peek(), ',' | '|' | '>') => {
-                self.discard_candidate()?;
+                self.discard_key_candidate()?;
                 true
             }
             _ => {
-                self.add_candidate()?;
+                self.add_key_candidate()?;
                 false
             }
         };
@@ -240,7 +245,7 @@ impl<'a> Tokenizer<'a> {
 
     /// Advances the cursor past a token, and returns the token's source text.
     fn read_token(&mut self, kind: Kind) -> Result<&'a str> {
-        let (indent, start) = (self.indent(), self.cursor);
+        let (indent, start) = (self.current_indent(), self.cursor);
         let cursor = &mut self.cursor;
         match (kind, cursor.peek()) {
             (Kind::Directive, _) => _ = cursor.skip_while(|char| !is_break(char)),
@@ -276,20 +281,20 @@ impl<'a> Tokenizer<'a> {
         Ok(cursor.text_since(start.offset))
     }
 
-    fn indent(&self) -> isize {
+    fn current_indent(&self) -> isize {
         self.indents.last().copied().unwrap_or(-1)
     }
 
     /// Opens a block if `start` is indented past the current one, queueing its token at `index`.
     fn open_block(&mut self, kind: Kind, start: Cursor<'a>, index: usize) {
-        if self.flow_level == 0 && start.column > self.indent() {
+        if self.flow_level == 0 && start.column > self.current_indent() {
             self.indents.push(start.column);
             self.queue.insert(index, Token { kind, offset: start.offset, source: "" });
         }
     }
 
     fn close_blocks(&mut self, column: isize) {
-        while self.flow_level == 0 && self.indent() > column {
+        while self.flow_level == 0 && self.current_indent() > column {
             self.indents.pop();
             let offset = self.cursor.offset;
             self.queue.push_back(Token { kind: Kind::BlockEnd, offset, source: "" });
@@ -302,14 +307,14 @@ impl<'a> Tokenizer<'a> {
             return Err(self.cursor.error(reason));
         }
         self.open_block(block, self.cursor, self.queue.len());
-        self.discard_candidate()
+        self.discard_key_candidate()
     }
 
-    fn add_candidate(&mut self) -> Result<()> {
+    fn add_key_candidate(&mut self) -> Result<()> {
         let (start, brackets) = (self.cursor, self.flow_level);
-        let is_required = brackets == 0 && start.column == self.indent();
+        let is_required = brackets == 0 && start.column == self.current_indent();
         if self.may_start_key {
-            self.discard_candidate()?;
+            self.discard_key_candidate()?;
             let number = self.consumed + self.queue.len();
             self.candidates.push_back(KeyCandidate {
                 start,
@@ -323,12 +328,12 @@ impl<'a> Tokenizer<'a> {
         Ok(())
     }
 
-    fn take_candidate(&mut self) -> Option<KeyCandidate<'a>> {
+    fn take_key_candidate(&mut self) -> Option<KeyCandidate<'a>> {
         let is_current = self.candidates.back()?.flow_level == self.flow_level;
         if is_current { self.candidates.pop_back() } else { None }
     }
 
-    fn discard_candidate(&mut self) -> Result<()> {
-        self.take_candidate().map_or(Ok(()), KeyCandidate::discard)
+    fn discard_key_candidate(&mut self) -> Result<()> {
+        self.take_key_candidate().map_or(Ok(()), KeyCandidate::discard_unless_required)
     }
 }

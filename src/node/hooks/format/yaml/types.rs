@@ -136,11 +136,11 @@ fn resolve_scalar_type(text: &str) -> &'static str {
         | "False" | "FALSE" | "on" | "On" | "ON" | "off" | "Off" | "OFF" => "bool",
         ".nan" | ".NaN" | ".NAN" => "float",
         _ if text.len() > NUMBER_BYTES_MAX => "str",
-        _ => resolve_number(text.strip_prefix(['+', '-']).unwrap_or(text)),
+        _ => resolve_number_type(text.strip_prefix(['+', '-']).unwrap_or(text)),
     }
 }
 
-fn resolve_number(text: &str) -> &'static str {
+fn resolve_number_type(text: &str) -> &'static str {
     let has_only = |text: &str, radix| text.chars().all(|char| char == '_' || char.is_digit(radix));
     let is_number = |text: &str, radix| has_only(text, radix) && text.contains(|it| it != '_');
     let is_decimal = |text: &str| has_only(text, 10) && text.starts_with(|it| it != '_');

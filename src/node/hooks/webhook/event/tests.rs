@@ -45,7 +45,7 @@ fn event_body(command: &[u8], purpose: Purpose, format: Format, outcome: &Decisi
 }
 
 #[test]
-fn publish_is_encoded_in_nacos_format() {
+fn publish_event_is_encoded_in_nacos_webhook_format() {
     let done = Decision::Done { revision: 7 };
     let body = event_body(&publish_command("größer\" als"), Purpose::Http, Format::Nacos, &done);
     for (key, value) in [
@@ -64,7 +64,7 @@ fn publish_is_encoded_in_nacos_format() {
 }
 
 #[test]
-fn rejected_publish_includes_the_reason() {
+fn event_for_a_rejected_publish_includes_the_reason() {
     let rejected = Decision::Rejected(CommandRejection {
         code: Code::ResourceConflict,
         text: "Cas publish fail".into(),
@@ -75,7 +75,7 @@ fn rejected_publish_includes_the_reason() {
 }
 
 #[test]
-fn removal_is_encoded_as_cloud_event() {
+fn config_removal_is_encoded_as_a_cloud_event() {
     let remove = Remove {
         at_ms: 1_795_265_056_831,
         limits: ConfigSettings::default().limits(),
