@@ -423,7 +423,7 @@ fn run_restore(backup: &Path, path: &Path, options: restore::RestoreOptions<'_>)
 fn silence_file_check_panics() {
     let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        if check::current_file().is_none() {
+        if check::file_being_checked().is_none() {
             previous_hook(panic);
         }
     }));

@@ -9,7 +9,7 @@ use nacre_proto::services::key_management::{
 };
 use nacre_runtime::executor::{self, Pollable, with_timeout};
 use nacre_runtime::panic;
-use nacre_storage::at_rest::{Base64Bytes, DataKey, DataKeyStore, Envelope};
+use nacre_storage::at_rest::{Base64Bytes, DataKey, DataKeyStore, KeyEnvelope};
 use nacre_storage::raft::files::{Directory, StoreFiles, sealed};
 use nacre_transport::outbound::Socket;
 use nacre_transport::outbound::grpc::{CallError, ClientOptions, call_once};
@@ -61,16 +61,16 @@ impl Kms {
     }
 
     /// Decrypts an envelope's data key. Fails if the KMS is unreachable or lacks the wrapping key.
-    pub fn unwrap_key(&self, envelope: Envelope) -> io::Result<DataKeyStore> {
+    pub fn unwrap_key(&self, envelope: KeyEnvelope) -> io::Result<DataKeyStore> {
         let key = Arc::new(self.decrypt_data_key(&envelope)?);
-        Ok(DataKeyStore { key, envelope: Envelope { kms: self.socket.clone(), ..envelope } })
+        Ok(DataKeyStore { key, envelope: KeyEnvelope { kms: self.socket.clone(), ..envelope } })
     }
 
     pub fn rewrap_key(&self, old: &DataKeyStore) -> io::Result<DataKeyStore> {
         Ok(DataKeyStore { key: old.key.clone(), envelope: self.encrypt_data_key(&old.key)? })
     }
 
-    fn encrypt_data_key(&self, key: &DataKey) -> io::Result<Envelope> {
+    fn encrypt_data_key(&self, key: &DataKey) -> io::Result<KeyEnvelope> {
         let plaintext = key.bytes().to_vec();
         let request = EncryptRequest { plaintext, uid: new_request_id()? };
         let response: EncryptResponse = self.call(ENCRYPT, &request)?;
@@ -78,11 +78,11 @@ impl Kms {
         if ciphertext.is_empty() || key_id.is_empty() {
             return Err(self.to_io_error("the response has no ciphertext or no key id"));
         }
-        Ok(Envelope::new(self.socket.clone(), key_id, ciphertext, annotations))
+        Ok(KeyEnvelope::new(self.socket.clone(), key_id, ciphertext, annotations))
     }
 
-    fn decrypt_data_key(&self, envelope: &Envelope) -> io::Result<DataKey> {
-        let Envelope { key_id, ciphertext, annotations, .. } = envelope.clone();
+    fn decrypt_data_key(&self, envelope: &KeyEnvelope) -> io::Result<DataKey> {
+        let KeyEnvelope { key_id, ciphertext, annotations, .. } = envelope.clone();
         let annotations = annotations.into_iter().map(|(key, Base64Bytes(value))| (key, value));
         let request = DecryptRequest {
             ciphertext: ciphertext.0,
@@ -152,8 +152,8 @@ impl Kms {
 
 /// Opens an existing data directory. If it is encrypted, its key envelope names the KMS to use.
 pub fn open_store_files(directory: Directory) -> io::Result<Arc<dyn StoreFiles>> {
-    let open = |envelope: Envelope| Kms::new(envelope.kms.clone()).unwrap_key(envelope);
-    let key = Envelope::read(directory.path())?.map(open).transpose()?;
+    let open = |envelope: KeyEnvelope| Kms::new(envelope.kms.clone()).unwrap_key(envelope);
+    let key = KeyEnvelope::read(directory.path())?.map(open).transpose()?;
     Ok(sealed::files(directory, key.as_ref()))
 }
 

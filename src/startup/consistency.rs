@@ -53,7 +53,7 @@ pub fn start(
     (readiness, members, metrics): (Readiness, Members, metrics::CoreMetricsHandle),
 ) -> Result<(), FatalError> {
     let Some(group) = replica.raft_group() else { return Ok(()) };
-    group.set_max_version(settings.consistency.max_version);
+    group.set_max_supported_version(settings.consistency.max_version);
     // A standalone node raises its cluster version only on demand, to keep downgrades possible.
     if settings.cluster.is_none() {
         return Ok(());

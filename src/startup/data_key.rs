@@ -9,7 +9,7 @@ use nacre_node::telemetry::shared_counter::{MetricSource, SharedCounter};
 use nacre_runtime::executor::now;
 use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::signals::Signals;
-use nacre_storage::at_rest::{DataKeyStore, Envelope, SmallFileCipher};
+use nacre_storage::at_rest::{DataKeyStore, KeyEnvelope, SmallFileCipher};
 use nacre_storage::raft::files::sealed::{encrypt_directory, remove_staging};
 use nacre_storage::raft::{self, store};
 use std::fs;
@@ -82,7 +82,7 @@ impl DataKey {
 pub fn open(settings: &Settings, signals: &Signals) -> Result<DataKey, FatalError> {
     let dir = settings.data.join(raft::DIR);
     let failed = |error: io::Error| FatalError::new(exit::DATA, format!("encrypted data: {error}"));
-    let key_store = match (Envelope::read(&dir).map_err(failed)?, &settings.kms) {
+    let key_store = match (KeyEnvelope::read(&dir).map_err(failed)?, &settings.kms) {
         (None, None) if reset::needs_key_service(&settings.data) => {
             let reason = "a reset could not read the node's key service; set nacre.data.kms";
             return Err(failed(io::Error::other(reason)));

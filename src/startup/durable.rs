@@ -71,7 +71,7 @@ pub fn check_no_interrupted_restore(settings: &Settings) -> Result<(), FatalErro
 /// Starts the store's threads. Call it on the main thread: threads inherit the CPU affinity.
 pub fn start_store_threads(settings: &Settings, key: &DataKey) -> io::Result<StoreThreads> {
     let dir = settings.data.join(raft::DIR);
-    raft::files::ballast::create_or_release(&dir)?;
+    raft::files::ballast::create_or_release_ballast(&dir)?;
     let disk = StorageThreads::start(files(Directory::new(&dir)?, key.key_store()))?;
     let database_ref =
         settings.database.as_ref().and_then(|database_ref| database_ref.targets.first());

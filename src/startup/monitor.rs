@@ -18,7 +18,7 @@ use nacre_shards::distro::assessment::{Assessment, AssessmentInputs};
 use nacre_shards::distro::retention::Reach;
 use nacre_shards::message::reset::ServerAddr;
 use nacre_storage::raft::runtime::spawn;
-use nacre_storage::raft::{Group, Role};
+use nacre_storage::raft::{Group, RaftRole};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -93,7 +93,7 @@ impl ClusterMonitor {
         node.prober
             .set_targets(recorded.chain(moved.map(|(at, _)| at)).chain(leaders).chain(listed));
         let own = (self.group.identity(), node.local_node.address.as_str());
-        self.group.set_routes(routes::resolve_routes(own, members(), &observations));
+        self.group.set_member_routes(routes::resolve_routes(own, members(), &observations));
         let assessment = self.assess(&cluster);
         self.update_readiness(&cluster, &assessment);
         self.update_leadership(&cluster, &assessment);
@@ -265,7 +265,7 @@ impl ClusterMonitor {
         let leader = status.members.iter().find(|(id, ..)| Some(*id) == status.leader);
         node.local_node.view.replace(ClusterView {
             leader: leader.map(|(_, address, _)| address.clone()),
-            is_quorum_lost: status.role == Role::Leader && leader.is_none(),
+            is_quorum_lost: status.role == RaftRole::Leader && leader.is_none(),
             is_ready: node.shared.readiness.state() == ReadinessState::Up,
             applied: status.applied.unwrap_or(0),
             voters: status.voter_count() as u16,

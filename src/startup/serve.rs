@@ -32,7 +32,7 @@ use nacre_runtime::process::failure::{FatalError, exit};
 use nacre_runtime::process::stop::{Stop, StopPhase};
 use nacre_shards::config::table::Tables;
 use nacre_shards::message::result::CallError;
-use nacre_storage::raft::Role;
+use nacre_storage::raft::RaftRole;
 use nacre_transport::http1::server::Server;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -135,7 +135,7 @@ pub(super) async fn run_core(
 fn spawn_rollout_driver(api: &Api, replica: Rc<ReplicaHandle>) {
     let leader_term = move || {
         let status = replica.raft_group()?.status();
-        (status.role == Role::Leader && replica.tables.is_ready()).then_some(status.term)
+        (status.role == RaftRole::Leader && replica.tables.is_ready()).then_some(status.term)
     };
     executor::spawn(api.clone().drive_rollouts(Box::new(leader_term))).detach();
 }

@@ -8,7 +8,7 @@ mod envelope;
 mod small_files;
 
 pub use data_key::{DataKey, SEAL_BYTES, SECTOR_BYTES};
-pub use envelope::{Base64Bytes, Envelope, FILE};
+pub use envelope::{Base64Bytes, FILE, KeyEnvelope};
 pub use small_files::SmallFileCipher;
 
 use std::fmt;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 #[derive(Clone)]
 pub struct DataKeyStore {
     pub key: Arc<DataKey>,
-    pub envelope: Envelope,
+    pub envelope: KeyEnvelope,
 }
 
 impl fmt::Debug for DataKeyStore {

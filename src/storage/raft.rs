@@ -32,7 +32,7 @@ pub use counters::{CounterSnapshot, Counters};
 pub use decode_error::DecodeError;
 pub use error::StoreError;
 pub use files::{Directory, StoreFiles};
-pub use group::{Group, GroupStatus, ProposeError, Role, Settings, State};
+pub use group::{Group, GroupStatus, ProposeError, RaftRole, Settings, State};
 pub use machine::{Machine, MachineError};
 pub use store::StorageThreads;
 

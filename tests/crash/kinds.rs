@@ -39,7 +39,7 @@ impl Node {
         let disk = StorageThreads::start(create_dir(path)).unwrap();
         let settings = Settings { reserve_bytes: 0, ..Settings::default() };
         let group = Group::open(disk, settings, replica.new_state_machine()).await.unwrap();
-        group.set_max_version(version::SUPPORTED);
+        group.set_max_supported_version(version::SUPPORTED);
         replica.set_group(group.clone());
         Self { replica, group }
     }
@@ -126,7 +126,7 @@ async fn check_recovery(kind: &KindDescriptor, root: &Path) {
 async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     let name = kind.name;
     let node = Node::open(&root.join(format!("version-{oldest}"))).await;
-    node.group.set_max_version(oldest);
+    node.group.set_max_supported_version(oldest);
     let mut rejected = Vec::new();
     for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
         let is_newer = Command::decode(&command).unwrap().required_version() > oldest;
@@ -141,7 +141,7 @@ async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     let tables: Vec<u8> = older.flat_map(|kind| kind.tables).map(|table| *table as u8).collect();
     let (meta, _) = node.backup().await;
     assert!(meta.totals.0.keys().all(|table| tables.contains(table)), "{name}");
-    node.group.set_max_version(version::SUPPORTED);
+    node.group.set_max_supported_version(version::SUPPORTED);
     for command in rejected {
         node.replica.execute(command).await.unwrap();
     }

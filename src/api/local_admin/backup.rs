@@ -13,7 +13,7 @@ use nacre_node::kms::Kms;
 use nacre_node::reactor::replica::Replica;
 pub(super) use nacre_runtime::file::DIRECTORY_MODE;
 use nacre_runtime::file::FILE_MODE;
-use nacre_storage::at_rest::{DataKeyStore, Envelope};
+use nacre_storage::at_rest::{DataKeyStore, KeyEnvelope};
 use nacre_storage::raft::encoding::{self, Totals};
 use nacre_storage::raft::{DIR, Group, StoreError};
 use serde::{Deserialize, Serialize};
@@ -58,7 +58,7 @@ pub struct Manifest {
     pub sha256: String,
     /// The key that encrypts the chunks; `None` if they are plaintext.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub key: Option<Envelope>,
+    pub key: Option<KeyEnvelope>,
     /// The external database that holds the configs, namespaces and users missing from this backup.
     /// Not covered by the manifest's checksum, because older versions do not know this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -169,7 +169,7 @@ pub async fn send_backup(
     let mut checkpoint = group.copy_state().await.map_err(failed)?;
     let tables = checkpoint.totals.0.iter().map(|(number, total)| {
         let name =
-            encoding::table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
+            encoding::table_of(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         let digest = format!("{:016x}", total.digest);
         (*number, TableSummary { name: name.to_lowercase(), records: total.count, digest })
     });
@@ -208,8 +208,8 @@ impl BackupWriter {
     /// Begins a backup of the node in `data`. An encrypted node's backup gets a new key. Fails if
     /// the key service is unavailable or [`BackupWriter::new`] fails.
     pub fn for_node(data: &Path, target: &Path) -> Result<Self, CommandError> {
-        let envelope = Envelope::read(&data.join(DIR));
-        let create = |envelope: Envelope| Kms::new(envelope.kms).create_data_key();
+        let envelope = KeyEnvelope::read(&data.join(DIR));
+        let create = |envelope: KeyEnvelope| Kms::new(envelope.kms).create_data_key();
         let key_store = envelope.and_then(|envelope| envelope.map(create).transpose());
         let no_backup = |error| CommandError::cannot_run(format!("backup failed: {error}"));
         let mut writer = Self::new(target, key_store.map_err(no_backup)?)?;

@@ -5,7 +5,7 @@ use crate::local_admin::verify::{EXIT_CORRUPT, EXIT_OK, unreadable_report};
 use nacre_node::kms::open_store_files;
 use nacre_storage::raft::Directory;
 use nacre_storage::raft::check::{CheckDepth, CheckReport, LogReport, StateReport, check_files};
-use nacre_storage::raft::encoding::table;
+use nacre_storage::raft::encoding::table_of;
 use nacre_storage::raft::types::{LogId, Membership, term_of};
 use serde_json::{Value, json};
 use std::path::Path;
@@ -64,7 +64,7 @@ fn describe_log(log: &LogReport) -> Value {
 
 fn describe_state(state: &StateReport) -> Value {
     let tables = state.found.0.iter().map(|(number, total)| {
-        let name = table(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
+        let name = table_of(*number).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         let digest = format!("{:016x}", total.digest);
         (name.to_lowercase(), json!({ "records": total.count, "digest": digest }))
     });

@@ -8,7 +8,7 @@ use super::backup::BackupWriter;
 use super::wire::{CommandError, Request};
 use super::{database_marker, offline, restore};
 use nacre_node::kms::Kms;
-use nacre_storage::at_rest::Envelope;
+use nacre_storage::at_rest::KeyEnvelope;
 use nacre_storage::raft::DIR;
 use nacre_storage::raft::marker::Marker;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -29,7 +29,7 @@ pub fn recover(data: &Path, now_ms: u64) -> Result<String, CommandError> {
              recover from another member, or restore a backup",
         ));
     }
-    let envelope = Envelope::read(&dir).map_err(failed)?;
+    let envelope = KeyEnvelope::read(&dir).map_err(failed)?;
     let kms = envelope.as_ref().map(|envelope| Kms::new(envelope.kms.clone()));
     // Only the backup gets a new data key. The store keeps its key, which other files share.
     let backup_key_store = kms.as_ref().map(Kms::create_data_key).transpose().map_err(failed)?;

@@ -5,7 +5,7 @@ use super::backup::DIRECTORY_MODE;
 use super::restore::STAGING_DIR;
 use super::wire::CommandError;
 use nacre_node::kms::Kms;
-use nacre_storage::at_rest::Envelope;
+use nacre_storage::at_rest::KeyEnvelope;
 use nacre_storage::raft::{DIR, Directory};
 use std::fs::{self, DirBuilder, File};
 use std::os::unix::fs::DirBuilderExt;
@@ -93,7 +93,7 @@ impl StoreEncryption {
         let mut encryption = Self::Off;
         // Check all three stores: after an interrupted reset, only the new store may have a key.
         for store in [DIR, STAGING_DIR, NEW_STORE].map(|name| data.join(name)) {
-            match Envelope::read(&store) {
+            match KeyEnvelope::read(&store) {
                 Ok(Some(envelope)) => return Self::On(Kms::new(envelope.kms)),
                 Ok(None) if store.join(NEEDS_KEY).exists() => {
                     encryption = unknown(&"lost in a reset")

@@ -57,7 +57,7 @@ pub fn verify(backup: &Path, kms: Option<&Kms>) -> Result<(Manifest, BackupKey),
         for record in decode_chunk(chunk).map_err(|reason| corrupt(format!("{STATE}: {reason}")))? {
             let value = record.value.unwrap_or_default();
             let checksum = record_checksum(record.table, &record.key, &value);
-            actual.add(record.table as u8, checksum, value.len());
+            actual.add_record(record.table as u8, checksum, value.len());
         }
     }
     let sum = hex::encode(chunks.sum.finalize());

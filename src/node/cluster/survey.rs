@@ -204,7 +204,7 @@ mod tests {
     use crate::cluster::hello::tests::member_hello;
     use crate::cluster::probe::ProbeObservation;
     use nacre_runtime::executor::now;
-    use nacre_storage::raft::{CounterSnapshot, Role, State};
+    use nacre_storage::raft::{CounterSnapshot, RaftRole, State};
     use std::collections::BTreeMap;
     use std::time::Duration;
 
@@ -213,7 +213,7 @@ mod tests {
     fn conflict_seen_by(node: u64) -> Option<HistoryConflict> {
         let status = GroupStatus {
             state: State::Ok,
-            role: Role::None,
+            role: RaftRole::None,
             node,
             cluster: 7,
             term: 1,

@@ -11,7 +11,7 @@ use nacre_shards::durable::command::Command;
 use nacre_storage::raft::encoding::Totals;
 use nacre_storage::raft::group::MemberList;
 use nacre_storage::raft::store::redb_file::Identity;
-use nacre_storage::raft::{Group, Role};
+use nacre_storage::raft::{Group, RaftRole};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -33,7 +33,7 @@ pub async fn propose_checks(replica: Rc<ReplicaHandle>, group: Group<Replica>, i
     let command = Command::CheckState;
     loop {
         sleep(interval).await;
-        if group.status().role == Role::Leader
+        if group.status().role == RaftRole::Leader
             && replica.cluster_version() >= command.required_version()
             && let Err(error) = replica.execute(command.encode()).await
         {
@@ -176,7 +176,7 @@ mod tests {
     fn quorum_disagrees(voters: &[&[u64]], peer_digests: &[(u64, u32)]) -> bool {
         let digest = |checksum| {
             let mut totals = Totals::default();
-            totals.add(Table::Config as u8, checksum, 1);
+            totals.add_record(Table::Config as u8, checksum, 1);
             totals
         };
         let peer_digests =

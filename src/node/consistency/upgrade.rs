@@ -3,7 +3,7 @@
 use crate::reactor::replica::{Replica, ReplicaHandle};
 use nacre_runtime::executor::sleep;
 use nacre_shards::durable::command::Command;
-use nacre_storage::raft::{Group, Role};
+use nacre_storage::raft::{Group, RaftRole};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Raises the cluster version until it reaches the highest that this node allows.
 pub async fn raise_cluster_version(replica: Rc<ReplicaHandle>, group: Group<Replica>) {
     let mut reported = Vec::new();
-    while replica.cluster_version() < group.max_version() {
-        if group.status().role == Role::Leader {
+    while replica.cluster_version() < group.max_supported_version() {
+        if group.status().role == RaftRole::Leader {
             let blocking = try_raise_version(&group, replica.cluster_version()).await;
             if !blocking.is_empty() && blocking != reported {
                 tracing::info!(
@@ -38,7 +38,7 @@ async fn try_raise_version(group: &Group<Replica>, current: u16) -> Vec<String> 
     let blocking: Vec<String> = blocking.map(|(_, address)| address.clone()).collect();
     // Require unchanged membership: a member added during the query has not reported its version.
     if blocking.is_empty() && !roster.voters.is_empty() && group.member_list() == roster {
-        let version = versions.into_values().fold(group.max_version(), u16::min);
+        let version = versions.into_values().fold(group.max_supported_version(), u16::min);
         if let Err(error) = group.propose_and_wait(Command::RaiseVersion { version }.encode()).await
         {
             tracing::info!(target: "nacre::consistency::upgrade", version, %error, "failed to raise the cluster version; retrying");

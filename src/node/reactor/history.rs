@@ -53,7 +53,9 @@ async fn read_rows(group: &Group<Replica>, numbers: &[u64]) -> Result<Vec<Histor
             let decode_row = value.map(|value| HistoryRow::read(numbers[at], value, false));
             decode_row.transpose().map_err(|error| format!("history row {}: {error}", numbers[at]))
         };
-        all.extend(group.records(Table::History, keys, decode_row).await?.into_iter().flatten());
+        all.extend(
+            group.read_records(Table::History, keys, decode_row).await?.into_iter().flatten(),
+        );
     }
     Ok(all)
 }
@@ -135,7 +137,7 @@ async fn read_content(
     };
     let table = if is_inline { Table::History } else { Table::HistoryRow };
     group
-        .records(table, vec![HistoryRow::key(number)], decode_record)
+        .read_records(table, vec![HistoryRow::key(number)], decode_record)
         .await?
         .pop()
         .unwrap_or(Ok(None))

@@ -400,7 +400,7 @@ impl ReplicaHandle {
             Ok(command) => {
                 let (roster, target) = (group.member_list(), version::NO_HISTORY);
                 let is_alone = !roster.voters.is_empty() && roster.peers.is_empty();
-                if is_alone && target <= group.max_version() {
+                if is_alone && target <= group.max_supported_version() {
                     target
                 } else {
                     command.required_version()
@@ -518,7 +518,7 @@ impl ReplicaHandle {
 /// Whether this node is the only member, and may raise the cluster version to `version`.
 fn can_raise_version_alone(group: &Group<Replica>, version: u16) -> bool {
     let roster = group.member_list();
-    version <= group.max_version() && !roster.voters.is_empty() && roster.peers.is_empty()
+    version <= group.max_supported_version() && !roster.voters.is_empty() && roster.peers.is_empty()
 }
 
 /// Notifies the webhook of a write, unless the write definitely was not committed.

@@ -31,7 +31,7 @@ impl<'de> Deserialize<'de> for Base64Bytes {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Envelope {
+pub struct KeyEnvelope {
     pub format: u32,
     /// The Unix socket of the KMS plugin.
     pub kms: PathBuf,
@@ -42,7 +42,7 @@ pub struct Envelope {
     pub annotations: BTreeMap<String, Base64Bytes>,
 }
 
-impl Envelope {
+impl KeyEnvelope {
     pub fn new(
         kms: PathBuf,
         key_id: String,
@@ -83,10 +83,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_current_format_and_rejects_newer() {
+    fn key_envelope_in_current_format_is_read_and_a_newer_format_is_rejected() {
         let dir = std::env::temp_dir().join(format!("nacre-envelope-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
-        assert_eq!(Envelope::read(&dir).unwrap(), None);
+        assert_eq!(KeyEnvelope::read(&dir).unwrap(), None);
         let text = r#"{
             "format": 1,
             "kms": "/run/kms.sock",
@@ -97,15 +97,15 @@ mod tests {
         fs::write(dir.join(FILE), text).unwrap();
         let annotations = [("a.example.org".to_owned(), vec![3])].into();
         let expected =
-            Envelope::new("/run/kms.sock".into(), "k1".into(), vec![0, 1, 2], annotations);
-        assert_eq!(Envelope::read(&dir).unwrap().as_ref(), Some(&expected));
+            KeyEnvelope::new("/run/kms.sock".into(), "k1".into(), vec![0, 1, 2], annotations);
+        assert_eq!(KeyEnvelope::read(&dir).unwrap().as_ref(), Some(&expected));
         expected.write(&dir).unwrap();
-        assert_eq!(Envelope::read(&dir).unwrap(), Some(expected));
+        assert_eq!(KeyEnvelope::read(&dir).unwrap(), Some(expected));
         fs::write(dir.join(FILE), text.replace("\"format\": 1", "\"format\": 2")).unwrap();
-        let error = Envelope::read(&dir).unwrap_err().to_string();
+        let error = KeyEnvelope::read(&dir).unwrap_err().to_string();
         assert!(error.contains("unsupported format 2"), "{error}");
         fs::write(dir.join(FILE), "{}").unwrap();
-        assert!(Envelope::read(&dir).is_err());
+        assert!(KeyEnvelope::read(&dir).is_err());
         fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -23,7 +23,7 @@ thread_local! {
 }
 
 /// The file that this thread is checking. A panic caused by its contents is reported as a finding.
-pub fn current_file() -> Option<&'static str> {
+pub fn file_being_checked() -> Option<&'static str> {
     CURRENT_FILE.get()
 }
 
@@ -86,7 +86,7 @@ pub enum CheckDepth {
 /// Checks the log and the checkpoint. Nothing is written, not even redb's repairs.
 pub fn check_files(files: &dyn StoreFiles, depth: CheckDepth) -> std::io::Result<CheckReport> {
     let mut report = CheckReport::default();
-    let mut digest = Digest::default();
+    let mut digest = StableChecksum::default();
     let names = [log_file::NAME, state_file::NAME];
     let exists = [files.exists(names[0])?, files.exists(names[1])?];
     if !exists[0] && files.exists(legacy::NAME)? {
@@ -188,7 +188,7 @@ fn scan_log(
     file: &dyn StorageBackend,
     log: &mut LogReport,
     problems: &mut Vec<String>,
-    digest: &mut Digest,
+    digest: &mut StableChecksum,
 ) -> Result<(), FileError> {
     let head = replay::read_file_header(file)?;
     log.identity = Some(head.identity);
@@ -231,7 +231,7 @@ fn scan_state(
     state: &mut StateReport,
     depth: CheckDepth,
     problems: &mut Vec<String>,
-    digest: &mut Digest,
+    digest: &mut StableChecksum,
 ) -> Result<(), FileError> {
     let txn = database.begin_read()?;
     let meta = txn.open_table(META)?;
@@ -252,7 +252,7 @@ fn scan_state(
         digest.add_bytes(key.value());
         digest.add_bytes(stored.value());
         match verify_record(key.value(), stored.value()) {
-            Ok(row) => state.found.add(row.table as u8, row.checksum, row.value.len()),
+            Ok(row) => state.found.add_record(row.table as u8, row.checksum, row.value.len()),
             Err(problem) => add_finding(problems, problem.to_string())?,
         }
     }
@@ -300,9 +300,9 @@ fn check_log_against_state(files: &dyn StoreFiles, report: &mut CheckReport) {
 
 /// A checksum that is the same on every machine and in every build.
 #[derive(Default)]
-struct Digest(Fnv);
+struct StableChecksum(Fnv);
 
-impl Digest {
+impl StableChecksum {
     fn add_u64(&mut self, number: u64) {
         self.0.write(&number.to_le_bytes());
     }

@@ -284,12 +284,12 @@ impl EntryAssembler {
         }
     }
 
-    pub fn incomplete_index(&self) -> Option<u64> {
+    pub fn incomplete_entry_index(&self) -> Option<u64> {
         (!self.bytes.is_empty()).then(|| entry_index(self.next_key))
     }
 
-    pub fn finish(&self) -> Result<(), DecodeError> {
-        match self.incomplete_index() {
+    pub fn check_complete(&self) -> Result<(), DecodeError> {
+        match self.incomplete_entry_index() {
             None => Ok(()),
             Some(index) => Err(DecodeError::EntryIncomplete(index)),
         }
@@ -423,7 +423,7 @@ pub fn record_checksum(table: Table, key: &[u8], value: &[u8]) -> u32 {
     crc32c::crc32c_append(crc, value)
 }
 
-pub fn table(byte: u8) -> Option<Table> {
+pub fn table_of(byte: u8) -> Option<Table> {
     Table::ALL.into_iter().find(|table| *table as u8 == byte)
 }
 
@@ -439,7 +439,7 @@ pub struct TableTotal {
 }
 
 impl Totals {
-    pub fn add(&mut self, table: u8, checksum: u32, value_bytes: usize) {
+    pub fn add_record(&mut self, table: u8, checksum: u32, value_bytes: usize) {
         let total = self.0.entry(table).or_default();
         total.count += 1;
         total.digest = total.digest.wrapping_add(record_digest(checksum, value_bytes));
@@ -454,13 +454,13 @@ impl Totals {
         }
     }
 
-    pub fn without_disk_only(&self) -> Self {
+    pub fn without_disk_only_tables(&self) -> Self {
         let mut loaded = self.clone();
         loaded.0.remove(&(Table::DISK_ONLY as u8));
         loaded
     }
 
-    pub fn count(&self) -> u64 {
+    pub fn record_count(&self) -> u64 {
         self.0.values().fold(0, |sum, total| sum.saturating_add(total.count))
     }
 
@@ -521,7 +521,7 @@ pub fn decode_chunk(mut bytes: Bytes) -> Result<Vec<Record>, DecodeError> {
     let mut records = Vec::new();
     while !bytes.is_empty() {
         let table_id = bytes.try_get_u8().map_err(truncated)?;
-        let table = table(table_id).ok_or(DecodeError::UnknownTable(table_id))?;
+        let table = table_of(table_id).ok_or(DecodeError::UnknownTable(table_id))?;
         let key = bytes.try_get_u32_le().map_err(truncated)? as usize;
         let value = bytes.try_get_u32_le().map_err(truncated)? as usize;
         if key.saturating_add(value) > bytes.len() {

@@ -19,7 +19,7 @@ mod status;
 pub use consistency::MemberList;
 pub use join::{AdminError, JoinError, JoinStatus};
 pub use queue::ProposeError;
-pub use status::{GroupStatus, Role, State};
+pub use status::{GroupStatus, RaftRole, State};
 
 use super::counters::Counters;
 use super::error::StoreError;
@@ -30,7 +30,7 @@ use super::machine::{self, AppliedState, Applier, Machine};
 use super::marker::Marker;
 use super::network::{PeerClients, StandaloneTransport, Transport};
 use super::runtime::{TaskHandle, spawn};
-use super::snapshot::{SnapshotStream, StateCopy};
+use super::snapshot::{BackupSnapshot, SnapshotStream};
 use super::store::redb_file::Identity;
 use super::store::{StorageThreads, Store};
 use super::timing::Timing;
@@ -134,8 +134,8 @@ struct Inner<M: Machine> {
     incoming: members::IncomingSnapshot,
     peers: PeerClients,
     leader_contact: Cell<Option<majority::LeaderContact>>,
-    leadership: leadership::Leadership,
-    admission: admission::Admission,
+    leadership: leadership::LeadershipState,
+    admission: admission::AdmissionState,
     /// True if this node has never been a voter.
     is_joining: Cell<bool>,
     has_forming_marker: Cell<bool>,
@@ -154,7 +154,7 @@ impl<M: Machine> Group<M> {
         settings: Settings,
         machine: M,
     ) -> Result<Self, StoreError> {
-        let store = Store::new(disk).map_err(open_error)?;
+        let store = Store::new(disk).map_err(store_open_error)?;
         match Self::open_with_store(&store, settings, machine).await {
             Ok(group) => Ok(group),
             Err(error) => {
@@ -172,7 +172,7 @@ impl<M: Machine> Group<M> {
         settings: Settings,
         mut machine: M,
     ) -> Result<Self, StoreError> {
-        let fresh = init_markers(&settings).map_err(open_error)?;
+        let fresh = write_init_markers(&settings).map_err(store_open_error)?;
         let has_state = store.run_state_job(|file| file.exists()).await?;
         let opened = store.run_log_job(move |file| file.open(fresh, has_state)).await?;
         let identity = opened.identity;
@@ -186,16 +186,16 @@ impl<M: Machine> Group<M> {
                 identity.node, owner.node
             )));
         }
-        check_continuity(&opened, head.applied)?;
+        check_log_continuity(&opened, head.applied)?;
         if is_loaded {
-            machine::finish_load(&mut machine);
+            machine::finish_checkpoint_load(&mut machine);
         } else {
             machine::load_checkpoint(store, &mut machine).await?;
         }
         let log = RaftLog::new(store.clone(), opened, head.applied)?;
         let applied =
             AppliedState::new(store.clone(), log.clone(), machine, head.applied, head.membership);
-        let applied = applied.map_err(open_error)?;
+        let applied = applied.map_err(store_open_error)?;
         applied.limit_pending_bytes(settings.memory_limit / MEMORY_SHARE_DIVISOR);
         let inner = Rc::new(Inner {
             store: store.clone(),
@@ -217,8 +217,8 @@ impl<M: Machine> Group<M> {
             incoming: members::IncomingSnapshot::default(),
             is_forked: Cell::new(false),
             leader_contact: Cell::new(None),
-            leadership: leadership::Leadership::default(),
-            admission: admission::Admission::default(),
+            leadership: leadership::LeadershipState::default(),
+            admission: admission::AdmissionState::default(),
         });
         Self::start(inner).await
     }
@@ -231,9 +231,9 @@ impl<M: Machine> Group<M> {
             Err(StoreError::Full(_)) if is_sole_member => {}
             Err(error) => return Err(error),
         }
-        inner.update_state();
+        inner.update_writability();
         let weak = Rc::downgrade(&inner);
-        inner.applied.set_on_checkpoint(move || {
+        inner.applied.set_checkpoint_callback(move || {
             if let Some(inner) = weak.upgrade() {
                 spawn(async move { inner.trim_log().await });
             }
@@ -272,13 +272,13 @@ impl<M: Machine> Group<M> {
 
     /// Reads the records for `keys` from a [`Table`], in order, as of the last applied command. The
     /// fallible `read` converts each record, and runs on this core or on the storage thread.
-    pub async fn records<T: Send + 'static, E: std::fmt::Display>(
+    pub async fn read_records<T: Send + 'static, E: std::fmt::Display>(
         &self,
         table: Table,
         keys: Vec<Bytes>,
         read: impl Fn(usize, Option<&[u8]>) -> Result<T, E> + Send + 'static,
     ) -> Result<Vec<T>, StoreError> {
-        self.0.applied.read_records(table, keys, read).await
+        self.0.applied.read_current_records(table, keys, read).await
     }
 
     pub fn identity(&self) -> Identity {
@@ -307,7 +307,7 @@ impl<M: Machine> Group<M> {
     /// Copies the state, including everything applied before this call. Writes a checkpoint if the
     /// last one is older, then returns a reader of its chunks; later checkpoints do not change the
     /// copy. Fails if the checkpoint cannot be written, or too many copies are being read.
-    pub async fn copy_state(&self) -> Result<StateCopy, StoreError> {
+    pub async fn copy_state(&self) -> Result<BackupSnapshot, StoreError> {
         if self.0.applied.has_unsaved_entries() {
             self.checkpoint().await?;
         }
@@ -317,7 +317,7 @@ impl<M: Machine> Group<M> {
         let last = snapshot.meta.last_log_id.ok_or_else(not_applied)?;
         let SnapshotStream { totals, chunks } = snapshot.snapshot;
         let totals = totals.unwrap_or_default();
-        Ok(StateCopy { term: term_of(&last), index: last.index(), totals, chunks })
+        Ok(BackupSnapshot { term: term_of(&last), index: last.index(), totals, chunks })
     }
 
     /// Stops the group: completes pending commands, transfers leadership, writes a checkpoint and
@@ -332,7 +332,7 @@ impl<M: Machine> Group<M> {
     /// Purges all checkpointed log entries, even those normally kept for lagging members.
     pub async fn purge_to_checkpoint(&self) {
         let raft = self.0.raft.borrow().clone();
-        let Some((raft, upto)) = raft.zip(self.0.applied.checkpointed().index()) else { return };
+        let Some((raft, upto)) = raft.zip(self.0.applied.checkpoint_id().index()) else { return };
         let triggered = raft.trigger().snapshot().await;
         let wait = raft.wait(None);
         let reported = wait.metrics(
@@ -345,12 +345,12 @@ impl<M: Machine> Group<M> {
     }
 }
 
-fn open_error(error: std::io::Error) -> StoreError {
+fn store_open_error(error: std::io::Error) -> StoreError {
     StoreError::Rejected(format!("failed to open the store: {error}"))
 }
 
 /// Writes the forming or joining marker file, if any, and returns the new store's identity.
-fn init_markers(settings: &Settings) -> std::io::Result<Identity> {
+fn write_init_markers(settings: &Settings) -> std::io::Result<Identity> {
     match settings.init_mode {
         InitMode::Standalone | InitMode::Existing => generate_identity(),
         InitMode::Forming(identity) => Marker::Forming.set(&settings.dir).map(|()| identity),
@@ -370,7 +370,7 @@ pub fn generate_identity() -> std::io::Result<Identity> {
 }
 
 /// Checks that the log continues where the checkpoint ends.
-fn check_continuity(
+fn check_log_continuity(
     opened: &super::store::log_file::OpenedLog,
     applied: Option<LogId>,
 ) -> Result<(), StoreError> {
@@ -436,7 +436,7 @@ impl<M: Machine> Inner<M> {
             let mut applier = self.applied.new_applier().await;
             let entries = entries.into_iter().map(|entry| Ok((entry, None)));
             let applied = applier.apply(futures_lite::stream::iter(entries)).await;
-            applied.map_err(|error| self.root_cause(&error))?;
+            applied.map_err(|error| self.root_cause_error(&error))?;
         }
         Ok(is_sole_member)
     }
@@ -463,7 +463,7 @@ impl<M: Machine> Inner<M> {
         let raft =
             Raft::new(node, self.raft_config(), self.peers.clone(), self.log.clone(), applier);
         let raft = raft.await;
-        let raft: OpenRaft<M> = raft.map_err(|fatal| self.root_cause(&fatal))?;
+        let raft: OpenRaft<M> = raft.map_err(|fatal| self.root_cause_error(&fatal))?;
         *self.raft.borrow_mut() = Some(raft.clone());
         if is_pristine {
             let is_first = match self.settings.init_mode {
@@ -475,26 +475,26 @@ impl<M: Machine> Inner<M> {
                 return Ok(());
             }
             let nodes = BTreeMap::from([(node, BasicNode { addr: self.settings.address.clone() })]);
-            raft.initialize(nodes).await.map_err(|error| self.root_cause(&error))?;
+            raft.initialize(nodes).await.map_err(|error| self.root_cause_error(&error))?;
         } else {
             if !is_sole_member {
                 return Ok(());
             }
-            raft.trigger().elect(false).await.map_err(|fatal| self.root_cause(&fatal))?;
+            raft.trigger().elect(false).await.map_err(|fatal| self.root_cause_error(&fatal))?;
         }
         let leads = raft
             .wait(None)
             .state(ServerState::Leader, "elected leader of a single-member cluster")
             .await;
-        leads.map_err(|error| self.root_cause(&error))?;
+        leads.map_err(|error| self.root_cause_error(&error))?;
         let (last, ..) = self.log.bounds_and_vote();
         let applied = raft.wait(None).applied_index_at_least(last.index(), "replay the log").await;
-        applied.map_err(|error| self.root_cause(&error))?;
+        applied.map_err(|error| self.root_cause_error(&error))?;
         Ok(())
     }
 
     /// Returns the first disk error if there was one, or else openraft's error.
-    fn root_cause(&self, error: &dyn std::fmt::Display) -> StoreError {
+    fn root_cause_error(&self, error: &dyn std::fmt::Display) -> StoreError {
         let fallback = || StoreError::Latched(format!("the replicated log has stopped: {error}"));
         self.store.first_error().unwrap_or_else(fallback)
     }
@@ -528,7 +528,7 @@ impl<M: Machine> Inner<M> {
     async fn stop(&self) {
         let was_healthy = matches!(*self.state.borrow(), State::Ok | State::ReadOnly(_));
         self.set_state(State::Stopped);
-        self.queue.wake();
+        self.queue.wake_writer();
         let driver = self.driver.borrow_mut().take();
         if let Some(driver) = driver {
             let _ = driver.await;

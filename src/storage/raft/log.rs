@@ -74,11 +74,11 @@ impl LogCache {
         self.sizes.push_back(u32::try_from(bytes).unwrap_or(u32::MAX));
         self.recent_bytes += bytes;
         self.recent.push_back(entry);
-        self.evict();
+        self.evict_applied_entries();
     }
 
     /// Drops applied entries from memory while they exceed [`LOG_CACHE_BYTES`].
-    fn evict(&mut self) {
+    fn evict_applied_entries(&mut self) {
         while self.recent_bytes > LOG_CACHE_BYTES {
             match self.recent.front().map(|entry| entry.log_id.index()) {
                 Some(index) if index <= self.applied => {
@@ -101,12 +101,12 @@ impl RaftLog {
     ) -> Result<Self, StoreError> {
         let log =
             Self(Rc::new(LogInner { store, state: RefCell::default(), progress: Rc::default() }));
-        log.reload(opened, applied)?;
+        log.reload_from_file(opened, applied)?;
         Ok(log)
     }
 
     /// Replaces the contents after the file was reopened. Stop openraft first.
-    pub fn reload(
+    pub fn reload_from_file(
         &self,
         opened: log_file::OpenedLog,
         applied: Option<LogId>,
@@ -137,7 +137,7 @@ impl RaftLog {
     pub fn set_applied(&self, index: u64) {
         let mut state = self.0.state.borrow_mut();
         state.applied = index;
-        state.evict();
+        state.evict_applied_entries();
     }
 
     pub async fn entries_after(&self, applied: Option<LogId>) -> Result<Vec<Entry>, StoreError> {
@@ -169,7 +169,7 @@ impl RaftLog {
     }
 
     /// The index up to which the log must be purged to leave at most `keep_bytes` of entries.
-    pub fn purge_index_for_size(&self, keep_bytes: u64) -> Option<u64> {
+    pub fn purge_index_to_fit(&self, keep_bytes: u64) -> Option<u64> {
         let state = self.0.state.borrow();
         let mut left: u64 = state.sizes.iter().map(|bytes| u64::from(*bytes)).sum();
         let mut upto = None;

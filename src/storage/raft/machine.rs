@@ -5,7 +5,7 @@ mod digests;
 mod loader;
 mod outputs;
 
-pub use loader::{OpenedStateFile, finish_load, load_checkpoint, open_and_preload};
+pub use loader::{OpenedStateFile, finish_checkpoint_load, load_checkpoint, open_and_preload};
 pub use outputs::OutputGuard;
 
 use super::encoding::unpack_batch;
@@ -17,7 +17,7 @@ use super::log::RaftLog;
 use super::runtime::{LocalGuard, LocalMutex, WakerSet};
 use super::snapshot::SnapshotStream;
 use super::store::{StateFile, Store};
-use super::types::{Entry, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types};
+use super::types::{Entry, LogId, Outputs, Payload, SnapshotMeta, StoredMembership, Types};
 use bytes::Bytes;
 use checkpoint::PendingRecords;
 use digests::StateDigests;
@@ -146,13 +146,13 @@ impl<M: Machine> AppliedState<M> {
         Applier { applied: self.clone(), generation: *generation }
     }
 
-    /// Sets a callback that runs after each checkpoint started by `checkpoint_or_wait`.
-    pub fn set_on_checkpoint(&self, callback: impl Fn() + 'static) {
+    /// Sets a callback that runs after each checkpoint started by `start_checkpoint_or_wait`.
+    pub fn set_checkpoint_callback(&self, callback: impl Fn() + 'static) {
         *self.on_checkpoint.borrow_mut() = Some(Box::new(callback));
     }
 
     /// Sets the last checkpointed entry after the store is reopened. Keeps pending records.
-    pub fn set_checkpointed(&self, checkpointed: Option<LogId>) {
+    pub fn set_last_checkpointed_id(&self, checkpointed: Option<LogId>) {
         self.checkpointed.set(checkpointed);
     }
 
@@ -164,17 +164,17 @@ impl<M: Machine> AppliedState<M> {
         self.membership.borrow().clone()
     }
 
-    pub fn checkpointed(&self) -> Option<LogId> {
+    pub fn checkpoint_id(&self) -> Option<LogId> {
         self.checkpointed.get()
     }
 
     /// Retains the outputs of applied entries until the returned guard is dropped.
-    pub fn retain_outputs(&self) -> OutputGuard<M::Output> {
+    pub fn start_retaining_outputs(&self) -> OutputGuard<M::Output> {
         OutputGuard::new(&self.outputs)
     }
 
-    pub async fn wait_visible(&self, index: u64) {
-        self.outputs.wait_visible(index).await;
+    pub async fn wait_until_visible(&self, index: u64) {
+        self.outputs.wait_until_visible(index).await;
     }
 
     pub fn with_machine<T>(&self, inspect: impl FnOnce(&mut M) -> T) -> T {
@@ -188,7 +188,7 @@ impl<M: Machine> AppliedState<M> {
 
     /// Reads the current records for `keys` from one table, in order. Records that await the next
     /// checkpoint take precedence over the file. `read` runs on this core or on the storage thread.
-    pub async fn read_records<T: Send + 'static, E: Display>(
+    pub async fn read_current_records<T: Send + 'static, E: Display>(
         &self,
         table: Table,
         keys: Vec<Bytes>,
@@ -268,7 +268,7 @@ impl<M: Machine> AppliedState<M> {
         pending.commands += commands.len() as u64;
     }
 
-    async fn apply_entry(&self, entry: &Entry, commands: &[Bytes], needs_reply: bool) -> Reply {
+    async fn apply_entry(&self, entry: &Entry, commands: &[Bytes], needs_reply: bool) -> Outputs {
         let is_awaited = self.outputs.has_waiters();
         let mut outputs = (needs_reply || is_awaited).then(Vec::new);
         match &entry.payload {
@@ -286,10 +286,10 @@ impl<M: Machine> AppliedState<M> {
         if is_awaited && let Some(outputs) = &outputs {
             self.outputs.push(entry.log_id, outputs.clone());
         }
-        Reply(outputs.map(|outputs| Box::new(outputs) as _))
+        Outputs(outputs.map(|outputs| Box::new(outputs) as _))
     }
 
-    fn publish_and_reply(&self, replies: &mut Vec<(ApplyResponder<Types>, Reply)>) {
+    fn publish_and_reply(&self, replies: &mut Vec<(ApplyResponder<Types>, Outputs)>) {
         self.machine.borrow_mut().publish_applied();
         for (responder, reply) in replies.drain(..) {
             responder.send(reply);
@@ -360,7 +360,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
             if self.applied.is_checkpoint_due() {
                 self.applied.publish_and_reply(&mut replies);
                 unpublished = 0;
-                AppliedState::checkpoint_or_wait(&self.applied).await;
+                AppliedState::start_checkpoint_or_wait(&self.applied).await;
             }
         }
         self.applied.publish_and_reply(&mut replies);

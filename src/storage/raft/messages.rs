@@ -112,7 +112,7 @@ impl Request {
             }
             Self::SnapshotBegin { vote, meta, totals } => {
                 bytes.put_u8(4);
-                put_snapshot(&mut bytes, vote, meta, totals.as_ref());
+                encode_snapshot_header(&mut bytes, vote, meta, totals.as_ref());
             }
             Self::ReadIndex => bytes.put_u8(22),
             Self::MaxVersion => bytes.put_u8(20),
@@ -164,10 +164,10 @@ impl Request {
             2 => Self::Vote(decode_vote_request(bytes)?),
             3 => Self::PreVote(decode_vote_request(bytes)?),
             4 => {
-                let vote = decode_leading_vote(&mut bytes)?;
+                let vote = take_vote(&mut bytes)?;
                 let last_log_id = decode_log_id(&mut bytes)?;
                 let has_totals = bytes.try_get_u8().map_err(truncated_error)? != 0;
-                let totals = Totals::decode(decode_block(&mut bytes)?)?;
+                let totals = Totals::decode(decode_length_prefixed(&mut bytes)?)?;
                 let last_membership = decode_stored_membership(bytes)?;
                 let meta = SnapshotMeta { last_log_id, last_membership };
                 Self::SnapshotBegin { vote, meta, totals: has_totals.then_some(totals) }
@@ -183,7 +183,7 @@ impl Request {
                 Self::Join { address: decode_text(&bytes)?, was_member }
             }
             9 => {
-                let replaces = Some(decode_text(&decode_block(&mut bytes)?)?)
+                let replaces = Some(decode_text(&decode_length_prefixed(&mut bytes)?)?)
                     .filter(|address| !address.is_empty());
                 Self::Invite { address: decode_text(&bytes)?, replaces }
             }
@@ -275,17 +275,17 @@ impl Response {
                 0 => AppendEntriesResponse::Success,
                 1 => AppendEntriesResponse::PartialSuccess(decode_log_id(&mut bytes)?),
                 2 => AppendEntriesResponse::Conflict,
-                3 => AppendEntriesResponse::HigherVote(decode_leading_vote(&mut bytes)?),
+                3 => AppendEntriesResponse::HigherVote(take_vote(&mut bytes)?),
                 other => {
                     return Err(DecodeError::UnknownKind { what: "append response", kind: other });
                 }
             }),
             2 => {
-                let vote = decode_leading_vote(&mut bytes)?;
+                let vote = take_vote(&mut bytes)?;
                 let is_granted = bytes.try_get_u8().map_err(truncated_error)? != 0;
                 Self::Voted(VoteResponse::new(vote, decode_log_id(&mut bytes)?, is_granted))
             }
-            3 => Self::Snapshot(decode_leading_vote(&mut bytes)?),
+            3 => Self::Snapshot(take_vote(&mut bytes)?),
             20 => Self::MaxVersion(bytes.try_get_u16_le().map_err(truncated_error)?),
             21 => Self::StateDigest(None),
             23 => Self::ReadIndex(bytes.try_get_u64_le().map_err(truncated_error)?),
@@ -321,7 +321,7 @@ fn encode_block(into: &mut Vec<u8>, block: &[u8]) {
     into.put_slice(block);
 }
 
-fn decode_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
+fn decode_length_prefixed(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
     let length = bytes.try_get_u32_le().map_err(truncated_error)? as usize;
     if length > bytes.len() {
         return Err(DecodeError::Truncated("message"));
@@ -329,7 +329,7 @@ fn decode_block(bytes: &mut Bytes) -> Result<Bytes, DecodeError> {
     Ok(bytes.split_to(length))
 }
 
-fn decode_leading_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
+fn take_vote(bytes: &mut Bytes) -> Result<Vote, DecodeError> {
     if bytes.len() < VOTE_BYTES {
         return Err(DecodeError::Truncated("vote"));
     }
@@ -346,7 +346,7 @@ fn encode_append_entries(into: &mut Vec<u8>, request: &AppendEntriesRequest<Type
 }
 
 fn decode_append_entries(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>, DecodeError> {
-    let vote = decode_leading_vote(&mut bytes)?;
+    let vote = take_vote(&mut bytes)?;
     let prev_log_id = decode_log_id(&mut bytes)?;
     let leader_commit = decode_log_id(&mut bytes)?;
     let mut entries = Vec::new();
@@ -357,7 +357,12 @@ fn decode_append_entries(mut bytes: Bytes) -> Result<AppendEntriesRequest<Types>
     Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
-fn put_snapshot(into: &mut Vec<u8>, vote: &Vote, meta: &SnapshotMeta, totals: Option<&Totals>) {
+fn encode_snapshot_header(
+    into: &mut Vec<u8>,
+    vote: &Vote,
+    meta: &SnapshotMeta,
+    totals: Option<&Totals>,
+) {
     into.put_slice(&encode_vote(vote));
     encode_log_id(into, meta.last_log_id.as_ref());
     into.put_u8(u8::from(totals.is_some()));
@@ -372,7 +377,7 @@ fn encode_transfer_leader(into: &mut Vec<u8>, request: &TransferLeaderRequest<Ty
 }
 
 fn decode_transfer_leader(mut bytes: Bytes) -> Result<TransferLeaderRequest<Types>, DecodeError> {
-    let from = decode_leading_vote(&mut bytes)?;
+    let from = take_vote(&mut bytes)?;
     let to = bytes.try_get_u64_le().map_err(truncated_error)?;
     Ok(TransferLeaderRequest::new(from, to, decode_log_id(&mut bytes)?))
 }
@@ -384,7 +389,7 @@ fn encode_vote_request(into: &mut Vec<u8>, request: &VoteRequest<Types>) {
 }
 
 fn decode_vote_request(mut bytes: Bytes) -> Result<VoteRequest<Types>, DecodeError> {
-    let vote = decode_leading_vote(&mut bytes)?;
+    let vote = take_vote(&mut bytes)?;
     let leadership_transfer = bytes.try_get_u8().map_err(truncated_error)? != 0;
     let last_log_id = decode_log_id(&mut bytes)?;
     Ok(VoteRequest { vote, last_log_id, leadership_transfer })

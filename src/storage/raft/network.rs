@@ -129,7 +129,7 @@ impl PeerClients {
         self.0.routes.borrow().addresses.get(&node).map_or(recorded, String::as_str).to_owned()
     }
 
-    pub fn is_duplicate(&self, node: u64, address: &str) -> bool {
+    pub fn is_duplicate_member(&self, node: u64, address: &str) -> bool {
         self.0.routes.borrow().duplicates.contains(&(node, address.to_owned()))
     }
 
@@ -200,12 +200,12 @@ impl PeerClient {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         match self.call(PeerChannel::Control, &request, option.hard_ttl()).await {
             Ok(Response::Voted(response)) => Ok(response),
-            Ok(other) => Err(self.unexpected_response(&other)),
+            Ok(other) => Err(self.unexpected_response_error(&other)),
             Err(error) => Err(to_rpc_error(&error)),
         }
     }
 
-    fn unexpected_response(&self, response: &Response) -> RPCError<Types> {
+    fn unexpected_response_error(&self, response: &Response) -> RPCError<Types> {
         let Self { node, address, .. } = self;
         let reason =
             format!("unexpected response from member {node:016x} ({address}): {response:?}");
@@ -265,7 +265,7 @@ impl RaftNetworkV2<Types> for PeerClient {
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         match self.append(request).await {
             Ok(Response::Appended(response)) => Ok(response),
-            Ok(other) => Err(self.unexpected_response(&other)),
+            Ok(other) => Err(self.unexpected_response_error(&other)),
             Err(error) => Err(to_rpc_error(&error)),
         }
     }
@@ -296,7 +296,7 @@ impl RaftNetworkV2<Types> for PeerClient {
             .await
         {
             Ok(Response::Done) => Ok(Ok(())),
-            Ok(other) => Err(self.unexpected_response(&other)),
+            Ok(other) => Err(self.unexpected_response_error(&other)),
             Err(error) => Err(to_rpc_error(&error)),
         }
     }

@@ -14,7 +14,7 @@ pub use instant::CoreInstant;
 pub use lock::{LocalGuard, LocalMutex};
 pub use nacre_runtime::executor::WakerSet;
 pub use once::{
-    LocalOneshot, LocalOneshotReceiver, LocalOneshotSender, SenderDropped, oneshot_channel,
+    LocalOneshot, LocalOneshotReceiver, LocalOneshotSender, SenderDroppedError, oneshot_channel,
 };
 pub use watch::{LocalWatch, LocalWatchReceiver, LocalWatchSender};
 
@@ -47,7 +47,7 @@ where
 }
 
 impl AsyncRuntime for CoreRuntime {
-    type JoinError = SenderDropped;
+    type JoinError = SenderDroppedError;
     type JoinHandle<T: 'static> = TaskHandle<T>;
     type Sleep = Sleep;
     type Instant = CoreInstant;
@@ -114,7 +114,7 @@ impl AsyncRuntime for CoreRuntime {
 pub struct TaskHandle<T>(LocalOneshotReceiver<T>);
 
 impl<T> Future for TaskHandle<T> {
-    type Output = Result<T, SenderDropped>;
+    type Output = Result<T, SenderDroppedError>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         Pin::new(&mut self.0).poll(cx)

@@ -33,7 +33,7 @@ impl fmt::Debug for SnapshotStream {
 }
 
 /// A copy of the whole state at one position of the log, for a backup.
-pub struct StateCopy {
+pub struct BackupSnapshot {
     /// The Raft term and index of the last log entry that the copy includes.
     pub term: u64,
     pub index: u64,

@@ -94,7 +94,7 @@ mod tests {
     use openraft::AsyncRuntime;
 
     #[test]
-    fn dropping_abandoned_spool_does_not_affect_new_spool() {
+    fn dropping_an_abandoned_snapshot_spool_does_not_affect_the_new_one() {
         CoreRuntime::new(1).block_on(async {
             let new =
                 || SnapshotSpool::new(&std::env::temp_dir(), SmallFileCipher::default()).unwrap();

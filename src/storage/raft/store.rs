@@ -93,7 +93,7 @@ impl StorageThreads {
     }
 }
 
-type Completion = Box<dyn FnOnce(Result<Box<dyn Any + Send>, StoreError>)>;
+type JobCallback = Box<dyn FnOnce(Result<Box<dyn Any + Send>, StoreError>)>;
 
 pub struct Store {
     pub shared: StoreContext,
@@ -103,7 +103,7 @@ pub struct Store {
     results: Receiver<JobResult>,
     core_waker: Arc<CoreWaker>,
     wake_fd: Pollable<OwnedFd>,
-    in_flight: RefCell<HashMap<u64, Completion>>,
+    in_flight: RefCell<HashMap<u64, JobCallback>>,
     next_ticket: Cell<u64>,
     closed: Cell<bool>,
     /// The first disk error since the files were opened.
@@ -175,7 +175,7 @@ impl Store {
         first_error
     }
 
-    pub fn clear_error(&self) {
+    pub fn clear_first_error(&self) {
         self.first_error.borrow_mut().take();
     }
 
@@ -259,12 +259,12 @@ impl Store {
         work: impl FnOnce(&mut F) -> Result<T, StoreError> + Send + 'static,
         on_done: impl FnOnce(Result<T, StoreError>) + 'static,
     ) {
-        let permit = worker.acquire().await;
+        let permit = worker.acquire_permit().await;
         let ticket = self.next_ticket.get();
         self.next_ticket.set(ticket + 1);
         let job: Job<F> =
             Box::new(move |file| work(file).map(|done| Box::new(done) as Box<dyn Any + Send>));
-        let on_done: Completion = Box::new(move |result| {
+        let on_done: JobCallback = Box::new(move |result| {
             drop(permit);
             let typed = |done: Box<dyn Any + Send>| {
                 *done.downcast().expect("a job answers with its own type")

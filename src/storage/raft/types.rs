@@ -11,7 +11,7 @@ openraft::declare_raft_types!(
     /// an address.
     pub Types:
         D = Batch,
-        R = Reply,
+        R = Outputs,
         NodeId = u64,
         Node = BasicNode,
         Term = u64,
@@ -38,7 +38,7 @@ impl fmt::Display for Batch {
 /// The result of applying an entry: a `Vec` of the state machine's results, one per command, in
 /// order. Type-erased, so that openraft's type parameters do not depend on the state machine.
 #[derive(Debug, Default)]
-pub struct Reply(pub Option<Box<dyn Any>>);
+pub struct Outputs(pub Option<Box<dyn Any>>);
 
 pub type LogId = openraft::type_config::alias::LogIdOf<Types>;
 /// The leader of a term, or the candidate this node voted for.

@@ -18,10 +18,10 @@ fn single_member_raises_the_cluster_version_on_demand() {
     let result = executor::run(async {
         let (replica, group) = open_replica(&dir).await;
         let gated = Command::CheckState.encode();
-        group.set_max_version(1);
+        group.set_max_supported_version(1);
         let rejected = replica.execute(gated.clone()).await;
         assert!(matches!(rejected, Err(SubmitError::Uncommitted(CommitError::ClusterVersion))));
-        group.set_max_version(2);
+        group.set_max_supported_version(2);
         replica.execute(Command::SweepHistory { before_ms: 0 }.encode()).await.unwrap();
         assert_eq!(replica.cluster_version(), 1);
         assert!(matches!(replica.execute(gated).await, Ok(Decision::Done { .. })));

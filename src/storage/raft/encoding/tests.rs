@@ -9,7 +9,7 @@ fn joint_membership() -> Membership {
     Membership::new(configs, nodes).unwrap()
 }
 
-fn rows(entry: &StoredEntry) -> Vec<(u64, Vec<u8>)> {
+fn encode_rows(entry: &StoredEntry) -> Vec<(u64, Vec<u8>)> {
     let mut rows = Vec::new();
     let written = entry.write_rows(|key, bytes, fill| {
         let mut buffer = vec![0; bytes];
@@ -28,28 +28,28 @@ fn read_rows(rows: &[(u64, Vec<u8>)]) -> Result<StoredEntry, DecodeError> {
     for (key, part) in rows {
         read = assembly.push_row(*key, part)?;
     }
-    assembly.finish()?;
+    assembly.check_complete()?;
     read.ok_or(DecodeError::EntryIncomplete(0))
 }
 
 fn round_trip(entry: &StoredEntry) -> Result<StoredEntry, DecodeError> {
-    read_rows(&rows(entry))
+    read_rows(&encode_rows(entry))
 }
 
 #[test]
-fn multi_part_entries_round_trip() {
+fn raft_entries_split_into_several_rows_round_trip() {
     let whole_part = PART_BYTES - ENTRY_HEAD_BYTES;
     for bytes in [whole_part - 1, whole_part, whole_part + 1, 3 * PART_BYTES, 12 << 20] {
         let body: Vec<u8> = (0..bytes).map(|at| at as u8).collect();
         let entry = StoredEntry { index: 5, term: 2, kind: Kind::Batch as u8, body: body.into() };
-        let stored = rows(&entry);
+        let stored = encode_rows(&entry);
         assert_eq!(read_rows(&stored).unwrap(), entry);
         assert!(stored.len() == 1 || read_rows(&stored[1..]).is_err(), "without its first part");
         assert!(read_rows(&stored[..stored.len() - 1]).is_err(), "without its last part");
         // The entry after a corrupt one can still be read.
         let next = StoredEntry { index: 6, ..entry.clone() };
         let mut assembly = EntryAssembler::default();
-        let both = stored[..stored.len() - 1].iter().cloned().chain(rows(&next));
+        let both = stored[..stored.len() - 1].iter().cloned().chain(encode_rows(&next));
         let read: Vec<_> = both.map(|(key, part)| assembly.push_row(key, &part)).collect();
         let errors = read.iter().filter(|row| row.is_err()).count();
         assert_eq!(errors, usize::from(stored.len() > 1), "{bytes}");
@@ -58,7 +58,7 @@ fn multi_part_entries_round_trip() {
 }
 
 #[test]
-fn stored_values_round_trip() {
+fn raft_stored_values_round_trip_through_their_encoding() {
     let batch =
         pack_batch(&[Bytes::from_static(b"one"), Bytes::new(), Bytes::from_static(b"three")]);
     for payload in [Payload::Blank, Payload::Normal(batch), Payload::Membership(joint_membership())]
@@ -84,7 +84,7 @@ fn stored_values_round_trip() {
 fn detects_any_flipped_bit_in_entry() {
     let entry =
         StoredEntry::new(&log_id(7, 9), &Payload::Normal(pack_batch(&[Bytes::from_static(b"x")])));
-    let mut stored = rows(&entry);
+    let mut stored = encode_rows(&entry);
     for bit in 0..entry.len() * 8 {
         stored[0].1[bit / 8] ^= 1 << (bit % 8);
         assert!(read_rows(&stored).is_err(), "bit {bit}");
@@ -96,7 +96,7 @@ fn detects_any_flipped_bit_in_entry() {
 }
 
 #[test]
-fn rejects_newer_batch_version() {
+fn entry_batch_with_a_newer_format_version_is_rejected() {
     let mut bytes = pack_batch(&[]).0.to_vec();
     bytes[0] = 3;
     assert!(unpack_batch(&Batch(bytes.into())).unwrap_err().to_string().contains("version 3"));
@@ -117,10 +117,10 @@ fn cluster_version_raise_is_encoded_as_a_barrier_entry() {
 #[test]
 fn removing_a_record_from_totals_undoes_adding_it() {
     let mut totals = Totals::default();
-    totals.add(1, 5, 10);
+    totals.add_record(1, 5, 10);
     let one = totals.clone();
-    totals.add(1, 6, 10);
-    totals.add(2, 6, 10);
+    totals.add_record(1, 6, 10);
+    totals.add_record(2, 6, 10);
     assert_eq!(Totals::decode(totals.encode().into()).unwrap(), totals);
     totals.remove(2, 6, 10);
     totals.remove(1, 6, 10);
@@ -129,19 +129,19 @@ fn removing_a_record_from_totals_undoes_adding_it() {
     assert_eq!(totals, Totals::default());
 }
 
-fn bytes(bytes_max: usize) -> impl Strategy<Value = Vec<u8>> {
+fn arbitrary_bytes(bytes_max: usize) -> impl Strategy<Value = Vec<u8>> {
     prop::collection::vec(any::<u8>(), 0..bytes_max)
 }
 
 proptest! {
     #[test]
-    fn batches_round_trip(commands in prop::collection::vec(bytes(50), 0..20)) {
+    fn raft_entry_batches_round_trip_through_their_encoding(commands in prop::collection::vec(arbitrary_bytes(50), 0..20)) {
         let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
         prop_assert_eq!(unpack_batch(&pack_batch(&commands)).unwrap(), commands);
     }
 
     #[test]
-    fn decoding_never_panics(bytes in bytes(200)) {
+    fn decoding_arbitrary_raft_data_never_panics(bytes in arbitrary_bytes(200)) {
         let bytes = Bytes::from(bytes);
         let _ = unpack_batch(&Batch(bytes.clone()));
         let _ = EntryAssembler::default().push_row(first_row_key(1), &bytes);
@@ -157,7 +157,7 @@ proptest! {
     }
 
     #[test]
-    fn chunks_round_trip(records in prop::collection::vec((1_u8..10, bytes(9), bytes(9)), 0..9)) {
+    fn record_chunks_round_trip_through_their_encoding(records in prop::collection::vec((1_u8..10, arbitrary_bytes(9), arbitrary_bytes(9)), 0..9)) {
         let chunk = encode_chunk(records.iter().map(|(t, k, v)| (*t, k.as_slice(), v.as_slice())));
         let back = decode_chunk(chunk).unwrap();
         prop_assert_eq!(back.len(), records.len());

@@ -19,7 +19,7 @@ const FREE_BYTES_MIN: u64 = 8 * FILE_BYTES;
 /// Deletes the ballast file if the disk is full, or creates it if there is plenty of space. Called
 /// before the store is opened, under the data directory's lock. On a file system that cannot
 /// preallocate there is no ballast file.
-pub fn create_or_release(dir: &Path) -> io::Result<()> {
+pub fn create_or_release_ballast(dir: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(dir)?;
     let system = statvfs(dir)?;
     let free = system.f_bavail.saturating_mul(system.f_frsize);
@@ -44,14 +44,14 @@ mod tests {
     #[test]
     fn ballast_file_is_created_idempotently() {
         let dir = std::env::temp_dir().join(format!("nacre-ballast-{}", std::process::id()));
-        create_or_release(&dir).unwrap();
+        create_or_release_ballast(&dir).unwrap();
         let size = || fs::metadata(dir.join(FILE_NAME)).map(|file| file.len()).ok();
         let system = statvfs(&dir).unwrap();
         let has_space = system.f_bavail.saturating_mul(system.f_frsize) > 2 * FREE_BYTES_MIN;
         if has_space && let Some(size) = size() {
             assert_eq!(size, FILE_BYTES);
         }
-        create_or_release(&dir).unwrap();
+        create_or_release_ballast(&dir).unwrap();
         fs::remove_dir_all(&dir).unwrap();
     }
 }

@@ -225,7 +225,7 @@ mod tests {
     use proptest::prelude::*;
     use redb::backends::InMemoryBackend;
 
-    fn sealed() -> EncryptedFile {
+    fn in_memory_encrypted_file() -> EncryptedFile {
         let key = Arc::new(DataKey::random().unwrap());
         EncryptedFile { file: Box::new(InMemoryBackend::new()), key }
     }
@@ -236,7 +236,7 @@ mod tests {
             writes in prop::collection::vec((0_usize..5_000, 1_usize..2_000, any::<u8>()), 1..20),
             reads in prop::collection::vec((0_usize..7_000, 0_usize..2_000), 1..20),
         ) {
-            let (sealed, mut plain) = (sealed(), vec![0; 8_192]);
+            let (sealed, mut plain) = (in_memory_encrypted_file(), vec![0; 8_192]);
             sealed.set_len(8_192).unwrap();
             for (offset, bytes, with) in writes {
                 let data: Vec<u8> = (0..bytes).map(|at| with.wrapping_add(at as u8)).collect();
@@ -256,7 +256,7 @@ mod tests {
 
     #[test]
     fn raw_file_reveals_no_plaintext() {
-        let sealed = sealed();
+        let sealed = in_memory_encrypted_file();
         let text = b"password=secret ".repeat(64);
         sealed.set_len(4_096).unwrap();
         sealed.write(100, &text).unwrap();

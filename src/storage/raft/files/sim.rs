@@ -137,7 +137,7 @@ impl SeededRng {
         mixed ^ (mixed >> 31)
     }
 
-    pub fn below(&mut self, bound: u64) -> u64 {
+    pub fn next_below(&mut self, bound: u64) -> u64 {
         self.next_u64() % bound.max(1)
     }
 }
@@ -151,7 +151,7 @@ impl SimFiles {
         self.with_faults(|faults| faults.calls_left == Some(0))
     }
 
-    fn count_call(&self) -> io::Result<()> {
+    fn count_mutating_call(&self) -> io::Result<()> {
         self.with_faults(|faults| {
             match &mut faults.calls_left {
                 Some(0) => return Err(io::Error::other("the power is off")),
@@ -167,7 +167,7 @@ impl SimFiles {
     pub fn after_power_cut(&self, seed: &mut SeededRng) -> SimFiles {
         let sim = self.0.lock().unwrap();
         // The percentage of unsynced sectors that survive varies between power cuts.
-        let percent = [0, 5, 50, 95, 100][seed.below(5) as usize];
+        let percent = [0, 5, 50, 95, 100][seed.next_below(5) as usize];
         let mut files = BTreeMap::new();
         for (name, file) in &sim.files {
             let file = file.lock().unwrap();
@@ -230,7 +230,7 @@ impl SimFiles {
 fn apply_torn_write(bytes: &mut Vec<u8>, op: &PendingOp, percent: u64, seed: &mut SeededRng) {
     match op {
         PendingOp::SetLen(len) => {
-            if seed.below(100) < percent {
+            if seed.next_below(100) < percent {
                 bytes.resize(*len, 0);
             }
         }
@@ -239,7 +239,7 @@ fn apply_torn_write(bytes: &mut Vec<u8>, op: &PendingOp, percent: u64, seed: &mu
             while at < data.len() {
                 let sector_end = (offset + at) / SECTOR_BYTES * SECTOR_BYTES + SECTOR_BYTES;
                 let part = (sector_end - offset - at).min(data.len() - at);
-                if seed.below(100) < percent {
+                if seed.next_below(100) < percent {
                     let end = offset + at + part;
                     if bytes.len() < end {
                         bytes.resize(end, 0);
@@ -262,14 +262,14 @@ impl StoreFiles for SimFiles {
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn StorageBackend>> {
-        self.count_call()?;
+        self.count_mutating_call()?;
         let file = Arc::new(Mutex::new(SimFile::default()));
         self.0.lock().unwrap().files.insert(name.to_owned(), file.clone());
         Ok(Box::new(SimFileHandle { files: self.clone(), file }))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        self.count_call()?;
+        self.count_mutating_call()?;
         let mut sim = self.0.lock().unwrap();
         let file = sim.files.remove(from).ok_or(io::ErrorKind::NotFound)?;
         sim.files.insert(to.to_owned(), file);
@@ -277,7 +277,7 @@ impl StoreFiles for SimFiles {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.count_call()?;
+        self.count_mutating_call()?;
         self.delete_file(name);
         Ok(())
     }
@@ -297,8 +297,8 @@ impl StoreFiles for SimFiles {
 }
 
 impl SimFileHandle {
-    fn check_write(&self, end: u64) -> io::Result<()> {
-        self.files.count_call()?;
+    fn inject_write_faults(&self, end: u64) -> io::Result<()> {
+        self.files.count_mutating_call()?;
         let faults = self.files.with_faults(|faults| faults.clone());
         if let Some(kind) = faults.write {
             return Err(kind.into());
@@ -334,7 +334,7 @@ impl StorageBackend for SimFileHandle {
 
     fn set_len(&self, len: u64) -> io::Result<()> {
         let grows = len > self.len()?;
-        self.check_write(if grows { len } else { 0 })?;
+        self.inject_write_faults(if grows { len } else { 0 })?;
         let mut file = self.file.lock().unwrap();
         file.current.resize(len as usize, 0);
         file.pending.push(PendingOp::SetLen(len as usize));
@@ -342,7 +342,7 @@ impl StorageBackend for SimFileHandle {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.files.count_call()?;
+        self.files.count_mutating_call()?;
         let faults = self.files.with_faults(|faults| {
             let current = faults.clone();
             faults.syncs_left = faults.syncs_left.and_then(|left| left.checked_sub(1));
@@ -366,7 +366,7 @@ impl StorageBackend for SimFileHandle {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let end = offset + data.len() as u64;
-        self.check_write(if end > self.len()? { end } else { 0 })?;
+        self.inject_write_faults(if end > self.len()? { end } else { 0 })?;
         let mut file = self.file.lock().unwrap();
         if file.current.len() < end as usize {
             file.current.resize(end as usize, 0);

@@ -21,16 +21,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Change = ChangeMembers<u64, BasicNode>;
 
-type Outcome = Result<Response, String>;
+type ChangeResult = Result<Response, String>;
 
 #[derive(Debug, Default)]
-pub(super) struct Admission {
+pub(super) struct AdmissionState {
     /// Addresses that an operator has allowed to join, with the ids of the members they replace.
     invited: RefCell<BTreeMap<String, BTreeSet<u64>>>,
     is_changing: Cell<bool>,
 }
 
-impl Admission {
+impl AdmissionState {
     pub fn invitations(&self) -> BTreeMap<String, BTreeSet<u64>> {
         self.invited.borrow().clone()
     }
@@ -48,7 +48,7 @@ impl<M: Machine> Inner<M> {
         raft: &OpenRaft<M>,
         address: String,
         replaces: Option<&str>,
-    ) -> Outcome {
+    ) -> ChangeResult {
         let stored = Self::effective_membership(raft);
         let members = stored.membership();
         let mut invited = self.admission.invited.borrow_mut();
@@ -72,12 +72,12 @@ impl<M: Machine> Inner<M> {
         node: u64,
         address: String,
         was_member: bool,
-    ) -> Outcome {
+    ) -> ChangeResult {
         let stored = Self::effective_membership(raft);
         let members = stored.membership();
         let Some(recorded) = members.get_node(&node) else {
             return match was_member {
-                true => self.confirm_removal(raft, node).await,
+                true => self.confirm_node_was_removed(raft, node).await,
                 false => self.add_learner(raft, members, node, address).await,
             };
         };
@@ -117,7 +117,7 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Tells a former member that it was removed, once a quorum has confirmed this leader.
-    async fn confirm_removal(&self, raft: &OpenRaft<M>, node: u64) -> Outcome {
+    async fn confirm_node_was_removed(&self, raft: &OpenRaft<M>, node: u64) -> ChangeResult {
         let confirmed =
             with_timeout(RPC_TIMEOUT, raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         let committed = self.applied.membership();
@@ -133,8 +133,8 @@ impl<M: Machine> Inner<M> {
         raft: &OpenRaft<M>,
         (node, recorded): (u64, &str),
         address: String,
-    ) -> Outcome {
-        if self.peers.is_duplicate(node, &address) {
+    ) -> ChangeResult {
+        if self.peers.is_duplicate_member(node, &address) {
             return Ok(Response::Duplicate(recorded.to_owned()));
         }
         if node != self.identity.node && self.peers.resolve_address(node, recorded) != address {
@@ -160,7 +160,7 @@ impl<M: Machine> Inner<M> {
         members: &Membership,
         node: u64,
         address: String,
-    ) -> Outcome {
+    ) -> ChangeResult {
         let earlier = nodes_at(members, &address);
         let is_invited = self.admission.invited.borrow().contains_key(&address);
         if earlier.is_empty() && !is_invited && !self.settings.admitted.contains(&address) {
@@ -189,13 +189,18 @@ impl<M: Machine> Inner<M> {
     }
 
     /// Makes a learner a voter once it has stored all entries committed before it asked to join.
-    async fn promote(&self, raft: &OpenRaft<M>, node: u64, replaced: BTreeSet<u64>) -> Outcome {
+    async fn promote(
+        &self,
+        raft: &OpenRaft<M>,
+        node: u64,
+        replaced: BTreeSet<u64>,
+    ) -> ChangeResult {
         let committed = self.applied.last_applied().index();
         let has_data = |node: u64| Self::matched_index(raft, node) >= committed;
         if !wait_until(self.settings.timing.quorum_timeout(), || has_data(node)).await {
             return Err("the leader is still replicating to this node, or cannot reach it".into());
         }
-        if !self.is_forming() {
+        if !self.is_forming_cluster() {
             return self.change_voters(raft, BTreeSet::from([node]), replaced, Vec::new()).await;
         }
         // All initial voters are promoted in one change, so no node serves a smaller cluster.
@@ -219,7 +224,7 @@ impl<M: Machine> Inner<M> {
             .collect()
     }
 
-    pub(super) async fn remove_member(&self, raft: &OpenRaft<M>, member: &str) -> Outcome {
+    pub(super) async fn remove_member(&self, raft: &OpenRaft<M>, member: &str) -> ChangeResult {
         let stored = Self::effective_membership(raft);
         let members = stored.membership();
         let mut removed = nodes_at(members, member);
@@ -246,7 +251,7 @@ impl<M: Machine> Inner<M> {
         promoted: BTreeSet<u64>,
         removed: BTreeSet<u64>,
         mut changes: Vec<Change>,
-    ) -> Outcome {
+    ) -> ChangeResult {
         let current: BTreeSet<u64> =
             Self::effective_membership(raft).membership().voter_ids().collect();
         let voters = &(&current | &promoted) - &removed;
@@ -284,8 +289,8 @@ impl<M: Machine> Inner<M> {
         Ok(Response::Done)
     }
 
-    async fn change_membership(&self, raft: &OpenRaft<M>, change: Change) -> Outcome {
-        if self.leadership.is_paused() || self.admission.is_changing.replace(true) {
+    async fn change_membership(&self, raft: &OpenRaft<M>, change: Change) -> ChangeResult {
+        if self.leadership.are_writes_paused() || self.admission.is_changing.replace(true) {
             return Err(CHANGE_IN_PROGRESS.to_owned());
         }
         // openraft rejects membership changes until a quorum has acknowledged a new leader, so wait

@@ -53,11 +53,11 @@ impl<M: Machine> Group<M> {
         }
     }
 
-    pub fn max_version(&self) -> u16 {
+    pub fn max_supported_version(&self) -> u16 {
         self.0.applied.max_version.get()
     }
 
-    pub fn set_max_version(&self, version: u16) {
+    pub fn set_max_supported_version(&self, version: u16) {
         self.0.applied.max_version.set(version);
     }
 
@@ -113,7 +113,7 @@ impl<M: Machine> Group<M> {
 }
 
 impl<M: Machine> Inner<M> {
-    pub(super) fn handle_max_version(&self) -> Response {
+    pub(super) fn max_version_response(&self) -> Response {
         Response::MaxVersion(self.applied.max_version.get())
     }
 

@@ -26,7 +26,7 @@ impl<M: Machine> Inner<M> {
             .is_none_or(|own| own.leader_id.term <= vote.leader_id.term);
         let mut ids = id.into_iter().chain(entries.iter().map(|entry| entry.log_id));
         let applied = self.applied.last_applied();
-        if is_current && applied.is_some_and(|applied| ids.any(|id| conflicts(&id, &applied))) {
+        if is_current && applied.is_some_and(|applied| ids.any(|id| diverge(&id, &applied))) {
             self.is_forked.set(true);
         }
         self.is_forked.get()
@@ -34,7 +34,7 @@ impl<M: Machine> Inner<M> {
 }
 
 /// Whether two log IDs cannot be from the same Raft log, given that its terms never decrease.
-fn conflicts(one: &LogId, other: &LogId) -> bool {
+fn diverge(one: &LogId, other: &LogId) -> bool {
     (one.index() <= other.index() && term_of(one) > term_of(other))
         || (one.index() >= other.index() && term_of(one) < term_of(other))
 }
@@ -45,7 +45,7 @@ mod tests {
     use crate::raft::types::log_id;
 
     #[test]
-    fn entries_contradict_if_term_and_index_order_disagree() {
+    fn log_ids_conflict_if_their_terms_and_indexes_are_ordered_differently() {
         for (term, index, expected) in [
             (2, 10, false),
             (1, 9, false),
@@ -55,7 +55,7 @@ mod tests {
             (1, 10, true),
             (1, 11, true),
         ] {
-            assert_eq!(conflicts(&log_id(term, index), &log_id(2, 10)), expected, "{term} {index}");
+            assert_eq!(diverge(&log_id(term, index), &log_id(2, 10)), expected, "{term} {index}");
         }
     }
 }

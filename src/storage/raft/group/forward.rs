@@ -39,7 +39,7 @@ impl<M: Machine> Inner<M> {
         raft: &OpenRaft<M>,
         batch: Batch,
     ) -> Result<Vec<M::Output>, ProposeError> {
-        let awaiting = self.applied.retain_outputs();
+        let awaiting = self.applied.start_retaining_outputs();
         loop {
             let leader = self.live_leader(raft);
             let written = match &leader {

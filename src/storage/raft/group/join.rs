@@ -59,7 +59,7 @@ impl<M: Machine> Group<M> {
         for (node, at) in targets {
             match inner.call(*node, at, request()).await {
                 Ok(Response::Done) => return Ok(()),
-                Ok(Response::Removed(log_id)) if inner.is_removed(log_id) => {
+                Ok(Response::Removed(log_id)) if inner.is_node_removed(log_id) => {
                     return Err(JoinError::Removed);
                 }
                 Ok(Response::Duplicate(address)) => return Err(JoinError::Duplicate(address)),
@@ -86,7 +86,7 @@ impl<M: Machine> Group<M> {
 
     /// Whether this node is the first member of a new cluster and is waiting for others to join.
     pub fn is_forming(&self) -> bool {
-        self.0.is_forming()
+        self.0.is_forming_cluster()
     }
 
     pub fn join_status(&self) -> JoinStatus {
@@ -102,7 +102,7 @@ impl<M: Machine> Group<M> {
     }
 
     /// Sets the discovered addresses of members, which override the recorded ones.
-    pub fn set_routes(&self, routes: MemberRoutes) {
+    pub fn set_member_routes(&self, routes: MemberRoutes) {
         self.0.peers.set_routes(routes);
     }
 
@@ -154,7 +154,7 @@ impl<M: Machine> Group<M> {
 }
 
 impl<M: Machine> Inner<M> {
-    pub(super) fn is_forming(&self) -> bool {
+    pub(super) fn is_forming_cluster(&self) -> bool {
         let has_others = || {
             let members = self.applied.membership();
             let configs = members.membership().get_joint_config();
@@ -165,7 +165,7 @@ impl<M: Machine> Inner<M> {
 
     /// Whether this node was removed, given the log ID of a committed membership that lacks it.
     /// Older leaders send no ID, in which case only this node's applied membership is checked.
-    fn is_removed(&self, log_id: Option<LogId>) -> bool {
+    fn is_node_removed(&self, log_id: Option<LogId>) -> bool {
         let Some(raft) = self.raft.borrow().clone() else { return false };
         let effective = Self::effective_membership(&raft);
         let is_absent = effective.membership().get_node(&self.identity.node).is_none();
@@ -178,7 +178,7 @@ impl<M: Machine> Inner<M> {
     /// Sends a request to a member, or handles it locally if that member is this node.
     async fn call(&self, node: u64, at: &str, request: Request) -> Result<Response, CallError> {
         if node == self.identity.node {
-            return Ok(self.handle(node, &self.settings.address, request).await);
+            return Ok(self.handle_request(node, &self.settings.address, request).await);
         }
         let timeout = match request {
             Request::Remove { .. } | Request::MoveLeader { .. } => WRITE_TIMEOUT,

@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 #[derive(Debug, Default)]
-pub(super) struct Leadership {
+pub(super) struct LeadershipState {
     /// The reason why this node should not be the leader, as set by the rest of the server.
     ineligible: Cell<Option<&'static str>>,
     is_transferring: Cell<bool>,
@@ -23,8 +23,8 @@ pub(super) struct Leadership {
     is_paused: Cell<bool>,
 }
 
-impl Leadership {
-    pub fn is_paused(&self) -> bool {
+impl LeadershipState {
+    pub fn are_writes_paused(&self) -> bool {
         self.is_paused.get()
     }
 }
@@ -78,7 +78,7 @@ impl<M: Machine> Inner<M> {
             }
             let Some(raft) = raft else { continue };
             if is_heartbeat_due(quorum_at, timing.quorum_timeout() + timing.election) {
-                // If openraft has stopped, `update_state` reports it.
+                // If openraft has stopped, `update_writability` reports it.
                 let _ = raft.trigger().heartbeat().await;
             }
             let inner = self.clone();

@@ -26,7 +26,7 @@ impl<M: Machine> Inner<M> {
             if *self.state.borrow() == State::Stopped {
                 return;
             }
-            self.update_state();
+            self.update_writability();
             if self.must_reopen.get() {
                 self.recover_from_full_disk().await;
                 continue;
@@ -35,7 +35,7 @@ impl<M: Machine> Inner<M> {
             if ticks >= ticks_per_checkpoint {
                 ticks = 0;
                 if self.applied.has_unsaved_entries() && self.store.first_error().is_none() {
-                    // A checkpoint error is handled by the next call of `update_state`.
+                    // A checkpoint error is handled by the next call of `update_writability`.
                     let _ = self.applied.checkpoint_now().await;
                 }
             }
@@ -55,7 +55,7 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    pub(super) fn update_state(&self) {
+    pub(super) fn update_writability(&self) {
         let state = self.state.borrow().clone();
         if matches!(state, State::Stopped | State::Latched(_)) {
             return;
@@ -119,13 +119,13 @@ impl<M: Machine> Inner<M> {
             let _ = raft.shutdown().await;
         }
         let opened = self.applied.without_checkpoints(async {
-            self.store.clear_error();
+            self.store.clear_first_error();
             let head = self.store.run_state_job(|file| file.reopen()).await?;
             let opened = self.store.run_log_job(|file| file.reopen()).await?;
-            self.applied.set_checkpointed(head.applied);
+            self.applied.set_last_checkpointed_id(head.applied);
             Ok(opened)
         });
-        self.log.reload(opened.await?, self.applied.last_applied())?;
+        self.log.reload_from_file(opened.await?, self.applied.last_applied())?;
         self.start_raft().await
     }
 
@@ -133,7 +133,7 @@ impl<M: Machine> Inner<M> {
     pub(super) async fn trim_log(&self) {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft.filter(|_| !self.is_trimming.replace(true)) else { return };
-        let checkpointed = self.applied.checkpointed();
+        let checkpointed = self.applied.checkpoint_id();
         if checkpointed > self.reported_checkpoint.get() && raft.trigger().snapshot().await.is_ok()
         {
             self.reported_checkpoint.set(checkpointed);
@@ -146,7 +146,7 @@ impl<M: Machine> Inner<M> {
             let _ = reported.await;
         }
         if let Some(upto) = self.max_purge_index(&raft) {
-            // If openraft has stopped, the next call of `update_state` detects it.
+            // If openraft has stopped, the next call of `update_writability` detects it.
             let _ = raft.trigger().purge_log(upto).await;
         }
         self.is_trimming.set(false);
@@ -161,13 +161,13 @@ impl<M: Machine> Inner<M> {
         let share = self.settings.memory_limit / MEMORY_SHARE_DIVISOR;
         let usual = self
             .log
-            .purge_index_for_size(keep.min(share))
+            .purge_index_to_fit(keep.min(share))
             .max(checkpointed.checked_sub(LOG_KEEP_ENTRIES));
         let timeout = self.settings.timing.quorum_timeout();
         let responding = others().filter(|node| self.has_responded(*node, timeout));
         let upto = match responding.map(|node| Self::matched_index(raft, node)).min() {
             Some(slowest) if slowest < usual => {
-                slowest.max(self.log.purge_index_for_size(LOG_KEEP_CATCH_UP_BYTES.min(2 * share)))
+                slowest.max(self.log.purge_index_to_fit(LOG_KEEP_CATCH_UP_BYTES.min(2 * share)))
             }
             _ => usual,
         };

@@ -27,7 +27,7 @@ impl<M: Machine> Group<M> {
     /// Handles a request of the member `from`, which is running at `address`.
     pub async fn handle(&self, from: u64, address: &str, request: Bytes) -> Bytes {
         let response = match Request::decode(request) {
-            Ok(request) => self.0.handle(from, address, request).await,
+            Ok(request) => self.0.handle_request(from, address, request).await,
             Err(error) => failure_response(error),
         };
         response.encode()
@@ -39,7 +39,12 @@ fn failure_response(error: impl Display) -> Response {
 }
 
 impl<M: Machine> Inner<M> {
-    pub(super) async fn handle(&self, from: u64, address: &str, request: Request) -> Response {
+    pub(super) async fn handle_request(
+        &self,
+        from: u64,
+        address: &str,
+        request: Request,
+    ) -> Response {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft else { return Response::Rejected(ProposeError::Starting) };
         if self.should_reject_forked_leader(&request) {
@@ -48,7 +53,9 @@ impl<M: Machine> Inner<M> {
             );
         }
         match request {
-            Request::Vote(_) | Request::PreVote(_) if !self.is_at_address(&raft, from, address) => {
+            Request::Vote(_) | Request::PreVote(_)
+                if !self.may_be_at_address(&raft, from, address) =>
+            {
                 failure_response(format!("member {from:016x} has not been verified at {address}"))
             }
             Request::Join { .. } | Request::Remove { .. } | Request::MoveLeader { .. }
@@ -76,11 +83,11 @@ impl<M: Machine> Inner<M> {
                 created.map_or_else(failure_response, begin)
             }
             Request::ReadIndex => self.handle_read_index(&raft).await,
-            Request::MaxVersion => self.handle_max_version(),
+            Request::MaxVersion => self.max_version_response(),
             Request::StateDigest { index } => self.handle_state_digest(index),
             Request::SnapshotChunk(chunk) => self.receive_snapshot_chunk(from, chunk).await,
             Request::SnapshotEnd => self.install_received_snapshot(from, &raft).await,
-            Request::Propose(batch) => self.write_forwarded(&raft, batch).await,
+            Request::Propose(batch) => self.handle_forwarded_write(&raft, batch).await,
             Request::Join { address, was_member } => self
                 .handle_join_request(&raft, from, address, was_member)
                 .await
@@ -107,7 +114,7 @@ impl<M: Machine> Inner<M> {
 
     /// Returns false if the member `node` is known to be at another address. The sender may then be
     /// a clone of that member, and must not be elected under its id.
-    fn is_at_address(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
+    fn may_be_at_address(&self, raft: &OpenRaft<M>, node: u64, address: &str) -> bool {
         let members = Self::effective_membership(raft);
         let recorded = members.membership().get_node(&node);
         recorded.is_none_or(|recorded| self.peers.resolve_address(node, &recorded.addr) == address)
@@ -143,8 +150,8 @@ impl<M: Machine> Inner<M> {
         installed.map_or_else(failure_response, |response| Response::Snapshot(response.vote))
     }
 
-    async fn write_forwarded(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {
-        if let Some(error) = self.count_rejection() {
+    async fn handle_forwarded_write(&self, raft: &OpenRaft<M>, batch: Batch) -> Response {
+        if let Some(error) = self.check_and_count_rejection() {
             return Response::Rejected(error);
         }
         match self.write_as_leader(raft, batch).await {

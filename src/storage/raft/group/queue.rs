@@ -7,7 +7,7 @@ use crate::raft::limits::{
 };
 use crate::raft::machine::Machine;
 use crate::raft::runtime::WakerSet;
-use crate::raft::types::{Batch, LogId, Reply};
+use crate::raft::types::{Batch, LogId, Outputs};
 use bytes::Bytes;
 use futures_lite::future;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -92,10 +92,10 @@ impl<M: Machine> ProposalQueue<M> {
     fn push(&self, proposal: Proposal<M>) {
         self.bytes.set(self.bytes.get() + proposal.command.len());
         self.items.borrow_mut().push_back(proposal);
-        self.wake();
+        self.wake_writer();
     }
 
-    pub fn wake(&self) {
+    pub fn wake_writer(&self) {
         self.driver.borrow_mut().wake_all();
     }
 
@@ -131,7 +131,7 @@ impl<M: Machine> Inner<M> {
         let rejected = if command.len() > COMMAND_BYTES_MAX {
             counters.refused_too_large.add(1);
             Some(ProposeError::TooLarge(command.len()))
-        } else if let Some(rejection) = self.count_rejection() {
+        } else if let Some(rejection) = self.check_and_count_rejection() {
             Some(rejection)
         } else if !self.queue.has_capacity(command.len()) {
             counters.refused_full.add(1);
@@ -149,10 +149,10 @@ impl<M: Machine> Inner<M> {
     }
 
     /// If commands are currently rejected, counts one rejection and returns its error.
-    pub(super) fn count_rejection(&self) -> Option<ProposeError> {
+    pub(super) fn check_and_count_rejection(&self) -> Option<ProposeError> {
         let counters = &self.store.shared.counters;
         let (counter, cause) = match &*self.state.borrow() {
-            State::Ok if !self.is_forming() => return None,
+            State::Ok if !self.is_forming_cluster() => return None,
             State::Ok | State::Starting => (&counters.refused_starting, ProposeError::Starting),
             State::ReadOnly(cause) => {
                 (&counters.refused_read_only, ProposeError::ReadOnly(cause.clone()))
@@ -191,15 +191,15 @@ impl<M: Machine> Inner<M> {
             }
             // Commands that were accepted before a stop are still written.
             let stopping = *self.state.borrow() == State::Stopped;
-            if !stopping && self.reject_queued() {
+            if !stopping && self.reject_queued_if_unavailable() {
                 continue;
             }
             self.write_batch().await;
         }
     }
 
-    fn reject_queued(&self) -> bool {
-        let Some(error) = self.count_rejection() else { return false };
+    fn reject_queued_if_unavailable(&self) -> bool {
+        let Some(error) = self.check_and_count_rejection() else { return false };
         for proposal in self.queue.take_all() {
             (proposal.callback)(Err(error.clone()));
         }
@@ -221,7 +221,7 @@ impl<M: Machine> Inner<M> {
             Err(error) => Err(error),
         };
         match written {
-            Ok(values) => self.complete_all(callbacks, values),
+            Ok(values) => self.run_callbacks(callbacks, values),
             Err(error) => {
                 self.count_failed_commands(&error, callbacks.len() as u64);
                 fail_proposals::<M>(callbacks, &error);
@@ -234,8 +234,8 @@ impl<M: Machine> Inner<M> {
         &self,
         raft: &OpenRaft<M>,
         batch: Batch,
-    ) -> Result<Option<(LogId, Reply)>, ProposeError> {
-        if self.leadership.is_paused() || !self.has_quorum(raft) {
+    ) -> Result<Option<(LogId, Outputs)>, ProposeError> {
+        if self.leadership.are_writes_paused() || !self.has_quorum(raft) {
             return Ok(None);
         }
         let bytes = batch.0.len();
@@ -248,7 +248,7 @@ impl<M: Machine> Inner<M> {
             Some(Ok(written)) => Ok(Some((written.log_id, written.data))),
             Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => Ok(None),
             Some(Err(error)) => {
-                self.update_state();
+                self.update_writability();
                 let store_error = self.store.first_error();
                 let reason = store_error
                     .map_or_else(|| error.to_string(), |store_error| store_error.message().into());
@@ -258,12 +258,15 @@ impl<M: Machine> Inner<M> {
         }
     }
 
-    fn complete_with_reply(&self, callbacks: Vec<Callback<M>>, reply: Reply) {
+    fn complete_with_reply(&self, callbacks: Vec<Callback<M>>, reply: Outputs) {
         let outputs = reply.0.and_then(|reply| reply.downcast::<Vec<M::Output>>().ok());
-        self.complete_all(callbacks, *outputs.expect("an entry of ours has our machine's answers"));
+        self.run_callbacks(
+            callbacks,
+            *outputs.expect("an entry of ours has our machine's answers"),
+        );
     }
 
-    fn complete_all(&self, callbacks: Vec<Callback<M>>, outputs: Vec<M::Output>) {
+    fn run_callbacks(&self, callbacks: Vec<Callback<M>>, outputs: Vec<M::Output>) {
         assert_eq!(outputs.len(), callbacks.len(), "one answer per command");
         for (callback, value) in callbacks.into_iter().zip(outputs) {
             callback(Ok(value));

@@ -18,7 +18,7 @@ impl<M: Machine> Group<M> {
         let linearized = async {
             loop {
                 match self.0.fetch_read_index().await {
-                    Some(index) => return self.0.applied.wait_visible(index).await,
+                    Some(index) => return self.0.applied.wait_until_visible(index).await,
                     // An election may be in progress.
                     None => sleep(LEADER_RETRY).await,
                 }

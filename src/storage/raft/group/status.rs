@@ -23,7 +23,7 @@ pub enum State {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
+pub enum RaftRole {
     Leader,
     Follower,
     Candidate,
@@ -35,7 +35,7 @@ pub enum Role {
 #[derive(Debug, Clone)]
 pub struct GroupStatus {
     pub state: State,
-    pub role: Role,
+    pub role: RaftRole,
     pub node: u64,
     pub cluster: u128,
     pub term: u64,
@@ -76,7 +76,7 @@ impl<M: Machine> Inner<M> {
         let (last, purged, vote) = self.log.bounds_and_vote();
         let mut status = GroupStatus {
             state: self.state.borrow().clone(),
-            role: Role::None,
+            role: RaftRole::None,
             node: self.identity.node,
             cluster: self.identity.cluster,
             term: vote.map_or(0, |vote| vote.leader_id.term),
@@ -91,7 +91,7 @@ impl<M: Machine> Inner<M> {
             members: Vec::new(),
             last_log: last.index(),
             applied: self.applied.last_applied().index(),
-            checkpointed: self.applied.checkpointed().index(),
+            checkpointed: self.applied.checkpoint_id().index(),
             purged: purged.index(),
             counters: self.store.shared.counters.read(),
         };
@@ -102,11 +102,11 @@ impl<M: Machine> Inner<M> {
             let metrics = raft.metrics();
             let metrics = metrics.borrow_watched();
             status.role = match metrics.state {
-                ServerState::Leader => Role::Leader,
-                ServerState::Follower => Role::Follower,
-                ServerState::Candidate => Role::Candidate,
-                ServerState::Learner => Role::Learner,
-                ServerState::Shutdown => Role::None,
+                ServerState::Leader => RaftRole::Leader,
+                ServerState::Follower => RaftRole::Follower,
+                ServerState::Candidate => RaftRole::Candidate,
+                ServerState::Learner => RaftRole::Learner,
+                ServerState::Shutdown => RaftRole::None,
             };
             if status.leader == Some(status.node) {
                 status.leader_committed = metrics.local_committed.index();

@@ -99,7 +99,7 @@ impl<M: Machine> AppliedState<M> {
 
     /// Starts a checkpoint in the background. If one is already being written, starts none, but
     /// waits while the pending records exceed their size limit.
-    pub(super) async fn checkpoint_or_wait(this: &Rc<Self>) {
+    pub(super) async fn start_checkpoint_or_wait(this: &Rc<Self>) {
         if !this.is_checkpointing.get() {
             this.is_checkpointing.set(true);
             let applied = this.clone();
@@ -160,11 +160,11 @@ impl<M: Machine> AppliedState<M> {
     }
 
     async fn write_checkpoint(&self) -> Result<(), StoreError> {
-        self.write_changes(self.take_changes()).await.map(drop)
+        self.write_changes(self.take_pending_changes()).await.map(drop)
     }
 
     /// Takes the pending changes for `write_changes`. Call `lock_checkpoints` first.
-    pub(super) fn take_changes(&self) -> Changes {
+    pub(super) fn take_pending_changes(&self) -> Changes {
         let (records, commands) = self.pending.borrow_mut().take();
         Changes { records, commands, last: self.last.get(), membership: self.membership() }
     }
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn later_records_replace_earlier_ones() {
+    fn later_pending_record_replaces_earlier_one_with_same_key() {
         let mut pending = PendingRecords::default();
         pending.add(&mut vec![record("a", Some("1")), record("a", Some("22")), record("b", None)]);
         assert_eq!(pending.bytes, 4 + 2 * RECORD_OVERHEAD_BYTES);
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn requeue_does_not_overwrite_newer_records() {
+    fn requeued_checkpoint_records_do_not_overwrite_newer_ones() {
         let mut pending = PendingRecords::default();
         pending.add(&mut vec![record("a", Some("new"))]);
         pending.requeue(vec![record("a", Some("old")), record("b", Some("kept"))], 2);

@@ -42,7 +42,7 @@ impl StateDigests {
 
 /// Removes the parts of the totals that depend on which release wrote a record. History rows exist
 /// in two formats, one with the content inline, so only the row count is comparable.
-fn canonical_totals(mut totals: Totals) -> Totals {
+fn release_independent_totals(mut totals: Totals) -> Totals {
     totals.0.remove(&(Table::HistoryRow as u8));
     if let Some(history) = totals.0.get_mut(&(Table::History as u8)) {
         history.digest = 0;
@@ -60,11 +60,11 @@ impl<M: Machine> AppliedState<M> {
         }
         this.lock_checkpoints().await;
         this.digests.in_progress.set(true);
-        let (applied, changes) = (this.clone(), this.take_changes());
+        let (applied, changes) = (this.clone(), this.take_pending_changes());
         executor::spawn(async move {
             // A write error is ignored here: the store records it, and the Raft group handles it.
             if let Ok(totals) = applied.write_changes(changes).await {
-                applied.digests.push(index, canonical_totals(totals));
+                applied.digests.push(index, release_independent_totals(totals));
             }
             applied.digests.in_progress.set(false);
         })
@@ -77,14 +77,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digest_ignores_history_row_format() {
+    fn state_digest_does_not_depend_on_the_history_row_format() {
         let (mut inline, mut apart) = (Totals::default(), Totals::default());
-        inline.add(Table::History as u8, 1, 100);
-        apart.add(Table::History as u8, 2, 40);
-        apart.add(Table::HistoryRow as u8, 3, 60);
-        assert_eq!(canonical_totals(inline.clone()), canonical_totals(apart.clone()));
-        apart.add(Table::History as u8, 4, 40);
-        assert_ne!(canonical_totals(inline), canonical_totals(apart));
+        inline.add_record(Table::History as u8, 1, 100);
+        apart.add_record(Table::History as u8, 2, 40);
+        apart.add_record(Table::HistoryRow as u8, 3, 60);
+        assert_eq!(
+            release_independent_totals(inline.clone()),
+            release_independent_totals(apart.clone())
+        );
+        apart.add_record(Table::History as u8, 4, 40);
+        assert_ne!(release_independent_totals(inline), release_independent_totals(apart));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Loads the checkpoint into memory, at startup and after a snapshot was installed.
 
 use super::{AppliedState, Machine, MachineError};
-use crate::raft::encoding::{Totals, table};
+use crate::raft::encoding::{Totals, table_of};
 use crate::raft::error::StoreError;
 use crate::raft::snapshot::{CheckpointReader, SnapshotStream};
 use crate::raft::store::Store;
@@ -17,8 +17,8 @@ use openraft::{Snapshot, storage};
 
 pub async fn load_checkpoint<M: Machine>(store: &Store, machine: &mut M) -> Result<(), StoreError> {
     let read = |cursor, totals| store.run_state_job(move |file| file.load_batch(cursor, totals));
-    load_all(read, |record| machine.load_record(record)).await?;
-    finish_load(machine);
+    load_all_records(read, |record| machine.load_record(record)).await?;
+    finish_checkpoint_load(machine);
     Ok(())
 }
 
@@ -43,7 +43,7 @@ pub async fn open_and_preload<M: Machine>(
     }
     let (verified, waiter) = PagesVerifiedSignal::new();
     let opening = store.run_state_job(move |file| file.open(fresh, may_create, Some(verified)));
-    let (opened, read) = zip(opening, load_early(store, machine, waiter)).await;
+    let (opened, read) = zip(opening, load_while_opening(store, machine, waiter)).await;
     // The concurrent checkpoint read must end before anything is written to the state file.
     store.close_early_reader().await;
     let (identity, head) = opened?;
@@ -57,7 +57,7 @@ pub async fn open_and_preload<M: Machine>(
 }
 
 /// Loads the state while the state file is still being opened. Returns the checkpoint's metadata.
-async fn load_early<M: Machine>(
+async fn load_while_opening<M: Machine>(
     store: &Store,
     machine: &mut M,
     waiter: PagesVerifiedWaiter,
@@ -65,18 +65,18 @@ async fn load_early<M: Machine>(
     let head = store.run_early_reader_job(move |file| file.open(waiter)).await?;
     let read =
         |cursor, totals| store.run_early_reader_job(move |file| file.load_batch(cursor, totals));
-    load_all(read, |record| machine.load_record(record)).await?;
+    load_all_records(read, |record| machine.load_record(record)).await?;
     Ok(head)
 }
 
-pub fn finish_load(machine: &mut impl Machine) {
+pub fn finish_checkpoint_load(machine: &mut impl Machine) {
     machine.finish_load();
     // The chunks were allocated and freed on different threads, so release their pages explicitly.
     memory::release_free_pages();
 }
 
 /// Loads all records in batches, reading the next batch while the current one is loaded.
-async fn load_all<F: Future<Output = Result<RecordBatch, StoreError>>>(
+async fn load_all_records<F: Future<Output = Result<RecordBatch, StoreError>>>(
     read: impl Fn(Option<RecordCursor>, Totals) -> F,
     mut load: impl FnMut(Record) -> Result<(), MachineError>,
 ) -> Result<(), StoreError> {
@@ -134,7 +134,7 @@ impl<M: Machine> AppliedState<M> {
         mut snapshot: SnapshotStream,
     ) -> Result<(), StoreError> {
         let mut tables = snapshot.totals.iter().flat_map(|totals| totals.0.keys());
-        if let Some(unknown) = tables.find(|number| table(**number).is_none()) {
+        if let Some(unknown) = tables.find(|number| table_of(**number).is_none()) {
             return Err(StoreError::unsupported(format_args!(
                 "a snapshot has unknown table {unknown}"
             )));
@@ -165,7 +165,7 @@ impl<M: Machine> AppliedState<M> {
             let read = |cursor, totals| {
                 self.store.run_state_job(move |file| file.load_batch(cursor, totals))
             };
-            load_all(read, |record| machine.preload(record)).await?;
+            load_all_records(read, |record| machine.preload(record)).await?;
         }
         machine.clear();
         load_checkpoint(&self.store, &mut *machine).await

@@ -54,7 +54,7 @@ impl<A: Clone> RecentOutputs<A> {
         self.wakers.borrow_mut().wake_all();
     }
 
-    pub async fn wait_visible(&self, index: u64) {
+    pub async fn wait_until_visible(&self, index: u64) {
         poll_fn(|cx| {
             if self.last_visible.get().index() >= Some(index) {
                 return Poll::Ready(());
@@ -79,7 +79,7 @@ impl<A: Clone> OutputGuard<A> {
     /// Waits until the entry is applied and visible, and returns its outputs. `None` if they are
     /// unknown because this member received the entry as part of a snapshot.
     pub async fn wait_for_outputs(&self, id: &LogId) -> Option<Vec<A>> {
-        self.0.wait_visible(id.index()).await;
+        self.0.wait_until_visible(id.index()).await;
         let recent = self.0.outputs.borrow();
         recent.iter().find(|(entry, _)| entry == id).map(|(_, outputs)| outputs.clone())
     }

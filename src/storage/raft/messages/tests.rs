@@ -30,7 +30,7 @@ fn sample_requests() -> Vec<Request> {
         last_membership: StoredMembership::new(Some(log_id(1, 0)), sample_membership()),
     };
     let mut totals = Totals::default();
-    totals.add(1, 2, 3);
+    totals.add_record(1, 2, 3);
     vec![
         Request::Append(AppendEntriesRequest { vote: vote(), prev_log_id, entries, leader_commit }),
         Request::Vote(candidate()),

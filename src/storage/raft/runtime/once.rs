@@ -26,15 +26,15 @@ pub struct LocalOneshotSender<T>(Rc<RefCell<Slot<T>>>);
 pub struct LocalOneshotReceiver<T>(Rc<RefCell<Slot<T>>>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SenderDropped;
+pub struct SenderDroppedError;
 
-impl fmt::Display for SenderDropped {
+impl fmt::Display for SenderDroppedError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the task ended without a response")
     }
 }
 
-impl std::error::Error for SenderDropped {}
+impl std::error::Error for SenderDroppedError {}
 
 pub fn oneshot_channel<T>() -> (LocalOneshotSender<T>, LocalOneshotReceiver<T>) {
     let slot = Slot { value: None, receiver: None, sender_dropped: false, receiver_dropped: false };
@@ -45,7 +45,7 @@ pub fn oneshot_channel<T>() -> (LocalOneshotSender<T>, LocalOneshotReceiver<T>) 
 impl Oneshot for LocalOneshot {
     type Sender<T> = LocalOneshotSender<T>;
     type Receiver<T> = LocalOneshotReceiver<T>;
-    type ReceiverError = SenderDropped;
+    type ReceiverError = SenderDroppedError;
 
     fn channel<T>() -> (Self::Sender<T>, Self::Receiver<T>) {
         oneshot_channel()
@@ -83,7 +83,7 @@ impl<T> Drop for LocalOneshotSender<T> {
 }
 
 impl<T> Future for LocalOneshotReceiver<T> {
-    type Output = Result<T, SenderDropped>;
+    type Output = Result<T, SenderDroppedError>;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let mut slot = self.0.borrow_mut();
@@ -91,7 +91,7 @@ impl<T> Future for LocalOneshotReceiver<T> {
             return Poll::Ready(Ok(value));
         }
         if slot.sender_dropped {
-            return Poll::Ready(Err(SenderDropped));
+            return Poll::Ready(Err(SenderDroppedError));
         }
         slot.receiver = Some(cx.waker().clone());
         Poll::Pending

@@ -103,7 +103,7 @@ impl EarlyReader {
         cursor: Option<RecordCursor>,
         totals: Totals,
     ) -> Result<RecordBatch, StoreError> {
-        self.with_read_txn(|txn| state_file::read_batch(txn, cursor, totals))
+        self.with_read_txn(|txn| state_file::read_record_batch(txn, cursor, totals))
     }
 
     pub fn close(&mut self) {

@@ -24,7 +24,7 @@ use crate::raft::types::{LogId, Vote};
 pub use layout::FORMAT_VERSION;
 use layout::{
     BLOCK_BYTES, COMMIT_HEAD_BYTES, CommitHeader, FileHeader, LogRecordKind, RECORD_HEAD_BYTES,
-    SLOT_BYTES_MIN, SLOT_HEAD_BYTES, SlotHeader, append_record, slot_bytes_for,
+    SLOT_BYTES_MIN, SLOT_HEAD_BYTES, SlotHeader, append_record, slot_bytes_for_free_space,
 };
 use nacre_runtime::process::memory;
 use openraft::LogIdOptionExt;
@@ -149,7 +149,7 @@ impl LogFile {
     ) -> Result<(), FileError> {
         let files = self.shared.files.clone();
         let file = self.guarded_file(files.create(TEMP_NAME)?);
-        let slot_bytes = slot_bytes_for(files.free_bytes()?);
+        let slot_bytes = slot_bytes_for_free_space(files.free_bytes()?);
         let head = FileHeader { identity, salt: u64::from_le_bytes(random()?), slot_bytes };
         file.set_len(BLOCK_BYTES as u64)?;
         file.write(0, &head.encode())?;
@@ -500,7 +500,7 @@ impl LogWriter {
                 }
             }
         }
-        assembly.finish()?;
+        assembly.check_complete()?;
         Ok(entries)
     }
 }

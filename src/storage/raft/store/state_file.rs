@@ -12,7 +12,7 @@ use super::worker::WorkerState;
 use crate::raft::DecodeError;
 use crate::raft::encoding::{
     Totals, decode_log_id, decode_stored_membership, encode_chunk, encode_log_id,
-    encode_stored_membership, record_checksum, table,
+    encode_stored_membership, record_checksum, table_of,
 };
 use crate::raft::error::StoreError;
 use crate::raft::limits::{CHUNK_BYTES, MAINTENANCE_INTERVAL, SNAPSHOT_READERS_MAX};
@@ -162,7 +162,7 @@ impl StateFile {
         totals: Totals,
     ) -> Result<RecordBatch, StoreError> {
         self.should_release_memory = true;
-        self.file.read("load", |txn| read_batch(txn, cursor, totals))
+        self.file.read("load", |txn| read_record_batch(txn, cursor, totals))
     }
 
     /// Passes the checkpoint's records for `keys` in one table to `read`, in order.
@@ -218,7 +218,7 @@ impl StateFile {
     ) -> Result<(Bytes, Option<RecordCursor>), StoreError> {
         let closed = || StoreError::Rejected("the snapshot is closed".to_owned());
         let txn = self.readers.get(&reader).ok_or_else(closed)?;
-        let (rows, cursor) = read_rows(txn, cursor, TableSet::All)
+        let (rows, cursor) = read_record_chunk(txn, cursor, TableSelection::All)
             .map_err(|error| self.file.record_error("read a snapshot", error))?;
         let records = rows.iter().map(|row| (row.key[0], &row.key[1..], &row.value[..]));
         Ok((encode_chunk(records), cursor))
@@ -266,7 +266,7 @@ struct RawRecord {
 
 impl RawRecord {
     fn into_record(self) -> Record {
-        let table_id = table(self.key[0]).expect("checked when it was read");
+        let table_id = table_of(self.key[0]).expect("checked when it was read");
         Record { table: table_id, key: self.key.slice(1..), value: Some(self.value) }
     }
 }
@@ -280,7 +280,7 @@ pub struct VerifiedRecord<'a> {
 
 pub fn verify_record<'a>(key: &[u8], stored: &'a [u8]) -> Result<VerifiedRecord<'a>, DecodeError> {
     let (table_id, rest) = key.split_first().ok_or(DecodeError::Invalid("empty record key"))?;
-    let table_id = table(*table_id).ok_or_else(|| DecodeError::RecordTable(escape_key(key)))?;
+    let table_id = table_of(*table_id).ok_or_else(|| DecodeError::RecordTable(escape_key(key)))?;
     let truncated = || DecodeError::RecordTruncated(escape_key(key));
     let (checksum, value) = stored.split_at_checked(RECORD_HEAD_BYTES).ok_or_else(truncated)?;
     let checksum = u32::from_le_bytes(checksum.try_into().map_err(|_| truncated())?);
@@ -297,32 +297,33 @@ fn escape_key(key: &[u8]) -> String {
 /// Records loaded at startup, the cursor to continue with, and the totals so far.
 pub type RecordBatch = (Vec<Record>, Option<RecordCursor>, Totals);
 
-pub fn read_batch(
+pub fn read_record_batch(
     txn: &ReadTransaction,
     cursor: Option<RecordCursor>,
     mut totals: Totals,
 ) -> Result<RecordBatch, FileError> {
-    let (rows, cursor) = read_rows(txn, cursor, TableSet::Loaded)?;
+    let (rows, cursor) = read_record_chunk(txn, cursor, TableSelection::Loaded)?;
     for row in &rows {
-        totals.add(row.key[0], row.checksum, row.value.len());
+        totals.add_record(row.key[0], row.checksum, row.value.len());
     }
     if cursor.is_none() {
-        let expected = read_checkpoint_meta(&txn.open_table(META)?)?.totals.without_disk_only();
+        let expected =
+            read_checkpoint_meta(&txn.open_table(META)?)?.totals.without_disk_only_tables();
         check_totals(&expected, &totals)?;
     }
     Ok((rows.into_iter().map(RawRecord::into_record).collect(), cursor, totals))
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum TableSet {
+enum TableSelection {
     All,
     Loaded,
 }
 
-fn read_rows(
+fn read_record_chunk(
     txn: &ReadTransaction,
     cursor: Option<RecordCursor>,
-    part: TableSet,
+    part: TableSelection,
 ) -> Result<(Vec<RawRecord>, Option<RecordCursor>), FileError> {
     use std::ops::Bound::{Excluded, Included, Unbounded};
     const DISK_ONLY_START: &[u8] = &[Table::DISK_ONLY as u8];
@@ -333,11 +334,12 @@ fn read_rows(
     let mut layouts: Vec<(usize, u32, usize)> = Vec::new();
     let mut next = None;
     let from = cursor.as_deref().map_or(Unbounded, Excluded);
-    let (first, second) = if part == TableSet::Loaded && cursor.as_deref() < Some(DISK_ONLY_START) {
-        ((from, Excluded(DISK_ONLY_START)), Some((Included(DISK_ONLY_END), Unbounded)))
-    } else {
-        ((from, Unbounded), None)
-    };
+    let (first, second) =
+        if part == TableSelection::Loaded && cursor.as_deref() < Some(DISK_ONLY_START) {
+            ((from, Excluded(DISK_ONLY_START)), Some((Included(DISK_ONLY_END), Unbounded)))
+        } else {
+            ((from, Unbounded), None)
+        };
     let second = second.map(|range| table.range::<&[u8]>(range)).transpose()?;
     for row in table.range::<&[u8]>(first)?.chain(second.into_iter().flatten()) {
         let (key, stored) = row?;
@@ -377,7 +379,7 @@ pub fn check_totals(expected: &Totals, found: &Totals) -> Result<(), DecodeError
         }
         let count =
             |total: Option<&crate::raft::encoding::TableTotal>| total.map_or(0, |t| t.count);
-        let name = table(*table_id).map_or("unknown".to_owned(), |table| format!("{table:?}"));
+        let name = table_of(*table_id).map_or("unknown".to_owned(), |table| format!("{table:?}"));
         return Err(DecodeError::Totals {
             table: name,
             expected: count(expected),
@@ -409,7 +411,7 @@ fn write_record(
         return Ok(());
     };
     let checksum = record_checksum(record.table, &record.key, value);
-    totals.add(table_id, checksum, value.len());
+    totals.add_record(table_id, checksum, value.len());
     // `insert` returns the old value, which saves a lookup at the cost of copying the value.
     let at = key.len();
     key.extend_from_slice(&checksum.to_le_bytes());

@@ -161,7 +161,7 @@ impl<F: WorkerState> WorkerHandle<F> {
     }
 
     /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are in flight, and returns a permit.
-    pub async fn acquire(&self) -> JobPermit {
+    pub async fn acquire_permit(&self) -> JobPermit {
         poll_fn(|cx| {
             if self.limiter.in_flight.get() < STORAGE_JOBS_MAX {
                 return Poll::Ready(());

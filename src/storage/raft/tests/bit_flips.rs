@@ -51,14 +51,14 @@ fn verify_detects_bit_flips_that_affect_data() {
     let mut seen = 0;
     let mut missed = Vec::new();
     for _ in 0..flips {
-        let mut at = seed.below(bytes as u64) as usize;
+        let mut at = seed.next_below(bytes as u64) as usize;
         let file = files.iter().find(|(_, bytes)| {
             let here = at < *bytes;
             at -= if here { 0 } else { *bytes };
             here
         });
         let (name, _) = file.unwrap();
-        let mask = 1 << seed.below(8);
+        let mask = 1 << seed.next_below(8);
         disk.flip_bits(name, at, mask);
         // The test fails if checking the corrupted files panics.
         let after = mute_panics(|| check_files(&disk, CheckDepth::Thorough)).unwrap();
@@ -86,8 +86,8 @@ fn startup_after_bit_flip_fails_or_serves_intact_data() {
     let mut seed = SeededRng(11);
     let (mut rejected, mut wrong) = (0, Vec::new());
     for _ in 0..150 {
-        let (name, bytes) = &files[seed.below(files.len() as u64) as usize];
-        let (at, mask) = (seed.below(*bytes as u64) as usize, 1 << seed.below(8));
+        let (name, bytes) = &files[seed.next_below(files.len() as u64) as usize];
+        let (at, mask) = (seed.next_below(*bytes as u64) as usize, 1 << seed.next_below(8));
         let copy = disk.deep_clone();
         copy.flip_bits(name, at, mask);
         let start = async {

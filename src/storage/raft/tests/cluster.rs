@@ -12,7 +12,7 @@ mod network;
 mod registers;
 
 use crate::raft::runtime::spawn;
-use crate::raft::{ProposeError, Role};
+use crate::raft::{ProposeError, RaftRole};
 use history::History;
 use members::SimCluster;
 use nacre_runtime::executor::{now, simulated, sleep};
@@ -73,7 +73,7 @@ fn run(seed: u64, disks: FsyncMode) -> Result<RunSummary, String> {
         let state = members.wait_for_convergence(RECOVERY_TIMEOUT).await?;
         members.stop_all().await;
         let mut summary = members.summary();
-        history.borrow().check(&state, &mut summary)?;
+        history.borrow().verify(&state, &mut summary)?;
         Ok(summary)
     });
     outcome.expect("an executor").map_err(|reason: String| {
@@ -145,9 +145,10 @@ fn large_write_to_hung_leader_does_not_delay_later_writes() {
         members.heal().await.unwrap();
         members.wait_for_convergence(RECOVERY_TIMEOUT).await.unwrap();
         let group = |at| members.group(at).expect("a running member").0;
-        let leader = (0..members.count()).find(|at| group(*at).status().role == Role::Leader);
+        let leader =
+            (0..members.member_count()).find(|at| group(*at).status().role == RaftRole::Leader);
         let leader = leader.expect("a leader");
-        let follower = group((leader + 1) % members.count());
+        let follower = group((leader + 1) % members.member_count());
         follower.propose_and_wait(write(1)).await.unwrap();
         // The connections stay open, as they do when the leader's process hangs.
         members.network().stall(leader, FAULT_PERIOD);

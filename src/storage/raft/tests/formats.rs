@@ -47,11 +47,11 @@ async fn read_history_row(
 ) -> Result<Option<Bytes>, StoreError> {
     let keys = vec![Bytes::from_static(key.as_bytes())];
     let read = |_, value: Option<&[u8]>| Ok::<_, StoreError>(value.map(Bytes::copy_from_slice));
-    let mut read = with_timeout(group.records(Table::HistoryRow, keys, read)).await?;
+    let mut read = with_timeout(group.read_records(Table::HistoryRow, keys, read)).await?;
     Ok(read.pop().flatten())
 }
 
-fn stopped_node_files() -> SimFiles {
+fn files_of_stopped_node() -> SimFiles {
     let files = SimFiles::default();
     block_on(async {
         let group = open(&files).await.unwrap();
@@ -68,7 +68,7 @@ fn stopped_node_files() -> SimFiles {
 /// The test state machine fails if it is asked to load a disk-only record.
 #[test]
 fn disk_only_records_are_read_on_demand() {
-    let files = stopped_node_files();
+    let files = files_of_stopped_node();
     for files in [files.clone(), files_after_kill(&files)] {
         block_on(async {
             let group = open(&files).await.unwrap();
@@ -127,7 +127,7 @@ fn convert_to_legacy_log(files: &SimFiles) {
 
 #[test]
 fn legacy_log_conversion_survives_power_loss() {
-    let files = stopped_node_files();
+    let files = files_of_stopped_node();
     block_on(async {
         let group = open(&files).await.unwrap();
         group.checkpoint().await.unwrap();
@@ -170,7 +170,7 @@ fn legacy_log_conversion_survives_power_loss() {
 
 #[test]
 fn older_format_is_read_and_upgraded_on_first_write() {
-    let files = stopped_node_files();
+    let files = files_of_stopped_node();
     set_redb_format_version(&files, "state.redb", NEW_FILE_FORMAT - 1);
     assert_eq!(check_files(&files, CheckDepth::Thorough).unwrap().findings, []);
     block_on(async {
@@ -206,7 +206,7 @@ fn unknown_format_version_is_rejected() {
     };
     for (name, newer) in [("log.wal", 2), ("state.redb", FORMAT_VERSION + 1)] {
         for (format, expected) in [(0, "invalid format version"), (newer, "a newer nacre")] {
-            let files = stopped_node_files();
+            let files = files_of_stopped_node();
             match name {
                 "log.wal" => set_log_format(&files, format),
                 name => set_redb_format_version(&files, name, format),

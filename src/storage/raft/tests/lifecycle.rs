@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::raft::limits::{BATCH_COMMANDS_MAX, COMMAND_BYTES_MAX, QUEUE_ITEMS_MAX};
-use crate::raft::{Role, State};
+use crate::raft::{RaftRole, State};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -14,7 +14,7 @@ fn acknowledged_writes_survive_restart() {
         assert_eq!(put(&group, &[("a", "1"), ("b", "2")]).await, Ok(2));
         assert_eq!(put(&group, &[("a", ""), ("c", "3")]).await, Ok(2));
         let status = group.status();
-        assert_eq!((status.state, status.role), (State::Ok, Role::Leader));
+        assert_eq!((status.state, status.role), (State::Ok, RaftRole::Leader));
         assert_eq!(status.members.len(), 1);
         with_timeout(group.stop()).await;
         assert_eq!(put(&group, &[("d", "4")]).await, Err(ProposeError::Stopped));
@@ -151,7 +151,7 @@ fn log_is_purged_up_to_the_checkpoint() {
 }
 
 #[test]
-fn files_of_different_nodes_are_rejected() {
+fn log_and_state_files_from_different_nodes_are_rejected() {
     let (one, other) = (SimFiles::default(), SimFiles::default());
     for files in [&one, &other] {
         block_on(async { open(files).await.unwrap().stop().await });
@@ -164,7 +164,7 @@ fn files_of_different_nodes_are_rejected() {
 }
 
 #[test]
-fn open_fails_if_a_file_is_missing() {
+fn opening_raft_storage_fails_if_a_file_is_missing() {
     for name in ["log.wal", "state.redb"] {
         let files = SimFiles::default();
         block_on(async {

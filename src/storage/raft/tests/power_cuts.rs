@@ -16,14 +16,14 @@ const CUTS_PER_DISK: u64 = 5;
 const WRITERS: usize = 4;
 
 /// For each writer, its last acknowledged and last proposed value; stored values lie between.
-type ExpectedRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
+type ExpectedValueRanges = Rc<RefCell<BTreeMap<usize, (u64, u64)>>>;
 
 /// Writes until the disk fails. Each command sets two keys to the same number.
 async fn run_writer(
     group: Group<TestMachine>,
     writer: usize,
     mut seed: SeededRng,
-    ranges: ExpectedRanges,
+    ranges: ExpectedValueRanges,
 ) {
     loop {
         let number = {
@@ -32,7 +32,7 @@ async fn run_writer(
             *proposed += 1;
             *proposed
         };
-        let padding = "p".repeat(seed.below(3_000) as usize);
+        let padding = "p".repeat(seed.next_below(3_000) as usize);
         let text = format!("{number}:{padding}");
         let keys = [format!("{writer}/a"), format!("{writer}/b")];
         let command = set_command(&[(&keys[0], &text), (&keys[1], &text)]);
@@ -43,18 +43,18 @@ async fn run_writer(
     }
 }
 
-async fn run_maintenance(group: Group<TestMachine>, writing: Rc<()>, mut seed: SeededRng) {
+async fn run_random_checkpoints(group: Group<TestMachine>, writing: Rc<()>, mut seed: SeededRng) {
     while Rc::strong_count(&writing) > 1 {
-        for _ in 0..seed.below(20) {
+        for _ in 0..seed.next_below(20) {
             CoreRuntime::sleep(Duration::from_micros(50)).await;
         }
-        if group.checkpoint().await.is_ok() && seed.below(2) == 0 {
+        if group.checkpoint().await.is_ok() && seed.next_below(2) == 0 {
             group.purge_to_checkpoint().await;
         }
     }
 }
 
-fn check_acknowledged_writes(group: &Group<TestMachine>, ranges: &ExpectedRanges) {
+fn check_acknowledged_writes(group: &Group<TestMachine>, ranges: &ExpectedValueRanges) {
     for (writer, (acknowledged, proposed)) in &mut *ranges.borrow_mut() {
         let number = |key: &str| {
             get(group, &format!("{writer}/{key}"))
@@ -74,13 +74,14 @@ async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
     let mut files = SimFiles::default();
     // Little free space makes the log use small file slots, so the test covers slot reuse.
     files.with_faults(|faults| faults.free_bytes = Some(1 << 20));
-    let ranges = ExpectedRanges::default();
+    let ranges = ExpectedValueRanges::default();
     for cut in 0..CUTS_PER_DISK {
         // A low limit on I/O calls cuts the power while the files are being created.
-        let calls_max = if seed.below(4) == 0 { 60 } else { 600 };
-        let syncs_before_failure = (seed.below(3) == 0).then(|| seed.below(calls_max / 3));
+        let calls_max = if seed.next_below(4) == 0 { 60 } else { 600 };
+        let syncs_before_failure =
+            (seed.next_below(3) == 0).then(|| seed.next_below(calls_max / 3));
         files.with_faults(|faults| {
-            faults.calls_left = Some(1 + seed.below(calls_max));
+            faults.calls_left = Some(1 + seed.next_below(calls_max));
             faults.syncs_left = syncs_before_failure;
             faults.skips_fsync = skips_fsync;
         });
@@ -98,7 +99,7 @@ async fn run_power_cuts(seed: &mut SeededRng, skips_fsync: bool) {
                     }));
                 }
                 let maintenance =
-                    run_maintenance(group.clone(), writing, SeededRng(seed.next_u64()));
+                    run_random_checkpoints(group.clone(), writing, SeededRng(seed.next_u64()));
                 let maintenance = crate::raft::runtime::spawn(maintenance);
                 for task in tasks {
                     with_timeout(task).await.unwrap();

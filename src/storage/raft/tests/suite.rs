@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tempfile::TempDir;
 
-async fn build(disk: StorageThreads) -> (RaftLog, Applier<TestMachine>) {
+async fn build_log_and_applier(disk: StorageThreads) -> (RaftLog, Applier<TestMachine>) {
     let store = Store::new(disk).unwrap();
     let identity = Identity { node: 1, cluster: 2 };
     let opened = store.run_log_job(move |file| file.open(identity, false)).await.unwrap();
@@ -30,7 +30,7 @@ struct SimStoreBuilder;
 
 impl StoreBuilder<Types, RaftLog, Applier<TestMachine>> for SimStoreBuilder {
     async fn build(&self) -> Result<((), RaftLog, Applier<TestMachine>), StorageError<Types>> {
-        let (log, applier) = build(start_storage(&SimFiles::default())).await;
+        let (log, applier) = build_log_and_applier(start_storage(&SimFiles::default())).await;
         Ok(((), log, applier))
     }
 }
@@ -44,7 +44,7 @@ fn passes_openraft_storage_suite() {
 fn a_membership_is_replicated_only_when_it_is_durable() {
     block_on(async {
         let files = SimFiles::default();
-        let (mut log, _applier) = build(start_storage(&files)).await;
+        let (mut log, _applier) = build_log_and_applier(start_storage(&files)).await;
         files.with_faults(|faults| faults.sync_ms = 200);
         let members = Membership::new_with_defaults(vec![BTreeSet::from([1, 2])], [1, 2]);
         let entry = Entry { log_id: log_id(0, 0), payload: Payload::Membership(members) };
@@ -60,7 +60,7 @@ impl StoreBuilder<Types, RaftLog, Applier<TestMachine>, TempDir> for DiskStoreBu
     async fn build(&self) -> Result<(TempDir, RaftLog, Applier<TestMachine>), StorageError<Types>> {
         let dir = TempDir::new().unwrap();
         let disk = StorageThreads::start(Arc::new(Directory::new(dir.path()).unwrap())).unwrap();
-        let (log, applier) = build(disk).await;
+        let (log, applier) = build_log_and_applier(disk).await;
         Ok((dir, log, applier))
     }
 }

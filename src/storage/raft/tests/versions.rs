@@ -28,7 +28,7 @@ impl Machine for RecordingMachine {
     }
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) {
-        let table = crate::raft::encoding::table(command[0]).unwrap();
+        let table = crate::raft::encoding::table_of(command[0]).unwrap();
         let key = Bytes::copy_from_slice(&position.to_be_bytes());
         records.push(Record { table, key, value: Some(command.clone()) });
         self.records += 1;
@@ -141,7 +141,7 @@ fn checkpoint_never_contains_a_partly_applied_entry() {
         group.checkpoint().await.unwrap();
         let head =
             check_files(&files_after_kill(&files), CheckDepth::Quick).unwrap().state.unwrap().head;
-        assert_eq!((head.applied.map(|id| id.index()), head.totals.count()), (before, 0));
+        assert_eq!((head.applied.map(|id| id.index()), head.totals.record_count()), (before, 0));
         with_timeout(group.stop()).await;
     });
 }
@@ -149,8 +149,8 @@ fn checkpoint_never_contains_a_partly_applied_entry() {
 /// Sends a snapshot with one record, as a leader of a later term.
 async fn send_snapshot(group: &Group<LoadOnlyMachine>, table: u8, key: &[u8]) -> Response {
     let mut totals = Totals::default();
-    let known = crate::raft::encoding::table(table);
-    totals.add(table, known.map_or(0, |table| record_checksum(table, key, b"\x01")), 1);
+    let known = crate::raft::encoding::table_of(table);
+    totals.add_record(table, known.map_or(0, |table| record_checksum(table, key, b"\x01")), 1);
     let last_log_id = Some(log_id(9, 100));
     let meta = SnapshotMeta { last_log_id, last_membership: StoredMembership::default() };
     let vote = Vote::new_committed(9, 7);

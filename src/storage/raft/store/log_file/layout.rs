@@ -44,7 +44,7 @@ const FREE_SPACE_DIVISOR: u64 = 256;
 const _: () = assert!(SLOT_BYTES_MIN.is_multiple_of(BLOCK_BYTES));
 const _: () = assert!(SLOT_BYTES_MAX.is_multiple_of(BLOCK_BYTES));
 
-pub fn slot_bytes_for(free_bytes: u64) -> usize {
+pub fn slot_bytes_for_free_space(free_bytes: u64) -> usize {
     let part = usize::try_from(free_bytes / FREE_SPACE_DIVISOR).unwrap_or(SLOT_BYTES_MAX);
     (part / BLOCK_BYTES * BLOCK_BYTES).clamp(SLOT_BYTES_MIN, SLOT_BYTES_MAX)
 }
@@ -348,7 +348,7 @@ mod tests {
     #[test]
     fn slot_size_scales_with_free_space() {
         for (free, bytes) in [(0, 64 << 10), (64 << 20, 256 << 10), (u64::MAX, 2 << 20)] {
-            assert_eq!(slot_bytes_for(free), bytes);
+            assert_eq!(slot_bytes_for_free_space(free), bytes);
         }
     }
 }

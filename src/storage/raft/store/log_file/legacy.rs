@@ -41,7 +41,7 @@ pub fn read_legacy_log(shared: &StoreContext) -> Result<LegacyLog, StoreError> {
             let (key, bytes) = row?;
             entries.extend(assembly.push_row(key.value(), bytes.value())?);
         }
-        assembly.finish()?;
+        assembly.check_complete()?;
         Ok(LegacyLog { identity, vote, purged, entries })
     })?;
     file.close()?;

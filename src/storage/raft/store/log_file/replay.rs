@@ -55,7 +55,7 @@ pub struct ReplayedLog {
 }
 
 /// Called for each problem. If it returns an error, reading stops.
-pub type OnProblem<'a> = &'a mut dyn FnMut(String) -> Result<(), FileError>;
+pub type ProblemCallback<'a> = &'a mut dyn FnMut(String) -> Result<(), FileError>;
 
 pub fn read_file_header(file: &dyn StorageBackend) -> Result<FileHeader, FileError> {
     let mut block = [0; BLOCK_BYTES];
@@ -69,7 +69,7 @@ pub fn read_file_header(file: &dyn StorageBackend) -> Result<FileHeader, FileErr
 pub fn replay_log(
     file: &dyn StorageBackend,
     head: &FileHeader,
-    report: OnProblem<'_>,
+    report: ProblemCallback<'_>,
 ) -> Result<ReplayedLog, FileError> {
     let slot_count = head.slot_count(file.len()?);
     let slots = read_live_slots(file, head, slot_count, report)?;
@@ -83,10 +83,10 @@ pub fn replay_log(
         if header.first_commit != replay.next_commit {
             let (from, to) = (replay.next_commit, header.first_commit.wrapping_sub(1));
             report(format!("commits {from} to {to} are missing"))?;
-            replay.skip_to(header.first_commit);
+            replay.skip_to_commit(header.first_commit);
         }
         replay.vote = header.vote;
-        replay.purge(header.purged);
+        replay.purge_up_to(header.purged);
         file.read(head.slot_offset(slot), &mut bytes)?;
         replay.slots.push_back(LiveSlot { slot, number: header.number, end_index: 0 });
         at = replay.replay_slot(head, &bytes, report)?;
@@ -99,7 +99,7 @@ fn read_live_slots(
     file: &dyn StorageBackend,
     head: &FileHeader,
     slot_count: u32,
-    report: OnProblem<'_>,
+    report: ProblemCallback<'_>,
 ) -> Result<Vec<(u32, SlotHeader)>, FileError> {
     let mut headers = Vec::new();
     for slot in 0..slot_count {
@@ -137,7 +137,7 @@ struct Replay {
 
 impl Replay {
     /// Resumes the replay at a later commit, skipping unreadable ones.
-    fn skip_to(&mut self, commit: u64) {
+    fn skip_to_commit(&mut self, commit: u64) {
         self.next_commit = commit;
         self.assembly = EntryAssembler::default();
         self.next_index = None;
@@ -148,7 +148,7 @@ impl Replay {
         &mut self,
         head: &FileHeader,
         bytes: &[u8],
-        report: OnProblem<'_>,
+        report: ProblemCallback<'_>,
     ) -> Result<usize, FileError> {
         let slot = *self.slots.back().expect("pushed before");
         let commit_at = |offset: usize| {
@@ -180,7 +180,7 @@ impl Replay {
                 number - 1,
                 head.slot_offset(slot.slot) + offset as u64,
             ))?;
-            self.skip_to(number);
+            self.skip_to_commit(number);
             offset = later;
         }
     }
@@ -192,7 +192,7 @@ impl Replay {
         slot: u32,
         at: usize,
         bytes: &[u8],
-        report: OnProblem<'_>,
+        report: ProblemCallback<'_>,
     ) -> Result<(), FileError> {
         let end = at + super::layout::COMMIT_HEAD_BYTES + body.len();
         while !body.is_empty() {
@@ -226,8 +226,8 @@ impl Replay {
                 let index = entry_index(row.key);
                 let slot = self.slots.back_mut().expect("pushed before");
                 slot.end_index = slot.end_index.max(index.saturating_add(1));
-                let is_continuation =
-                    row.key != first_row_key(index) && self.assembly.incomplete_index().is_none();
+                let is_continuation = row.key != first_row_key(index)
+                    && self.assembly.incomplete_entry_index().is_none();
                 if is_continuation && self.next_index.is_none() {
                     // The beginning of this entry was in a log file slot that has since been
                     // overwritten.
@@ -245,12 +245,12 @@ impl Replay {
                 Ok(())
             }
             LogRecordKind::Truncate => {
-                self.truncate(record.key);
+                self.truncate_from_index(record.key);
                 Ok(())
             }
             LogRecordKind::Purge => {
                 let upto = decode_log_id(&mut Bytes::copy_from_slice(record.bytes))?;
-                self.purge(upto);
+                self.purge_up_to(upto);
                 Ok(())
             }
             LogRecordKind::Closed => Ok(()),
@@ -277,7 +277,7 @@ impl Replay {
         }
     }
 
-    fn truncate(&mut self, from: u64) {
+    fn truncate_from_index(&mut self, from: u64) {
         self.assembly = EntryAssembler::default();
         while self.entries.last().is_some_and(|entry| entry.index >= from) {
             self.entries.pop();
@@ -290,7 +290,7 @@ impl Replay {
         self.next_index = self.next_index.map(|next| next.min(from).max(first));
     }
 
-    fn purge(&mut self, upto: Option<LogId>) {
+    fn purge_up_to(&mut self, upto: Option<LogId>) {
         if upto <= self.purged {
             return;
         }
@@ -306,14 +306,14 @@ impl Replay {
         mut self,
         slot_count: u32,
         at: usize,
-        report: OnProblem<'_>,
+        report: ProblemCallback<'_>,
     ) -> Result<ReplayedLog, FileError> {
-        let torn_from = self.assembly.incomplete_index();
+        let torn_from = self.assembly.incomplete_entry_index();
         if let Some(index) = torn_from {
             if self.is_closed {
                 report(format!("log entry {index} is incomplete"))?;
             }
-            self.truncate(index);
+            self.truncate_from_index(index);
         }
         let first = self.purged.next_index();
         if let Some(index) = self.headless_entry.filter(|index| *index >= first) {

@@ -32,13 +32,13 @@ fn open_log(files: &SimFiles) -> Result<(LogFile, OpenedLog), StoreError> {
     Ok((log, opened))
 }
 
-fn entry(term: u64, index: u64, bytes: usize) -> StoredEntry {
+fn log_entry(term: u64, index: u64, bytes: usize) -> StoredEntry {
     let body = vec![index as u8 ^ term as u8; bytes];
     StoredEntry::new(&log_id(term, index), &Payload::Normal(Batch(Bytes::from(body))))
 }
 
 fn entries(range: std::ops::Range<u64>, bytes: usize) -> Vec<StoredEntry> {
-    range.map(|index| entry(1, index, bytes)).collect()
+    range.map(|index| log_entry(1, index, bytes)).collect()
 }
 
 fn log_size(files: &SimFiles) -> usize {
@@ -76,8 +76,8 @@ fn reuses_slots_and_shrinks_after_burst() {
 fn entry_spans_slots_and_is_dropped_if_torn() {
     let files = small_disk();
     let (mut log, _) = open_log(&files).unwrap();
-    let large = entry(1, 1, 10 * SLOT_BYTES_MIN);
-    log.append(&[entry(1, 0, 5), large.clone(), entry(1, 2, 5)]).unwrap();
+    let large = log_entry(1, 1, 10 * SLOT_BYTES_MIN);
+    log.append(&[log_entry(1, 0, 5), large.clone(), log_entry(1, 2, 5)]).unwrap();
     assert_eq!(log.read_entries(1, 2).unwrap(), std::slice::from_ref(&large));
     let (_, again) = open_log(&files).unwrap();
     assert_eq!(again.entries[1], large);
@@ -88,10 +88,10 @@ fn entry_spans_slots_and_is_dropped_if_torn() {
         torn.set_byte(NAME, byte, 0);
     }
     let (mut log, cut) = open_log(&torn).unwrap();
-    assert_eq!(cut.entries, [entry(1, 0, 5)]);
-    log.append(&[entry(2, 1, 7)]).unwrap();
+    assert_eq!(cut.entries, [log_entry(1, 0, 5)]);
+    log.append(&[log_entry(2, 1, 7)]).unwrap();
     let (_, again) = open_log(&torn).unwrap();
-    assert_eq!(again.entries, [entry(1, 0, 5), entry(2, 1, 7)]);
+    assert_eq!(again.entries, [log_entry(1, 0, 5), log_entry(2, 1, 7)]);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn reports_corruption_and_drops_torn_tail() {
     let files = small_disk();
     let (mut log, _) = open_log(&files).unwrap();
     for index in 0..30 {
-        log.append(&[entry(1, index, 5_000)]).unwrap();
+        log.append(&[log_entry(1, index, 5_000)]).unwrap();
     }
     // Each commit takes two blocks; the first slot has seven commits.
     let commit_at = |slot: usize, commit: usize| {
@@ -146,34 +146,34 @@ impl LogModel {
 }
 
 /// Applies one operation to both the log and the model. Fails only because of a power cut.
-fn step(
+fn apply_random_operation(
     log: &mut LogFile,
     model: &mut LogModel,
     term: u64,
     seed: &mut SeededRng,
 ) -> Result<(), StoreError> {
-    match seed.below(12) {
+    match seed.next_below(12) {
         0 => {
-            let leader = leader_id_std::LeaderId { term, voted_for: seed.below(5) };
-            model.vote = Some(Vote::from_leader_id(leader, seed.below(2) == 0));
+            let leader = leader_id_std::LeaderId { term, voted_for: seed.next_below(5) };
+            model.vote = Some(Vote::from_leader_id(leader, seed.next_below(2) == 0));
             log.save_vote(&model.vote.unwrap())
         }
         1 if !model.entries.is_empty() => {
-            let from = model.entries[seed.below(model.entries.len() as u64) as usize].index;
+            let from = model.entries[seed.next_below(model.entries.len() as u64) as usize].index;
             model.entries.retain(|entry| entry.index < from);
             log.truncate(from)
         }
         2 | 3 if !model.entries.is_empty() => {
-            let upto = model.entries[seed.below(model.entries.len() as u64) as usize].id();
+            let upto = model.entries[seed.next_below(model.entries.len() as u64) as usize].id();
             model.purge(upto);
             log.purge(upto);
-            if seed.below(2) == 0 {
+            if seed.next_below(2) == 0 {
                 log.maintain(true);
             }
             Ok(())
         }
-        4 if seed.below(8) == 0 => {
-            let upto = log_id(term, model.next_index() + seed.below(10));
+        4 if seed.next_below(8) == 0 => {
+            let upto = log_id(term, model.next_index() + seed.next_below(10));
             model.purge(upto);
             log.purge_and_sync(upto)
         }
@@ -183,15 +183,15 @@ fn step(
         }
         6 => {
             let (from, to) = (model.purged.next_index(), model.next_index());
-            let from = from + seed.below(to - from + 1);
+            let from = from + seed.next_below(to - from + 1);
             let expected = model.entries.iter().filter(|entry| entry.index >= from);
             assert_eq!(log.read_entries(from, to)?, expected.cloned().collect::<Vec<_>>());
             Ok(())
         }
         _ => {
-            let bytes_max = [10, 3_000, 90_000][seed.below(3) as usize];
-            let new: Vec<_> = (model.next_index()..model.next_index() + 1 + seed.below(4))
-                .map(|index| entry(term, index, seed.below(bytes_max) as usize))
+            let bytes_max = [10, 3_000, 90_000][seed.next_below(3) as usize];
+            let new: Vec<_> = (model.next_index()..model.next_index() + 1 + seed.next_below(4))
+                .map(|index| log_entry(term, index, seed.next_below(bytes_max) as usize))
                 .collect();
             model.entries.extend(new.iter().cloned());
             log.append(&new)
@@ -233,8 +233,12 @@ fn run_until_power_cut_or_close(
 ) {
     loop {
         before.clone_from(after);
-        let is_closed = seed.below(60) == 0;
-        let done = if is_closed { log.close() } else { step(&mut log, after, term, seed) };
+        let is_closed = seed.next_below(60) == 0;
+        let done = if is_closed {
+            log.close()
+        } else {
+            apply_random_operation(&mut log, after, term, seed)
+        };
         if is_closed || done.is_err() {
             return;
         }
@@ -249,7 +253,7 @@ fn acknowledged_operations_survive_power_cuts() {
         let mut files = small_disk();
         let (mut before, mut after) = (LogModel::default(), LogModel::default());
         for term in 1..6 {
-            files.with_faults(|faults| faults.calls_left = Some(1 + seed.below(120)));
+            files.with_faults(|faults| faults.calls_left = Some(1 + seed.next_below(120)));
             match open_log(&files) {
                 Ok((log, opened)) => {
                     after = check_recovered(&opened, &before, &after);

@@ -34,7 +34,7 @@ pub async fn run_writer(members: SimCluster, history: Rc<RefCell<History>>) -> R
 
 async fn write_once(members: &SimCluster, history: &RefCell<History>) -> Result<bool, String> {
     let mut random = simulated::random();
-    let at = random.random_range(0..members.count());
+    let at = random.random_range(0..members.member_count());
     let Some((group, incarnation)) = members.group(at) else { return Ok(false) };
     let key = random.random_range(0..KEYS);
     let seen = group.with_machine(|state| state.version(key));
@@ -51,7 +51,7 @@ async fn write_once(members: &SimCluster, history: &RefCell<History>) -> Result<
         Some(Err(ProposeError::Interrupted(_))) => ClientOutcome::Unknown,
         Some(Err(_)) => ClientOutcome::Rejected,
     };
-    history.borrow_mut().add(write, started_at, now(), response);
+    history.borrow_mut().record_write(write, started_at, now(), response);
     let ClientOutcome::Applied(outcome) = response else { return Ok(false) };
     let version = group.with_machine(|state| state.version(key));
     if version < outcome.version.max(seen) {

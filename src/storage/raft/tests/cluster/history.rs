@@ -34,7 +34,7 @@ impl History {
         self.last_number
     }
 
-    pub fn add(
+    pub fn record_write(
         &mut self,
         write: RegisterWrite,
         started_at: Instant,
@@ -46,7 +46,7 @@ impl History {
 
     /// Checks the outcomes that clients saw against the writes that the Raft group applied. Each
     /// applied write creates a version of its key, so the versions fix the order of the writes.
-    pub fn check(&self, state: &RegisterState, summary: &mut RunSummary) -> Result<(), String> {
+    pub fn verify(&self, state: &RegisterState, summary: &mut RunSummary) -> Result<(), String> {
         let mut versions = BTreeMap::new();
         for (key, writes) in state {
             for (version, number) in (1..).zip(writes) {

@@ -1,7 +1,7 @@
 //! The members of a simulated group, and fault injection.
 
 use super::network::{SimNetwork, SimTransport};
-use super::registers::{RegisterState, Registers};
+use super::registers::{RegisterMachine, RegisterState};
 use super::{FsyncMode, RunSummary};
 use crate::raft::files::sim::{SeededRng, SimFiles};
 use crate::raft::group::{InitMode, JoinStatus};
@@ -47,7 +47,7 @@ struct Member {
     id: u64,
     disk: SimFiles,
     incarnation: u64,
-    group: Option<Group<Registers>>,
+    group: Option<Group<RegisterMachine>>,
 }
 
 /// Difference between the node IDs of a member and its replacement.
@@ -109,17 +109,17 @@ impl SimCluster {
         &self.0.network
     }
 
-    pub fn count(&self) -> usize {
+    pub fn member_count(&self) -> usize {
         self.0.members.borrow().len()
     }
 
-    pub fn group(&self, at: usize) -> Option<(Group<Registers>, u64)> {
+    pub fn group(&self, at: usize) -> Option<(Group<RegisterMachine>, u64)> {
         let members = self.0.members.borrow();
         members[at].group.clone().map(|group| (group, members[at].incarnation))
     }
 
     /// Like `group`, but looks up by node ID. Returns `None` if that member was replaced.
-    pub fn group_by_id(&self, id: u64) -> Option<(Group<Registers>, u64)> {
+    pub fn group_by_id(&self, id: u64) -> Option<(Group<RegisterMachine>, u64)> {
         let at = Self::index_of_node(id);
         self.group(at).filter(|_| self.node_id(at) == id)
     }
@@ -156,13 +156,13 @@ impl SimCluster {
             dir,
             transport: Rc::new(SimTransport { members: self.clone(), from: at, incarnation }),
             init_mode,
-            admitted: (0..self.count()).map(|at| format!("member-{at}")).collect(),
-            initial_voters: self.count(),
+            admitted: (0..self.member_count()).map(|at| format!("member-{at}")).collect(),
+            initial_voters: self.member_count(),
             ..Settings::default()
         };
         let disk = StorageThreads::start(Arc::new(disk) as Arc<dyn StoreFiles>)
             .map_err(|e| e.to_string())?;
-        let opened = Group::open(disk, settings, Registers::default()).await;
+        let opened = Group::open(disk, settings, RegisterMachine::default()).await;
         let group = match opened {
             Ok(group) => group,
             // The member lost power while starting.
@@ -180,9 +180,9 @@ impl SimCluster {
     }
 
     /// Joins the group in the same way as the server's startup code.
-    async fn join_group(self, at: usize, group: Group<Registers>, incarnation: u64) {
+    async fn join_group(self, at: usize, group: Group<RegisterMachine>, incarnation: u64) {
         while self.incarnation(at) == Some(incarnation) {
-            let others = (0..self.count()).filter(|other| *other != at);
+            let others = (0..self.member_count()).filter(|other| *other != at);
             let others: Vec<_> =
                 others.map(|other| (self.node_id(other), format!("member-{other}"))).collect();
             let is_member = group.join_status() == JoinStatus::Member;
@@ -195,7 +195,7 @@ impl SimCluster {
 
     fn are_all_voters(&self) -> bool {
         let members = self.0.members.borrow();
-        let votes = |item: &Group<Registers>| item.join_status() == JoinStatus::Member;
+        let votes = |item: &Group<RegisterMachine>| item.join_status() == JoinStatus::Member;
         members.iter().all(|item| item.group.as_ref().is_some_and(votes))
     }
 
@@ -231,7 +231,7 @@ impl SimCluster {
         let until = now() + time;
         while now() < until {
             sleep(Duration::from_millis(random.random_range(100..4_000))).await;
-            let at = random.random_range(0..self.count());
+            let at = random.random_range(0..self.member_count());
             let fault = match random.random_range(0..10) {
                 0..3 => Fault::Kill { down_ms: random.random_range(0..5_000) },
                 3 => Fault::KillAll,
@@ -271,7 +271,7 @@ impl SimCluster {
                 self.network().stall(at, Duration::from_millis(ms));
             }
             Fault::KillAll => {
-                for at in 0..self.count() {
+                for at in 0..self.member_count() {
                     self.0.summary.borrow_mut().kills += 1;
                     self.kill(at);
                     self.start_later(at, random.random_range(0..1_000));
@@ -288,7 +288,7 @@ impl SimCluster {
             Fault::Partition { sends, receives, ms } => {
                 self.0.summary.borrow_mut().partitions += 1;
                 let time = Duration::from_millis(ms);
-                for other in (0..self.count()).filter(|other| *other != at) {
+                for other in (0..self.member_count()).filter(|other| *other != at) {
                     if sends {
                         self.network().partition(at, other, time);
                     }
@@ -313,14 +313,14 @@ impl SimCluster {
     pub async fn wait_for_convergence(&self, time: Duration) -> Result<RegisterState, String> {
         let until = now() + time;
         loop {
-            let states: Vec<Option<RegisterState>> = (0..self.count())
+            let states: Vec<Option<RegisterState>> = (0..self.member_count())
                 .map(|at| {
                     self.group(at)
                         .map(|(group, _)| group.with_machine(|registers| registers.state.clone()))
                 })
                 .collect();
             // There are no more writes, so equal states are final.
-            let commits: Vec<_> = (0..self.count())
+            let commits: Vec<_> = (0..self.member_count())
                 .filter_map(|at| self.group(at).map(|(group, _)| group.status().applied))
                 .collect();
             let is_same = states.windows(2).all(|pair| pair[0] == pair[1])
@@ -336,7 +336,7 @@ impl SimCluster {
     }
 
     pub async fn stop_all(&self) {
-        for at in 0..self.count() {
+        for at in 0..self.member_count() {
             let group = self.0.members.borrow_mut()[at].group.take();
             if let Some(group) = group {
                 group.stop().await;

@@ -99,13 +99,14 @@ impl Transport for SimTransport {
         let (members, from, incarnation) = (self.members.clone(), self.from, self.incarnation);
         Box::pin(async move {
             let called =
-                with_timeout(timeout, call(members, (from, incarnation), to, request)).await;
+                with_timeout(timeout, simulate_call(members, (from, incarnation), to, request))
+                    .await;
             called.unwrap_or_else(|| Err(CallError::NoResponse("silence".to_owned())))
         })
     }
 }
 
-async fn call(
+async fn simulate_call(
     members: SimCluster,
     (from, incarnation): (usize, u64),
     node: u64,
@@ -128,7 +129,7 @@ async fn call(
                 }
             });
         }
-        return time_out().await;
+        return simulate_timeout().await;
     }
     let Some((group, incarnation)) = members.group_by_id(node) else {
         return Err(CallError::NotSent("refused".to_owned()));
@@ -138,12 +139,12 @@ async fn call(
         spawn(async move { group.handle(caller, &format!("member-{from}"), request).await }).await;
     let response = response.map_err(|error| CallError::NoResponse(error.to_string()))?;
     if members.incarnation(to) != Some(incarnation) || !network.deliver(to, from).await {
-        return time_out().await;
+        return simulate_timeout().await;
     }
     Ok(response)
 }
 
-async fn time_out() -> Result<Bytes, CallError> {
+async fn simulate_timeout() -> Result<Bytes, CallError> {
     sleep(IDLE_TIMEOUT).await;
     Err(CallError::NoResponse("silence".to_owned()))
 }

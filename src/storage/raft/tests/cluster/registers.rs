@@ -34,17 +34,17 @@ pub struct WriteOutcome {
 }
 
 #[derive(Debug, Default)]
-pub struct Registers {
+pub struct RegisterMachine {
     pub state: RegisterState,
 }
 
-impl Registers {
+impl RegisterMachine {
     pub fn version(&self, key: u8) -> u64 {
         self.state.get(&key).map_or(0, |writes| writes.len() as u64)
     }
 }
 
-impl Machine for Registers {
+impl Machine for RegisterMachine {
     type Output = WriteOutcome;
 
     fn apply(&mut self, _: u64, command: &Bytes, records: &mut Vec<Record>) -> WriteOutcome {
