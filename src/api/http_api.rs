@@ -251,7 +251,9 @@ impl Api {
             return self.finalize(reply, encodings, labels);
         };
         let encodings = encodings.map(str::to_owned);
-        reply::deferred(async move { self.finalize(pending.await, encodings.as_deref(), labels) })
+        reply::deferred_reply(
+            async move { self.finalize(pending.await, encodings.as_deref(), labels) },
+        )
     }
 
     fn finalize(&self, reply: Reply, encodings: Option<&str>, labels: RequestLabels) -> Reply {

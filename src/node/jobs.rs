@@ -9,7 +9,7 @@ use nacre_proto::code::Code;
 use nacre_runtime::executor::{self, run_tenant_job, with_task_local, with_timeout};
 use nacre_runtime::panic::{self, PanicError};
 use nacre_shards::message::result::{CallError, ErrorKind};
-use nacre_transport::http1::lower_priority;
+use nacre_transport::http1::lower_thread_priority;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -119,7 +119,7 @@ async fn run_erased(
         let entry = QueueEntry::new(Tenant::current())?;
         with_timeout(WAIT_TIMEOUT, entry.wait_until_first()).await.ok_or(JobError::WaitTimeout)?;
         let isolated = move || {
-            lower_priority();
+            lower_thread_priority();
             panic::isolate(component, || job(Deadline::after(RUN_TIMEOUT)))
         };
         run_tenant_job(isolated).await?.ok_or(JobError::RunTimeout)

@@ -3,7 +3,7 @@
 use crate::settings::text;
 use crate::settings::text::read_bounded;
 use nacre_runtime::executor::{run_blocking, sleep};
-use nacre_transport::tls::{self, ClientAuth, Identity, Port, ServerOptions};
+use nacre_transport::tls::{self, ClientAuth, Identity, ServerOptions, TlsPort};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use std::fmt;
@@ -128,7 +128,7 @@ impl CertificateSettings {
         }
     }
 
-    pub async fn reload_on_change(self, port: Arc<Port>) {
+    pub async fn reload_on_change(self, port: Arc<TlsPort>) {
         let name = port.handshakes.port;
         let mut used = self.read_files().ok();
         let mut last_error: Option<(String, u32)> = None;

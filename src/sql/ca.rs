@@ -22,11 +22,11 @@ pub fn read_ca_file(path: &Path) -> Result<Vec<CertificateDer<'static>>, SqlErro
 pub fn tls_client_config(target: &DatabaseTarget) -> Result<Arc<ClientConfig>, SqlError> {
     let setup = |error: tls::ConfigError| SqlError::Setup(error.to_string());
     let Encryption::Verified(verification) = target.encryption else {
-        return tls::unverified_config().map_err(setup);
+        return tls::insecure_config().map_err(setup);
     };
     let roots = match &target.ca_file {
         Some(path) => read_ca_file(path)?,
         None => outbound::system_roots(),
     };
-    tls::verified_config(verification, roots).map_err(setup)
+    tls::verifying_client_config(verification, roots).map_err(setup)
 }

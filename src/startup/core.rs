@@ -146,7 +146,7 @@ fn grpc_limits(settings: &Settings) -> grpc::Limits {
     let transport = &settings.transport;
     let body = bytes::Bytes::from_static(b"{\"status\":\"UP\"}");
     let plain =
-        |path: &&str| grpc::PlainPath { path: path.as_bytes().to_vec(), body: body.clone() };
+        |path: &&str| grpc::PlainHttpPath { path: path.as_bytes().to_vec(), body: body.clone() };
     grpc::Limits {
         http2: http2::Limits {
             keep_alive_ms: transport.keep_alive_time_ms,

@@ -195,13 +195,13 @@ fn exit_result(ended: Result<(), String>, reason: StopReason) -> Result<(), Fata
 }
 
 /// The TLS state of the gRPC port and of the HTTP ports; `None` for plaintext ports.
-fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::Port>>; 2], FatalError> {
+fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::TlsPort>>; 2], FatalError> {
     let port = |name, certificates: &Option<CertificateSettings>| {
         let Some(certificates) = certificates else { return Ok(None) };
         let config = certificates.read_files().and_then(|files| certificates.build_config(&files));
         let config = config.map_err(|reason| FatalError::new(exit::SETTINGS, reason))?;
         let allows_plaintext = certificates.allows_plaintext;
-        Ok(Some(Arc::new(tls::Port::new(config, allows_plaintext, HandshakeStats::new(name)))))
+        Ok(Some(Arc::new(tls::TlsPort::new(config, allows_plaintext, HandshakeStats::new(name)))))
     };
     Ok([port("grpc", &settings.tls.grpc)?, port("http", &settings.tls.http)?])
 }
@@ -219,7 +219,7 @@ fn new_node_state(settings: &Settings) -> NodeState {
 
 fn metrics_config(
     settings: &Settings,
-    tls: &[Option<Arc<tls::Port>>],
+    tls: &[Option<Arc<tls::TlsPort>>],
     (limits, key): (&Arc<RateLimits>, &DataKey),
 ) -> metrics::MetricsConfig {
     let config = metrics::MetricsConfig {

@@ -95,7 +95,7 @@ pub(super) async fn run_core(
         serve_admin_socket(socket, &shared, core, shard_client, raft_core, &kubernetes);
     }
     spawn_lock_monitor(&reactor_state, &shared);
-    let server = Server::with_limit(shared.settings.http_api.connections_max as usize)
+    let server = Server::with_connection_limit(shared.settings.http_api.connections_max as usize)
         .with_tls(shared.http_tls.clone());
     if core == 0 {
         start_node_tasks(&shared, &api);
@@ -483,7 +483,7 @@ async fn update_gauges(server: &Server, api: &Api, metrics: &CoreMetricsHandle) 
             metrics.set_counter(counter, cell.get());
         }
         metrics.set_gauge(Gauge::HttpConnections, server.connection_count() as u64);
-        metrics.set_gauge(Gauge::HttpHeadsHeld, server.head_bytes() as u64);
+        metrics.set_gauge(Gauge::HttpHeadsHeld, server.unfinished_head_bytes() as u64);
         metrics.set_gauge(Gauge::HttpBodiesHeld, api.buffered_body_bytes() as u64);
         metrics.set_gauge(Gauge::ConfigExports, api.active_export_count() as u64);
     }

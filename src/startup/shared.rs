@@ -28,7 +28,7 @@ pub(super) struct NodeContext {
     pub node: Arc<NodeState>,
     pub epoch: Epoch,
     pub redo: ReregistrationPeriod,
-    pub http_tls: Option<Arc<tls::Port>>,
+    pub http_tls: Option<Arc<tls::TlsPort>>,
     pub barrier: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,
     pub policy: Arc<AuthPolicy>,

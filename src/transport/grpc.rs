@@ -11,9 +11,9 @@ pub mod message;
 pub mod status;
 pub mod timeout;
 
-pub use codec::{Codec, Counters};
+pub use codec::{Codec, GrpcCounters};
 pub use connection::{Connection, Outcome, ReceiveProgress, Service};
-pub use limits::{Limits, PlainPath};
+pub use limits::{Limits, PlainHttpPath};
 pub use message::Message;
 pub use status::Status;
 

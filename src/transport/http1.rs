@@ -38,7 +38,7 @@ pub struct ConnectionInfo {
 }
 
 /// Gives this thread a tenth of the CPU share of a competing core thread. Errors are ignored.
-pub fn lower_priority() {
+pub fn lower_thread_priority() {
     let nice = getpriority_process(None).unwrap_or(0);
     if nice < HELPER_NICE {
         _ = setpriority_process(None, HELPER_NICE);

@@ -10,11 +10,11 @@ mod server;
 mod session;
 mod socket;
 
-pub use client::{VerifyMode, unverified_config, verified_config};
+pub use client::{VerifyMode, insecure_config, verifying_client_config};
 pub use create::{GeneratedCert, generate};
 pub use error::ConfigError;
 pub use identity::{Identity, load_trust_store, parse_certificates};
-pub use port::Port;
+pub use port::TlsPort;
 pub use server::{ClientAuth, ServerOptions};
 pub use session::{ReceiveStatus, Session};
-pub use socket::Socket;
+pub use socket::TlsSocket;

@@ -27,13 +27,13 @@ static UPLOAD_BYTES: AtomicU64 = AtomicU64::new(0);
 static REJECTIONS: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Debug, Default)]
-pub(crate) struct Upload {
+pub(crate) struct UploadGuard {
     bytes: u64,
 }
 
-impl Upload {
+impl UploadGuard {
     /// Accounts for growth to `bytes`. Returns false and counts a rejection if over the limits.
-    pub fn grow_to(&mut self, bytes: usize) -> bool {
+    pub fn try_grow_to(&mut self, bytes: usize) -> bool {
         let added = (bytes as u64).saturating_sub(self.bytes);
         if added == 0 {
             return true;
@@ -50,7 +50,7 @@ impl Upload {
     }
 }
 
-impl Drop for Upload {
+impl Drop for UploadGuard {
     fn drop(&mut self) {
         if self.bytes > 0 {
             UPLOADS.fetch_sub(1, Relaxed);
@@ -79,7 +79,7 @@ pub(crate) fn usable_budget(budget: usize, bytes: usize) -> usize {
 }
 
 /// Appends to a body that will have at most `bytes_max` bytes, without allocating beyond that.
-pub(crate) fn append(body: &mut Vec<u8>, part: &[u8], bytes_max: usize) {
+pub(crate) fn append_bounded(body: &mut Vec<u8>, part: &[u8], bytes_max: usize) {
     let needed = body.len() + part.len();
     if needed > body.capacity() {
         body.reserve_exact((2 * body.capacity()).min(bytes_max).max(needed) - body.len());
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn buffer_capacity_does_not_exceed_body_size() {
         let mut body = Vec::new();
-        (0..9).for_each(|_| append(&mut body, &[7; 100], 900));
+        (0..9).for_each(|_| append_bounded(&mut body, &[7; 100], 900));
         assert_eq!((body.len(), body.capacity()), (900, 900));
     }
 }

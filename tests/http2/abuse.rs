@@ -288,7 +288,7 @@ fn missing_preface_times_out() {
     for sent in [&b""[..], &PREFACE[..10], PREFACE] {
         let mut wire = TestConnection::before_preface(test_limits());
         wire.send(sent);
-        assert_eq!(wire.connection.next_check(&wire.codec), Some(wire.now_ms + 5_000));
+        assert_eq!(wire.connection.next_deadline_check_ms(&wire.codec), Some(wire.now_ms + 5_000));
         wire.now_ms += 4_999;
         wire.check_timeouts().unwrap();
         wire.now_ms += 1;
@@ -318,7 +318,7 @@ fn incomplete_frames_and_header_blocks_time_out() {
     for start in starts {
         let mut wire = TestConnection::new();
         wire.send(start);
-        assert_eq!(wire.connection.next_check(&wire.codec), Some(wire.now_ms + 10_000));
+        assert_eq!(wire.connection.next_deadline_check_ms(&wire.codec), Some(wire.now_ms + 10_000));
         wire.now_ms += 10_000;
         assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::FrameTimeout);
     }
@@ -354,13 +354,13 @@ fn steady_upload_with_partial_frames_does_not_time_out() {
 #[test]
 fn idle_connection_is_pinged_and_then_closed() {
     let mut wire = TestConnection::new();
-    wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
+    wire.now_ms = wire.connection.next_deadline_check_ms(&wire.codec).unwrap();
     wire.check_timeouts().unwrap();
     assert_eq!(wire.take_frames(), ["PING nacrekpa"]);
-    wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
+    wire.now_ms = wire.connection.next_deadline_check_ms(&wire.codec).unwrap();
     wire.send(frame(PING, ACK, 0, b"nacrekpa"));
     wire.check_timeouts().unwrap();
-    wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
+    wire.now_ms = wire.connection.next_deadline_check_ms(&wire.codec).unwrap();
     wire.check_timeouts().unwrap();
     wire.now_ms += 20_000;
     assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::KeepAlive);

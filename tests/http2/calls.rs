@@ -110,7 +110,7 @@ fn bidi_stream_exchanges_messages_until_both_sides_end() {
     assert_eq!(wire.take_frames(), ["DATA 1 .....a", "DATA 1 .....b"]);
     assert!(!wire.send(frame(DATA, END_STREAM, 1, b"")).incomplete);
     assert_eq!(wire.take_events(), ["half-closed 1"]);
-    wire.connection.finish(1, &mut wire.codec, &mut wire.out);
+    wire.connection.finish_with_ok(1, &mut wire.codec, &mut wire.out);
     assert_eq!(wire.take_frames(), ["HEADERS 1 end grpc-status=0"]);
     assert_eq!(wire.push(1, b"late"), Outcome::Gone);
 }
@@ -131,7 +131,7 @@ fn stream_is_incomplete_until_its_first_message() {
 fn stream_without_responses_gets_headers_and_trailers() {
     let mut wire = TestConnection::new();
     wire.send([call_headers(1, "/bidi"), frame(DATA, END_STREAM, 1, b"")].concat());
-    wire.connection.finish(1, &mut wire.codec, &mut wire.out);
+    wire.connection.finish_with_ok(1, &mut wire.codec, &mut wire.out);
     assert_eq!(
         wire.take_frames(),
         [format!("HEADERS 1 {OK_HEAD}"), "HEADERS 1 end grpc-status=0".into()]
@@ -218,10 +218,10 @@ fn message_of_maximum_size_is_accepted() {
     for chunk in body.chunks(16_384) {
         wire.send(frame(DATA, 0, 1, chunk));
     }
-    assert!(wire.codec.body_bytes() == body.len());
+    assert!(wire.codec.buffered_request_bytes() == body.len());
     wire.send(frame(DATA, END_STREAM, 1, &[]));
     assert_eq!(wire.take_events(), ["message 1 (10485760 bytes)"]);
-    assert_eq!(wire.codec.body_bytes(), 0);
+    assert_eq!(wire.codec.buffered_request_bytes(), 0);
 }
 
 #[test]
@@ -328,7 +328,7 @@ fn expired_call_ends_with_deadline_exceeded() {
     wire.send(final_data_frame(1, b"x"));
     wire.send(call_headers_with(3, "/unary", &[("grpc-timeout", "1S")]));
     wire.take_frames();
-    let due = wire.connection.next_check(&wire.codec).unwrap();
+    let due = wire.connection.next_deadline_check_ms(&wire.codec).unwrap();
     assert_eq!(due, wire.now_ms + 500);
     wire.now_ms = due - 1;
     wire.check_timeouts().unwrap();
@@ -343,7 +343,7 @@ fn expired_call_ends_with_deadline_exceeded() {
     assert_eq!(frames.len(), 1, "a request that has ended needs no reset");
     assert_eq!(wire.take_events(), ["message 1 x", "reset 1"]);
     assert_eq!(wire.reply(1, b"late"), Outcome::Gone);
-    wire.now_ms = wire.connection.next_check(&wire.codec).unwrap();
+    wire.now_ms = wire.connection.next_deadline_check_ms(&wire.codec).unwrap();
     assert_eq!(wire.now_ms, due + 500);
     wire.check_timeouts().unwrap();
     let frames = wire.take_frames();
@@ -364,7 +364,7 @@ fn unfinished_request_times_out() {
     wire.send(call_headers(7, "/bidi"));
     wire.take_frames();
     wire.now_ms += 60_000;
-    assert!(wire.connection.next_check(&wire.codec).unwrap() <= wire.now_ms);
+    assert!(wire.connection.next_deadline_check_ms(&wire.codec).unwrap() <= wire.now_ms);
     wire.check_timeouts().unwrap();
     let frames = wire.take_frames();
     assert!(frames[0].starts_with("HEADERS 3 end") && frames[0].contains("grpc-status=4"));
@@ -380,16 +380,16 @@ fn unfinished_stream_message_times_out() {
     wire.check_timeouts().unwrap();
     wire.send(frame(DATA, 0, 1, &grpc_message(b"abc")[..6]));
     let due = wire.now_ms + 60_000;
-    assert!(wire.connection.next_check(&wire.codec).unwrap() <= due);
+    assert!(wire.connection.next_deadline_check_ms(&wire.codec).unwrap() <= due);
     wire.now_ms = due - 1;
     wire.send(frame(DATA, 0, 1, b"b"));
     wire.check_timeouts().unwrap();
-    assert_eq!((wire.codec.body_bytes(), wire.connection.stream_count()), (7, 1));
+    assert_eq!((wire.codec.buffered_request_bytes(), wire.connection.stream_count()), (7, 1));
     wire.now_ms = due;
     wire.check_timeouts().unwrap();
     assert!(wire.take_frames().iter().any(|frame| frame.contains("grpc-status=4")));
     assert_eq!(wire.take_events(), ["message 1 a", "reset 1"]);
-    assert_eq!((wire.codec.body_bytes(), wire.connection.stream_count()), (0, 0));
+    assert_eq!((wire.codec.buffered_request_bytes(), wire.connection.stream_count()), (0, 0));
 }
 
 #[test]
@@ -402,7 +402,7 @@ fn cancelled_call_is_reported_to_the_service_as_reset() {
     }
     assert_eq!(wire.take_events(), ["message 3 x", "reset 1", "reset 3"]);
     assert_eq!(wire.reply(3, b"y"), Outcome::Gone);
-    assert_eq!(wire.codec.body_bytes(), 0);
+    assert_eq!(wire.codec.buffered_request_bytes(), 0);
 }
 
 #[test]

@@ -83,7 +83,7 @@ fn buffered_pushes_keep_their_order() {
     wire.send([settings_frame(4, 8), call_headers(1, "/bidi")].concat());
     assert_eq!(wire.push(1, b"first"), Outcome::Queued);
     assert_eq!(wire.push(1, b"second"), Outcome::Queued);
-    wire.connection.finish(1, &mut wire.codec, &mut wire.out);
+    wire.connection.finish_with_ok(1, &mut wire.codec, &mut wire.out);
     assert_eq!(wire.push(1, b"third"), Outcome::Gone, "the stream is finished");
     wire.take_frames();
     wire.send(window_update(1, 100));
@@ -153,7 +153,7 @@ fn stalled_output_times_out_and_progress_resets_the_timer() {
         wire.send(window_update(1, 1));
     }
     wire.take_frames();
-    let due = wire.connection.next_check(&wire.codec).unwrap();
+    let due = wire.connection.next_deadline_check_ms(&wire.codec).unwrap();
     assert_eq!(due, wire.now_ms + 30_000);
     wire.now_ms = due;
     assert_eq!(wire.check_timeouts().unwrap_err().reason, Reason::TooSlow);

@@ -115,7 +115,7 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
             (CallKind::Bidi, 0..=1) => {
                 connection.push(stream, Message::from_slice(&text), codec, out)
             }
-            (CallKind::Bidi, 2) => connection.finish(stream, codec, out),
+            (CallKind::Bidi, 2) => connection.finish_with_ok(stream, codec, out),
             _ => connection.fail(stream, nacre_transport::grpc::Status::Aborted, "x", codec, out),
         };
     }
@@ -125,7 +125,8 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
     connection.reset_bidi_streams(&mut codec, &mut out);
     connection.release(&mut codec);
     codec.http2.atoms.free_unreferenced();
-    let kept = (codec.body_bytes(), codec.http2.pending_bytes(), codec.http2.atoms.len());
+    let kept =
+        (codec.buffered_request_bytes(), codec.http2.pending_bytes(), codec.http2.atoms.len());
     assert_eq!(kept, (0, 0, 0), "all memory is released");
     (out, service.events, end)
 }

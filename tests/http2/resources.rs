@@ -29,7 +29,7 @@ fn replay_client_frames(capture: &str, codec: &mut Codec) -> Connection {
         }
         out.clear();
     }
-    connection.shrink();
+    connection.shrink_buffers();
     connection
 }
 
@@ -74,7 +74,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
         atom_count = wire.codec.http2.atoms.len();
     }
     assert_eq!((wire.service.messages.len(), atom_count), (500, 0));
-    wire.connection.shrink();
+    wire.connection.shrink_buffers();
     let total = size_of::<Connection>() + wire.connection.heap_bytes();
     assert!(total <= IDLE_FULL_TABLE_BYTES_MAX, "{total}");
     // Refer to the oldest HPACK table entry: 77 entries of 12 + 9 + 32 bytes fit into 4,096 bytes.
@@ -91,7 +91,7 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
 fn memory_is_released_after_a_burst() {
     let mut wire = super::support::TestConnection::new();
     wire.send(super::support::call_headers(1, "/bidi"));
-    wire.connection.shrink();
+    wire.connection.shrink_buffers();
     let before = wire.connection.heap_bytes();
     for stream in (3..400).step_by(2) {
         wire.send(super::support::unary_call(stream, &[7; 1_000]));
@@ -99,6 +99,6 @@ fn memory_is_released_after_a_burst() {
     for stream in (3..400).step_by(2) {
         wire.reply(stream, b"done");
     }
-    wire.connection.shrink();
+    wire.connection.shrink_buffers();
     assert_eq!(wire.connection.heap_bytes(), before);
 }

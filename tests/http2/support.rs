@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use nacre_transport::grpc::{
-    CallKind, Closed, Codec, Connection, Limits, Message, Method, PlainPath, ReceiveProgress,
+    CallKind, Closed, Codec, Connection, Limits, Message, Method, PlainHttpPath, ReceiveProgress,
     Service,
 };
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
@@ -137,7 +137,7 @@ impl Drop for TestConnection {
     fn drop(&mut self) {
         self.connection.release(&mut self.codec);
         if !std::thread::panicking() {
-            assert_eq!(self.codec.body_bytes(), 0, "request buffers are released");
+            assert_eq!(self.codec.buffered_request_bytes(), 0, "request buffers are released");
             assert_eq!(self.codec.http2.pending_bytes(), 0, "pending output is released");
             self.codec.http2.atoms.free_unreferenced();
             assert_eq!(self.codec.http2.atoms.len(), 0, "interned strings are released");
@@ -146,7 +146,7 @@ impl Drop for TestConnection {
 }
 
 pub fn test_limits() -> Limits {
-    let health = PlainPath { path: b"/health".into(), body: bytes::Bytes::from_static(b"UP") };
+    let health = PlainHttpPath { path: b"/health".into(), body: bytes::Bytes::from_static(b"UP") };
     Limits { plain_paths: vec![health], ..Limits::default() }
 }
 

@@ -4,7 +4,7 @@ use crate::USER_AGENT_NAME;
 use crate::limits::MESSAGE_BYTES_MAX;
 use crate::settings::connection::ServerEndpoint;
 use nacre_proto::standard::Message;
-use nacre_transport::outbound::grpc::{self, Client, ClientOptions, Driver};
+use nacre_transport::outbound::grpc::{self, Client, ClientOptions, ConnectionDriver};
 use nacre_transport::outbound::{authority, connect_tokio};
 use std::net::IpAddr;
 
@@ -62,7 +62,9 @@ impl CallError {
 }
 
 /// Opens a connection. Returns the client, the future that drives it, and the local address.
-pub async fn connect(server: &ServerEndpoint) -> Result<(Client, Driver, IpAddr), grpc::CallError> {
+pub async fn connect(
+    server: &ServerEndpoint,
+) -> Result<(Client, ConnectionDriver, IpAddr), grpc::CallError> {
     let host = &*server.endpoint.host;
     let stream = connect_tokio(host, server.grpc_port).await?;
     stream.set_nodelay(true)?;

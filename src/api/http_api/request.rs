@@ -61,7 +61,7 @@ fn collect_cheap_parameters<'a>(
     let mut form = Form::default();
     for (name, text) in route.path_params(head.uri.path()) {
         let text = form::decode_path(text.as_bytes());
-        form.push(name.into(), text.map_err(|error| form::FormError::in_value(name, error))?)?;
+        form.push(name.into(), text.map_err(|error| form::FormError::invalid_value(name, error))?)?;
     }
     form.add_urlencoded(head.uri.query().unwrap_or_default().as_bytes())?;
     let kind = content_type.split(';').next().unwrap_or_default().trim();
@@ -84,7 +84,7 @@ fn collect_cheap_parameters<'a>(
             }
             let text = form::validate_unencoded(&part.content);
             let text =
-                text.map_err(|error| form::FormError::in_value(&part.name, error))?.to_owned();
+                text.map_err(|error| form::FormError::invalid_value(&part.name, error))?.to_owned();
             form.push(part.name.into(), text.into())?;
         }
     }

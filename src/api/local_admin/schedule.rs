@@ -58,7 +58,7 @@ impl BackupSchedule {
     }
 
     fn run(&self) {
-        nacre_transport::http1::lower_priority();
+        nacre_transport::http1::lower_thread_priority();
         // Only the first delay is computed from the wall clock; later delays use monotonic time.
         let mut is_resuming = true;
         while self.wait_until_node_is_up() {

@@ -11,7 +11,7 @@ use nacre_proto::services::authorization::{CHECK, CheckResponse};
 use nacre_runtime::executor::{now, sleep, spawn, with_timeout};
 use nacre_runtime::panic::isolate_future;
 use nacre_transport::outbound::Socket;
-use nacre_transport::outbound::grpc::{self, CallError, ClientOptions, Driver};
+use nacre_transport::outbound::grpc::{self, CallError, ClientOptions, ConnectionDriver};
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -126,7 +126,7 @@ impl ClientState {
         Err(io::Error::new(ErrorKind::TimedOut, message).into())
     }
 
-    async fn connect(&self) -> Result<(grpc::Client, Driver), CallError> {
+    async fn connect(&self) -> Result<(grpc::Client, ConnectionDriver), CallError> {
         let options = ClientOptions {
             is_tls: matches!(self.address, PolicyAddress::Tcp { trust: Some(_), .. }),
             authority: &self.address.authority(),
@@ -137,12 +137,12 @@ impl ClientState {
         let counter = self.received_bytes.clone();
         match &self.address {
             PolicyAddress::Unix(path) => {
-                let socket = Socket::new(connect_unix(path)?.into()).with_counter(counter);
+                let socket = Socket::new(connect_unix(path)?.into()).with_byte_counter(counter);
                 grpc::Client::handshake(socket, options).await
             }
             PolicyAddress::Tcp { host, port, trust } => {
                 let socket =
-                    Socket::new(connect_tcp(host, *port).await?.into()).with_counter(counter);
+                    Socket::new(connect_tcp(host, *port).await?.into()).with_byte_counter(counter);
                 let Some(trust) = trust else {
                     return grpc::Client::handshake(socket, options).await;
                 };

@@ -302,8 +302,7 @@ fn login_prefix(flags: u32) -> Vec<u8> {
 }
 
 fn start_tls(to: IpAddr) -> Option<ClientConnection> {
-    ClientConnection::new(nacre_transport::tls::unverified_config().ok()?, ServerName::from(to))
-        .ok()
+    ClientConnection::new(nacre_transport::tls::insecure_config().ok()?, ServerName::from(to)).ok()
 }
 
 fn is_end_packet(packet: &[u8]) -> bool {

@@ -346,7 +346,7 @@ impl CoreState {
         let (grpc, codec, stream) = (&mut link.grpc, &mut self.codec, link.push_stream);
         secured::send_maybe_encrypted(sends, socket, &mut link.tls, |out| {
             if let Some(stream) = stream {
-                grpc.finish(stream.get(), codec, out);
+                grpc.finish_with_ok(stream.get(), codec, out);
             }
         });
         secured::close_socket(sends, socket, &mut link.tls, ClosePolicy::AfterQueued);
@@ -361,7 +361,7 @@ impl CoreState {
 
     pub(super) fn schedule_deadline(&mut self, socket: Socket) {
         let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
-        let Some(due_ms) = link.grpc.next_check(&self.codec) else { return };
+        let Some(due_ms) = link.grpc.next_deadline_check_ms(&self.codec) else { return };
         self.deadlines.schedule(&mut self.conns, socket, due_ms);
     }
 

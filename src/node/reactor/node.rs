@@ -14,7 +14,7 @@ pub struct NodeState {
     /// Maximum client connections over all cores. Further ones are closed.
     pub connections_max: u64,
     pub reflection: bool,
-    pub tls: Option<Arc<tls::Port>>,
+    pub tls: Option<Arc<tls::TlsPort>>,
     pub limits: Arc<RateLimits>,
     connections: AtomicU64,
 }
@@ -33,7 +33,7 @@ impl NodeState {
         }
     }
 
-    pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Self {
+    pub fn with_tls(self, tls: Option<Arc<tls::TlsPort>>) -> Self {
         Self { tls, ..self }
     }
 

@@ -30,7 +30,7 @@ impl CoreState {
                     StandardResponse::Push(bytes) => {
                         grpc.push(stream, message_from_bytes(bytes), codec, out)
                     }
-                    StandardResponse::Finish => grpc.finish(stream, codec, out),
+                    StandardResponse::Finish => grpc.finish_with_ok(stream, codec, out),
                     StandardResponse::Fail(status, text) => {
                         grpc.fail(stream, *status, text, codec, out)
                     }
@@ -96,7 +96,7 @@ impl CoreState {
                 outcome = match &output {
                     CallOutput::Reply(message) => grpc.reply(stream, message.parts(), codec, out),
                     CallOutput::Push(message) => grpc.push(stream, message.parts(), codec, out),
-                    CallOutput::Finish => grpc.finish(stream, codec, out),
+                    CallOutput::Finish => grpc.finish_with_ok(stream, codec, out),
                     CallOutput::Fail { status, text, details } => {
                         grpc.fail_with(stream, (*status, text, details), codec, out)
                     }

@@ -103,7 +103,7 @@ impl CoreState {
                         "too much data before the TLS handshake completed",
                     );
                 } else if !std::mem::replace(&mut link.is_handshake_queued, true) {
-                    self.handshakes.add(socket, session.has_responded());
+                    self.handshakes.add(socket, session.has_sent_handshake_data());
                 }
             }
         }

@@ -15,7 +15,7 @@ use nacre_transport::{grpc, http2};
 #[derive(Clone, Copy)]
 pub(crate) struct MetricSources<'a> {
     pub engine: &'a engine::Counters,
-    pub grpc: &'a grpc::Counters,
+    pub grpc: &'a grpc::GrpcCounters,
     pub http2: &'a http2::Counters,
     pub shard: &'a ShardMetrics,
     pub passwords: &'a AuthCounters,

@@ -315,7 +315,7 @@ impl Scrape {
         let (name, help) = ("nacre_tls_handshakes", "TLS handshakes, by port and outcome");
         let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
         for port in ports {
-            for (outcome, count) in ["done", "refused"].into_iter().zip(port.totals()) {
+            for (outcome, count) in ["done", "refused"].into_iter().zip(port.counts()) {
                 write_counter(&mut metric, &[("port", port.port), ("outcome", outcome)], count)?;
             }
         }

@@ -3,7 +3,7 @@
 use super::compress::Encoding;
 use super::timeout;
 use crate::http2::hpack::{Atoms, Head};
-use crate::upload::Upload;
+use crate::upload::UploadGuard;
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub enum CallKind {
@@ -35,12 +35,12 @@ pub struct PartialMessage {
     /// The length of the gRPC prefix plus the message; 0 until the whole prefix has arrived.
     pub total_bytes: usize,
     pub started_ms: u32,
-    pub(crate) upload: Upload,
+    pub(crate) upload: UploadGuard,
 }
 
 /// Per-stream state of the gRPC layer. Small, because idle connections have streams too.
 #[derive(Debug, Default)]
-pub struct Call {
+pub struct CallState {
     pub partial: Option<Box<PartialMessage>>,
     pub started_ms: u32,
     /// The client's timeout, in milliseconds after `started_ms`; 0 means none.
@@ -51,7 +51,7 @@ pub struct Call {
     pub received_first: bool,
 }
 
-impl Call {
+impl CallState {
     /// True for an open bidirectional stream after its first message: it may idle indefinitely.
     pub fn is_idle_stream(&self) -> bool {
         self.stage == CallStage::Reading

@@ -3,11 +3,11 @@
 use super::call::PartialMessage;
 use super::limits::{Limits, SPARE_BUFFER_BYTES_MAX, SPARE_BUFFERS_MAX};
 use crate::http2;
-use crate::upload::Upload;
+use crate::upload::UploadGuard;
 
 /// Per-core gRPC call counters; not atomic, because only one core uses them.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
-pub struct Counters {
+pub struct GrpcCounters {
     pub messages: u64,
     pub unknown_methods: u64,
     /// Messages that exceeded the size limit before or after decompression.
@@ -26,7 +26,7 @@ pub struct Counters {
 
 pub struct Codec {
     pub http2: http2::Core,
-    pub counters: Counters,
+    pub counters: GrpcCounters,
     pub(super) limits: Limits,
     pub(super) now_ms: u64,
     pub(super) body_bytes: usize,
@@ -49,7 +49,7 @@ impl Codec {
         ];
         Self {
             http2: http2::Core::new(limits.http2, &head, &[("grpc-status", "0")]),
-            counters: Counters::default(),
+            counters: GrpcCounters::default(),
             limits,
             now_ms: 0,
             body_bytes: 0,
@@ -66,7 +66,7 @@ impl Codec {
         self.http2.now_ms = now_ms as u32;
     }
 
-    pub fn body_bytes(&self) -> usize {
+    pub fn buffered_request_bytes(&self) -> usize {
         self.body_bytes
     }
 
@@ -80,7 +80,7 @@ impl Codec {
         let small = buffer.bytes.capacity() <= SPARE_BUFFER_BYTES_MAX;
         if small && self.pool.len() < SPARE_BUFFERS_MAX {
             buffer.bytes.clear();
-            (buffer.total_bytes, buffer.upload) = (0, Upload::default());
+            (buffer.total_bytes, buffer.upload) = (0, UploadGuard::default());
             self.pool.push(buffer);
         }
     }

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_input_is_an_error() {
+    fn corrupt_gzip_input_is_an_error() {
         let mut out = Vec::new();
         let good = gzip_compress(b"hello hello hello");
         for cut in 0..good.len() {

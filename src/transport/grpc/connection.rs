@@ -10,7 +10,7 @@ mod deadline;
 mod intake;
 mod response;
 
-use super::call::{self, Call, CallKind, CallStage, Method, RequestKind};
+use super::call::{self, CallKind, CallStage, CallState, Method, RequestKind};
 use super::codec::Codec;
 use super::status::Status;
 use crate::http2::hpack::encode;
@@ -36,7 +36,7 @@ pub trait Service {
         HeaderBlock::OkHeaders
     }
     /// Called just before `on_message` if that message arrived compressed.
-    fn on_inflated(&mut self, _stream: u32) {}
+    fn on_compressed_message(&mut self, _stream: u32) {}
     /// Delivers a complete, inflated message. For a unary call, this also ends the request.
     fn on_message(&mut self, stream: u32, method: Method, message: &[u8]);
     /// The client has ended its side of a bidirectional stream; the service should finish it.
@@ -54,7 +54,7 @@ pub struct ReceiveProgress {
 }
 
 pub struct Connection {
-    http2: http2::Connection<Call>,
+    http2: http2::Connection<CallState>,
     body_bytes: u32,
     /// The earliest time at which one of this connection's calls may time out.
     calls_due: Option<u32>,
@@ -113,7 +113,7 @@ impl Connection {
         }
         let unfinished = self.http2.unfinished_requests() > usize::from(self.idle_streams);
         if unfinished || self.body_bytes > 0 {
-            self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
+            self.schedule_timeout_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
         }
         Ok(ReceiveProgress { incomplete: unfinished || self.http2.has_partial_input() })
     }
@@ -134,11 +134,12 @@ impl Connection {
             Routing::Call { method, encoding, timeout_ms } => {
                 if let Some(stream) = self.http2.streams_mut().get_mut(stream) {
                     let stage = CallStage::Reading;
-                    let base = Call { started_ms, timeout_ms, method, stage, ..Call::default() };
-                    stream.call = Call { encoding, ..base };
+                    let base =
+                        CallState { started_ms, timeout_ms, method, stage, ..CallState::default() };
+                    stream.call = CallState { encoding, ..base };
                 }
                 if timeout_ms > 0 {
-                    self.schedule_check(started_ms.wrapping_add(timeout_ms));
+                    self.schedule_timeout_check(started_ms.wrapping_add(timeout_ms));
                 }
                 service.on_start(stream, method, codec.http2.head.fields(&codec.http2.atoms));
                 if method.kind == CallKind::Bidi {
@@ -159,11 +160,11 @@ impl Connection {
     fn on_reset(
         &mut self,
         stream: u32,
-        mut call: Call,
+        mut call: CallState,
         codec: &mut Codec,
         service: &mut impl Service,
     ) {
-        self.drop_partial(&mut call, codec);
+        self.drop_partial_message(&mut call, codec);
         if call.is_idle_stream() {
             self.idle_streams -= 1;
         }
@@ -172,7 +173,7 @@ impl Connection {
         }
     }
 
-    fn drop_partial(&mut self, call: &mut Call, codec: &mut Codec) {
+    fn drop_partial_message(&mut self, call: &mut CallState, codec: &mut Codec) {
         if let Some(partial) = call.partial.take() {
             self.body_bytes -= partial.bytes.len() as u32;
             codec.body_bytes -= partial.bytes.len();
@@ -180,7 +181,7 @@ impl Connection {
         }
     }
 
-    fn schedule_check(&mut self, due_ms: u32) {
+    fn schedule_timeout_check(&mut self, due_ms: u32) {
         let sooner = |current: u32| (due_ms.wrapping_sub(current) as i32) < 0;
         if self.calls_due.is_none_or(sooner) {
             self.calls_due = Some(due_ms);
@@ -201,7 +202,7 @@ impl Connection {
 
     /// Resets every bidirectional stream with CANCEL, as Nacos does when it stops.
     pub fn reset_bidi_streams(&mut self, codec: &mut Codec, out: &mut Vec<u8>) {
-        let bidi = |stream: &&http2::stream::Stream<Call>| {
+        let bidi = |stream: &&http2::stream::Stream<CallState>| {
             stream.call.method.kind == CallKind::Bidi && stream.call.stage != CallStage::Done
         };
         let ids: Vec<u32> =
@@ -220,7 +221,7 @@ impl Connection {
         out: &mut Vec<u8>,
     ) -> Option<Method> {
         let mut call = self.http2.reset_stream(stream, code, &mut codec.http2, out)?;
-        self.drop_partial(&mut call, codec);
+        self.drop_partial_message(&mut call, codec);
         if call.is_idle_stream() {
             self.idle_streams -= 1;
         }
@@ -247,14 +248,14 @@ impl Connection {
     }
 
     /// Releases memory left over from a burst. Cheap enough to call from an idle timer.
-    pub fn shrink(&mut self) {
+    pub fn shrink_buffers(&mut self) {
         self.http2.streams_mut().shrink();
     }
 
     /// Releases the connection's share of the per-core state. Must always be the last call.
     pub fn release(&mut self, codec: &mut Codec) {
         for (_, mut call) in self.http2.release(&mut codec.http2) {
-            self.drop_partial(&mut call, codec);
+            self.drop_partial_message(&mut call, codec);
         }
         self.idle_streams = 0;
     }

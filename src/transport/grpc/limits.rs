@@ -28,7 +28,7 @@ const _: () = assert!(CORE_BODY_BYTES_MAX >= CONNECTION_BODY_BYTES_MAX);
 
 /// A path that serves plain HTTP `GET`, for load balancer health checks and protocol testers.
 #[derive(Debug, Clone)]
-pub struct PlainPath {
+pub struct PlainHttpPath {
     pub path: Vec<u8>,
     pub body: bytes::Bytes,
 }
@@ -41,7 +41,7 @@ pub struct Limits {
     pub connection_body_bytes_max: usize,
     pub core_body_bytes_max: usize,
     pub request_ms: u32,
-    pub plain_paths: Vec<PlainPath>,
+    pub plain_paths: Vec<PlainHttpPath>,
 }
 
 impl Default for Limits {

@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_percent_encoded() {
+    fn grpc_status_messages_are_percent_encoded() {
         assert_eq!(percent_encode("plain: 1 < 2"), b"plain: 1 < 2");
         assert_eq!(percent_encode("50%\n"), b"50%25%0A");
         assert_eq!(percent_encode("é"), b"%C3%A9");
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn long_messages_are_truncated_at_char_boundary() {
+    fn long_grpc_status_messages_are_truncated_at_a_char_boundary() {
         let text = "x".repeat(STATUS_TEXT_BYTES_MAX - 1) + "éé";
         assert_eq!(percent_encode(&text).len(), STATUS_TEXT_BYTES_MAX - 1);
     }

@@ -32,7 +32,7 @@ pub(super) fn send_error<S>(
     let Parts { io: mut stream, read_buf: unread, .. } = parts;
     let (head, text) = match stream.take_withheld_response() {
         Some(head) => {
-            let text = error_text(&head, &stream.state().last_received(), &unread, error);
+            let text = error_text(&head, &stream.state().last_received_bytes(), &unread, error);
             (head, text)
         }
         None if error.is_parse_version_h2() => {
@@ -73,7 +73,7 @@ async fn write_and_drain(mut stream: Stream, response: Vec<u8>) {
     if with_deadline(&state, |cx| Pin::new(&mut stream).poll_shutdown(cx)).await.is_ok() {
         // Closing a socket with unread input sends a reset, and the client may lose the response.
         while discarded < LINGER_BYTES_MAX {
-            match with_deadline(&state, |_| stream.poll_discard()).await {
+            match with_deadline(&state, |_| stream.poll_discard_input()).await {
                 Ok(count @ 1..) => discarded += count,
                 _ => return,
             }
@@ -109,9 +109,9 @@ fn error_text(response: &[u8], received: &[u8], unread: &[u8], error: &hyper::Er
         }
         _ => {
             let consumed = received.len().checked_sub(unread.len()).map(|end| &received[..end]);
-            let consumed =
-                consumed.and_then(|consumed| last_request_head(consumed).and_then(diagnose_parsed));
-            consumed.or_else(|| diagnose_unparsed(unread)).unwrap_or_else(|| {
+            let consumed = consumed
+                .and_then(|consumed| last_request_head(consumed).and_then(diagnose_parsed_head));
+            consumed.or_else(|| diagnose_unparsable_head(unread)).unwrap_or_else(|| {
                 format!(
                     "malformed request: {error}; in a URI, all characters except letters, digits \
                      and -._~ must be percent-encoded"
@@ -129,10 +129,10 @@ fn last_request_head(consumed: &[u8]) -> Option<&[u8]> {
 }
 
 /// Explains why hyper rejected a request head after parsing it: an invalid target or body length.
-fn diagnose_parsed(head: &[u8]) -> Option<String> {
+fn diagnose_parsed_head(head: &[u8]) -> Option<String> {
     let mut lines = head_lines(head);
     let (_, target, version) = split_request_line(lines.next()?)?;
-    if let Some(reason) = diagnose_target(target) {
+    if let Some(reason) = find_illegal_target_char(target) {
         return Some(reason);
     }
     let (mut length, mut invalid_header) = (None, None);
@@ -157,7 +157,7 @@ fn diagnose_parsed(head: &[u8]) -> Option<String> {
         .map(|name| format!("invalid header '{name}': cannot determine the length of the body"))
 }
 
-fn diagnose_unparsed(head: &[u8]) -> Option<String> {
+fn diagnose_unparsable_head(head: &[u8]) -> Option<String> {
     const TLS_HANDSHAKE: u8 = 0x16;
     let mut lines = head_lines(head);
     let first = lines.next()?;
@@ -173,7 +173,7 @@ fn diagnose_unparsed(head: &[u8]) -> Option<String> {
     if target.is_empty() {
         return Some("the request line has no URI".to_owned());
     }
-    if let Some(reason) = diagnose_target(target) {
+    if let Some(reason) = find_illegal_target_char(target) {
         return Some(reason);
     }
     if !matches!(version, b"1.0" | b"1.1") {
@@ -213,7 +213,7 @@ fn split_header(line: &[u8]) -> Option<(&[u8], &[u8])> {
     Some((&line[..colon], &line[colon + 1..]))
 }
 
-fn diagnose_target(target: &[u8]) -> Option<String> {
+fn find_illegal_target_char(target: &[u8]) -> Option<String> {
     // The fragment is not meant for the server and is not checked.
     let target = target.split(|byte| *byte == b'#').next()?;
     let query = target.iter().position(|byte| *byte == b'?').unwrap_or(target.len());
@@ -263,7 +263,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn target_error_names_character_and_location() {
+    fn request_target_error_names_the_illegal_character_and_its_location() {
         for (target, expected) in [
             (
                 &br#"/i?ip=1&metadata={"lane":"a"}"#[..],
@@ -276,11 +276,11 @@ mod tests {
             (b"/a b?c=d", "the URI path contains a space"),
             (b"/a`b?c=`", "the URI path contains the character `"),
         ] {
-            let message = diagnose_target(target).unwrap();
+            let message = find_illegal_target_char(target).unwrap();
             assert!(message.starts_with(expected), "{message}");
         }
         let fine = "/nacos/v1/cs/configs?a=\u{4f60}{}|^`'%22&search=blur#\"<";
-        assert_eq!(diagnose_target(fine.as_bytes()), None);
+        assert_eq!(find_illegal_target_char(fine.as_bytes()), None);
     }
 
     #[test]
@@ -289,12 +289,12 @@ mod tests {
             b"GET /a HTTP/1.1\r\nhost: x\r\n\r\nPOST /b?c=\" HTTP/1.1\r\nhost: x\r\n\r\nbody";
         let head = last_request_head(&received[..received.len() - 4]).unwrap();
         assert!(head.starts_with(b"POST /b") && head.ends_with(b"host: x"));
-        assert!(diagnose_parsed(head).unwrap().contains("parameter 'c'"));
+        assert!(diagnose_parsed_head(head).unwrap().contains("parameter 'c'"));
         assert_eq!(last_request_head(b"half a head"), None);
     }
 
     #[test]
-    fn body_length_errors_match_hyper() {
+    fn diagnosis_names_the_header_that_makes_the_body_length_invalid() {
         for (fields, wrong) in [
             ("content-length: 3", None),
             ("Content-Length: 3\r\ncontent-length: 3", None),
@@ -306,7 +306,7 @@ mod tests {
             ("transfer-encoding: chunked, gzip", Some("transfer-encoding")),
         ] {
             let message =
-                diagnose_parsed(format!("POST / HTTP/1.1\r\nhost: x\r\n{fields}").as_bytes());
+                diagnose_parsed_head(format!("POST / HTTP/1.1\r\nhost: x\r\n{fields}").as_bytes());
             let sentence =
                 |name| format!("invalid header '{name}': cannot determine the length of the body");
             assert_eq!(message, wrong.map(sentence), "{fields}");
@@ -315,13 +315,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_input_does_not_panic(
+        fn diagnosing_arbitrary_request_heads_does_not_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..80),
             head in "[A-Z ]{0,3} ?/?[?&=a\"<#\u{4f60}]{0,9}( HTTP/1)?\r?\n?[a:\n ]{0,9}",
         ) {
             for bytes in [&bytes, head.as_bytes(), &[&bytes, head.as_bytes(), HEAD_END].concat()] {
-                let _ = last_request_head(bytes).and_then(diagnose_parsed);
-                let message = diagnose_unparsed(bytes).unwrap_or_default();
+                let _ = last_request_head(bytes).and_then(diagnose_parsed_head);
+                let message = diagnose_unparsable_head(bytes).unwrap_or_default();
                 prop_assert!(!message.contains(['\r', '\n']), "{}", message);
             }
         }

@@ -1,6 +1,6 @@
 //! Reads request bodies into memory, up to a limit.
 
-use crate::upload::{self, Upload};
+use crate::upload::{self, UploadGuard};
 use bytes::Bytes;
 use hyper::body::Body;
 use nacre_runtime::heap;
@@ -112,7 +112,7 @@ where
         return Err(BodyError::TooLong);
     }
     let mut first: Option<Bytes> = None;
-    let (mut joined, mut upload) = (Vec::new(), Upload::default());
+    let (mut joined, mut upload) = (Vec::new(), UploadGuard::default());
     let expected = body.size_hint().exact().map_or(bytes_max, |bytes| bytes as usize);
     while let Some(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await {
         let frame = frame.map_err(|_| BodyError::Incomplete)?;
@@ -122,15 +122,15 @@ where
             return Err(BodyError::TooLong);
         }
         let is_exempt = received <= upload::EXEMPT_BYTES || body.is_end_stream();
-        if !(is_exempt || upload.grow_to(received)) || !admit(data.len()) {
+        if !(is_exempt || upload.try_grow_to(received)) || !admit(data.len()) {
             return Err(BodyError::OverBudget);
         }
         // A single-chunk body, the common case, is not copied.
         match first.take() {
             None if joined.is_empty() => first = Some(data),
             earlier => {
-                upload::append(&mut joined, &earlier.unwrap_or_default(), expected);
-                upload::append(&mut joined, &data, expected);
+                upload::append_bounded(&mut joined, &earlier.unwrap_or_default(), expected);
+                upload::append_bounded(&mut joined, &data, expected);
             }
         }
     }
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_share_a_budget_and_release_it() {
+    fn request_bodies_share_a_memory_budget_and_release_it() {
         let budget = BodyBudget::new(5);
         let body = |chunks: &[&'static [u8]]| MockBody(chunks.iter().map(|it| Ok(*it)).collect());
         let first = block_on(read_budgeted(body(&[b"abc"]), 9, &budget)).unwrap();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_declared_length_is_rejected_unread() {
+    fn body_with_oversized_declared_length_is_rejected_without_reading() {
         let body = crate::http1::reply::ResponseBody::new("abc");
         assert_eq!(block_on(read(body, 2)), Err(BodyError::TooLong));
     }

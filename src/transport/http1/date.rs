@@ -21,17 +21,17 @@ pub fn http_date(unix_ms: u64) -> String {
 
 /// Unix milliseconds as ISO 8601 with a zone: `2026-11-21T12:44:16.831+00:00`.
 pub fn iso_date(unix_ms: u64) -> String {
-    let (date, time) = date_and_time(unix_ms);
+    let (date, time) = format_date_and_time(unix_ms);
     format!("{date}T{time}+00:00")
 }
 
 /// Unix milliseconds as a human-readable UTC time: `2026-11-21 12:44:16.831`.
 pub fn plain_date(unix_ms: u64) -> String {
-    let (date, time) = date_and_time(unix_ms);
+    let (date, time) = format_date_and_time(unix_ms);
     format!("{date} {time}")
 }
 
-fn date_and_time(unix_ms: u64) -> (String, String) {
+fn format_date_and_time(unix_ms: u64) -> (String, String) {
     let seconds = unix_ms / 1_000;
     let (year, month, day) = civil_from_days(seconds / 86_400);
     let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);

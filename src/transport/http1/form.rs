@@ -22,13 +22,13 @@ const ECHO_CHARS_MAX: usize = 64;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DecodeError {
-    kind: ErrorKind,
+    kind: DecodeErrorKind,
     /// Position of the invalid character, starting at 1.
     at: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ErrorKind {
+enum DecodeErrorKind {
     /// A `%` that is not followed by two hex digits.
     Escape,
     Utf8(u8),
@@ -39,13 +39,13 @@ impl fmt::Display for DecodeError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let at = self.at;
         match self.kind {
-            ErrorKind::Escape => {
+            DecodeErrorKind::Escape => {
                 write!(out, "has a % at character {at} that is not followed by two hex digits")
             }
-            ErrorKind::Utf8(byte) => {
+            DecodeErrorKind::Utf8(byte) => {
                 write!(out, "is not UTF-8 at character {at} (byte 0x{byte:02X})")
             }
-            ErrorKind::Nul => write!(out, "contains a NUL character at character {at}"),
+            DecodeErrorKind::Nul => write!(out, "contains a NUL character at character {at}"),
         }
     }
 }
@@ -79,7 +79,7 @@ impl fmt::Display for FormError {
 }
 
 impl FormError {
-    pub fn in_value(name: &str, error: DecodeError) -> Self {
+    pub fn invalid_value(name: &str, error: DecodeError) -> Self {
         FormError::Value(name.chars().take(ECHO_CHARS_MAX).collect(), error)
     }
 }
@@ -93,7 +93,7 @@ impl<'a> Form<'a> {
         for pair in text.split(|byte| *byte == b'&').filter(|pair| !pair.is_empty()) {
             let (name, value) = split_once_at(b'=', pair);
             let name = decode(name).map_err(|error| FormError::Name(self.0.len() + 1, error))?;
-            let value = decode(value).map_err(|error| FormError::in_value(&name, error))?;
+            let value = decode(value).map_err(|error| FormError::invalid_value(&name, error))?;
             self.push(name, value)?;
         }
         Ok(())
@@ -111,7 +111,7 @@ impl<'a> Form<'a> {
                 let name = decode_in_slices(name).await;
                 let name = name.map_err(|error| FormError::Name(self.0.len() + 1, error))?;
                 let value = decode_in_slices(value).await;
-                let value = value.map_err(|error| FormError::in_value(&name, error))?;
+                let value = value.map_err(|error| FormError::invalid_value(&name, error))?;
                 self.push(name, value)?;
             }
         }
@@ -179,11 +179,11 @@ pub fn validate_unencoded(text: &[u8]) -> Result<&str, DecodeError> {
 fn locate_error(text: &[u8]) -> DecodeError {
     let end = std::str::from_utf8(text).map_or_else(|error| error.valid_up_to(), str::len);
     let nul = text[..end].iter().position(|byte| *byte == 0);
-    let kind = nul.map_or_else(|| ErrorKind::Utf8(text[end]), |_| ErrorKind::Nul);
-    DecodeError { kind, at: char_count(&text[..nul.unwrap_or(end)]) + 1 }
+    let kind = nul.map_or_else(|| DecodeErrorKind::Utf8(text[end]), |_| DecodeErrorKind::Nul);
+    DecodeError { kind, at: utf8_char_count(&text[..nul.unwrap_or(end)]) + 1 }
 }
 
-fn char_count(text: &[u8]) -> usize {
+fn utf8_char_count(text: &[u8]) -> usize {
     text.iter().filter(|byte| **byte & 0xC0 != 0x80).count()
 }
 
@@ -207,8 +207,8 @@ fn unescape_into(bytes: &mut Vec<u8>, text: &[u8], plus: u8) -> Result<(), Decod
                     (Some(high), Some(low)) => (high * 16 + low) as u8,
                     _ => {
                         return Err(DecodeError {
-                            kind: ErrorKind::Escape,
-                            at: char_count(bytes) + 1,
+                            kind: DecodeErrorKind::Escape,
+                            at: utf8_char_count(bytes) + 1,
                         });
                     }
                 }
@@ -340,7 +340,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sliced_decoding_matches_unsliced() {
+    fn form_decoding_in_slices_matches_decoding_in_one_step() {
         for (offset, tail) in (0..6).flat_map(|at| ["%E4%BD%A0+", "%4", "%ff"].map(|it| (at, it))) {
             let (long, separators) =
                 ("x".repeat(SLICE_BYTES - offset), "&".repeat(SLICE_BYTES + 1));
@@ -354,7 +354,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn pairs_are_decoded_and_first_duplicate_wins() {
+    fn form_pairs_are_decoded_and_the_first_duplicate_wins() {
         let mut form = Form::default();
         form.add_urlencoded(b"a=1&b=%41+%e4%bd%a0&&c&d=&a=2&=x&e=f=g").unwrap();
         form.add_urlencoded(b"a=3&z=9&").unwrap();
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_parameter_and_position() {
+    fn form_errors_name_the_parameter_and_position() {
         let table: &[(&[u8], &str)] = &[
             (b"a=%", "parameter 'a' has a % at character 1 that is not followed by two hex digits"),
             (b"a=%4", "parameter 'a' has a % at character 1 that"),
@@ -451,7 +451,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arbitrary_input_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn form_parsing_never_panics_on_arbitrary_input(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let _ = Form::default().add_urlencoded(&bytes);
             let _ = parse_multipart(&Bytes::from(bytes.clone()), "b");
             let mut framed = b"--b\r\n".to_vec();

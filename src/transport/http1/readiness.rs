@@ -10,7 +10,7 @@ pub(super) const INTEREST: EventFlags =
 /// Readiness of one socket. A flag is cleared only when a read or write shows that the socket is no
 /// longer ready; the next event sets it again.
 #[derive(Debug)]
-pub(super) struct Readiness {
+pub(super) struct SocketReadiness {
     readable: Cell<bool>,
     writable: Cell<bool>,
     /// The client has closed its side or disconnected: reads continue until they return EOF.
@@ -19,7 +19,7 @@ pub(super) struct Readiness {
     waits_to_write: Cell<bool>,
 }
 
-impl Default for Readiness {
+impl Default for SocketReadiness {
     /// A new socket counts as readable: clients often send right after connecting.
     fn default() -> Self {
         Self {
@@ -32,7 +32,7 @@ impl Default for Readiness {
     }
 }
 
-impl Readiness {
+impl SocketReadiness {
     /// Applies an event. True if the connection was waiting for it and must be woken.
     pub(super) fn apply_event(&self, flags: EventFlags) -> bool {
         let closed =
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn wakes_only_for_the_awaited_event() {
-        let readiness = Readiness::default();
+        let readiness = SocketReadiness::default();
         assert!(readiness.may_read() && readiness.may_write());
         assert!(!readiness.apply_event(EventFlags::IN | EventFlags::OUT), "no task is waiting");
         readiness.mark_read_blocked();
@@ -107,13 +107,13 @@ mod tests {
     #[test]
     fn eof_is_detected_after_the_last_bytes() {
         for end in [EventFlags::RDHUP, EventFlags::HUP, EventFlags::ERR] {
-            let readiness = Readiness::default();
+            let readiness = SocketReadiness::default();
             readiness.mark_read_blocked();
             assert!(readiness.apply_event(EventFlags::IN | end));
             readiness.mark_drained();
             assert!(readiness.may_read(), "no further event would report EOF");
             // EOF may also arrive as a separate event.
-            let readiness = Readiness::default();
+            let readiness = SocketReadiness::default();
             readiness.mark_drained();
             assert!(!readiness.may_read());
             assert!(readiness.apply_event(end), "{end:?}");

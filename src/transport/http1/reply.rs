@@ -129,7 +129,7 @@ pub fn streamed(
 /// Wraps a slow response, such as a long poll, so that the connection can free its buffers while it
 /// waits. The handler must have read the whole request body, and `reply` must not be deferred
 /// again.
-pub fn deferred(reply: impl Future<Output = Reply> + 'static) -> Reply {
+pub fn deferred_reply(reply: impl Future<Output = Reply> + 'static) -> Reply {
     Response::new(ResponseBody { deferred: Some(Box::pin(reply)), ..ResponseBody::default() })
 }
 

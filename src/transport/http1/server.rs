@@ -69,15 +69,15 @@ fn increment(counter: &Cell<u64>) {
 #[derive(Debug, Clone)]
 pub struct Server {
     table: Rc<ConnectionTable>,
-    tls: Option<Arc<tls::Port>>,
+    tls: Option<Arc<tls::TlsPort>>,
 }
 
 impl Server {
-    pub fn with_limit(connections_max: usize) -> Server {
+    pub fn with_connection_limit(connections_max: usize) -> Server {
         Server { table: Rc::new(ConnectionTable::new(connections_max)), tls: None }
     }
 
-    pub fn with_tls(self, tls: Option<Arc<tls::Port>>) -> Server {
+    pub fn with_tls(self, tls: Option<Arc<tls::TlsPort>>) -> Server {
         Server { tls, ..self }
     }
 
@@ -89,8 +89,8 @@ impl Server {
         self.table.len()
     }
 
-    pub fn head_bytes(&self) -> usize {
-        self.table.head_bytes()
+    pub fn unfinished_head_bytes(&self) -> usize {
+        self.table.buffered_head_bytes()
     }
 
     /// Serves until `until` resolves, then closes the listener. Call [`Server::close`] afterwards.
@@ -155,7 +155,7 @@ impl Server {
         let _ = stream.set_nodelay(true);
         let stream = match &self.tls {
             None => Socket::Plain(stream),
-            Some(port) => match tls::Socket::new(stream, Arc::clone(port)) {
+            Some(port) => match tls::TlsSocket::new(stream, Arc::clone(port)) {
                 Ok(socket) => Socket::Tls(Box::new(socket)),
                 Err(_) => return,
             },
@@ -180,14 +180,14 @@ impl Server {
 
     /// Closes each connection after its current response, or after [`limits::DRAIN_SECONDS`].
     pub async fn close(&self) {
-        self.table.end_all(Liveness::Draining);
+        self.table.end_all_connections(Liveness::Draining);
         for _ in 0..u32::from(limits::DRAIN_SECONDS) * 100 {
             if self.table.len() == 0 {
                 return;
             }
             executor::sleep(Duration::from_millis(10)).await;
         }
-        self.table.end_all(Liveness::Expired);
+        self.table.end_all_connections(Liveness::Expired);
     }
 }
 

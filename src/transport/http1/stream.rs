@@ -14,7 +14,7 @@ use std::task::{Context, Poll, ready};
 #[derive(Debug)]
 pub(super) enum Socket {
     Plain(TcpStream),
-    Tls(Box<tls::Socket>),
+    Tls(Box<tls::TlsSocket>),
 }
 
 impl Socket {
@@ -82,7 +82,7 @@ impl Stream {
         self.withheld.take()
     }
 
-    pub(super) fn poll_discard(&mut self) -> Poll<io::Result<usize>> {
+    pub(super) fn poll_discard_input(&mut self) -> Poll<io::Result<usize>> {
         self.poll_receive(limits::READ_BYTES, |_, _| Ok(()))
     }
 
@@ -121,7 +121,7 @@ impl Stream {
         self.state.is_flushed.set(false);
         let first = slices.first().map_or(&[][..], |first| first);
         let bytes = slices.iter().map(|slice| slice.len()).sum();
-        if self.has_written_all && first.len() == bytes && is_bare_error(first) {
+        if self.has_written_all && first.len() == bytes && is_hyper_error_response(first) {
             self.withheld = Some(first.to_vec());
             return Poll::Ready(Ok(bytes));
         }
@@ -152,7 +152,7 @@ impl Stream {
 
 /// Returns true for an error response that hyper generated itself. Such a response has no body or
 /// content type, whereas handler responses always have a content type.
-fn is_bare_error(response: &[u8]) -> bool {
+fn is_hyper_error_response(response: &[u8]) -> bool {
     const TYPE: &[u8] = b"\r\ncontent-type:";
     let is_4xx = response.starts_with(b"HTTP/1.") && response.get(8..10) == Some(b" 4");
     is_4xx

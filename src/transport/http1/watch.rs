@@ -2,7 +2,7 @@
 //! seconds it has left, and a sweep once a second subtracts one.
 
 use crate::http1::limits;
-use crate::http1::readiness::Readiness;
+use crate::http1::readiness::SocketReadiness;
 use crate::http1::server::Counters;
 use nacre_runtime::executor::{EventFlags, EventListener};
 use std::cell::{Cell, RefCell};
@@ -33,11 +33,11 @@ pub(super) struct ConnectionState {
     /// If set, the response is cancelled when the client closes its side. Other responses are still
     /// sent, because `printf … | nc -N` closes its side right after the request.
     is_long_running: Cell<bool>,
-    /// Bytes of the partial request head, also counted in [`ConnectionTable::head_bytes`].
+    /// Bytes of the partial request head, also counted in [`ConnectionTable::buffered_head_bytes`].
     head_bytes: Cell<usize>,
     poll_liveness: Cell<Liveness>,
     waker: RefCell<Option<Waker>>,
-    pub(super) readiness: Readiness,
+    pub(super) readiness: SocketReadiness,
     /// Whether the kernel has accepted all output so far.
     pub(super) is_flushed: Cell<bool>,
     table: Rc<ConnectionTable>,
@@ -91,7 +91,7 @@ impl ConnectionTable {
             head_bytes: Cell::new(0),
             poll_liveness: Cell::new(Liveness::Open),
             waker: RefCell::new(None),
-            readiness: Readiness::default(),
+            readiness: SocketReadiness::default(),
             is_flushed: Cell::new(true),
             table: Rc::clone(self),
             id,
@@ -104,7 +104,7 @@ impl ConnectionTable {
         self.live.borrow().len()
     }
 
-    pub(super) fn head_bytes(&self) -> usize {
+    pub(super) fn buffered_head_bytes(&self) -> usize {
         self.head_bytes.get()
     }
 
@@ -120,15 +120,15 @@ impl ConnectionTable {
                     ConnectionPhase::Idle => &self.counters.idle_closed,
                 };
                 counter.set(counter.get() + 1);
-                state.end(Liveness::Expired);
+                state.end_connection(Liveness::Expired);
             }
         }
     }
 
     /// Ends every connection: after its current response, or immediately with `Expired`.
-    pub(super) fn end_all(&self, liveness: Liveness) {
+    pub(super) fn end_all_connections(&self, liveness: Liveness) {
         for state in self.live.borrow().values() {
-            state.end(liveness);
+            state.end_connection(liveness);
         }
     }
 }
@@ -147,11 +147,11 @@ impl EventListener for ConnectionState {
 impl ConnectionState {
     fn end_if_peer_closed(&self) {
         if self.is_long_running.get() && self.readiness.is_peer_closed() {
-            self.end(Liveness::Expired);
+            self.end_connection(Liveness::Expired);
         }
     }
 
-    fn end(&self, liveness: Liveness) {
+    fn end_connection(&self, liveness: Liveness) {
         self.poll_liveness.set(liveness);
         if let Some(waker) = self.waker.take() {
             waker.wake();
@@ -196,7 +196,7 @@ impl ConnectionState {
     }
 
     /// The bytes this connection last received; empty if another one has reused the shared buffer.
-    pub(super) fn last_received(&self) -> Vec<u8> {
+    pub(super) fn last_received_bytes(&self) -> Vec<u8> {
         match self.table.buffer_owner.get() {
             (id, bytes) if id == self.id => self.table.buffer.borrow()[..bytes].to_vec(),
             _ => Vec::new(),
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn handler_extends_only_the_response_deadline() {
+    fn deadline_extension_applies_only_while_a_response_is_pending() {
         let table = Rc::new(ConnectionTable::default());
         let permit = table.register().unwrap();
         let deadline = permit.state().deadline_extension();
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn heads_share_a_budget_and_release_it() {
+    fn partial_request_heads_share_one_byte_limit_until_complete_or_closed() {
         let table = Rc::new(ConnectionTable::default());
         let first = table.register().unwrap();
         let second = table.register().unwrap();
@@ -378,17 +378,17 @@ mod tests {
     fn connections_do_not_see_each_others_input() {
         let table = Rc::new(ConnectionTable::default());
         let (first, second) = (table.register().unwrap(), table.register().unwrap());
-        assert_eq!(second.state().last_received(), b"");
+        assert_eq!(second.state().last_received_bytes(), b"");
         for (permit, bytes) in [(&first, b"ab"), (&second, b"cd")] {
             permit.state().with_buffer(|buffer| buffer[..2].copy_from_slice(bytes));
             permit.state().set_buffer_owner(2);
-            assert_eq!(permit.state().last_received(), bytes);
+            assert_eq!(permit.state().last_received_bytes(), bytes);
         }
-        assert_eq!(first.state().last_received(), b"");
+        assert_eq!(first.state().last_received_bytes(), b"");
     }
 
     #[test]
-    fn permits_are_limited_and_released_on_drop() {
+    fn connection_permits_are_limited_and_released_on_drop() {
         let table = Rc::new(ConnectionTable::new(3));
         let mut permits: Vec<_> = (0..3).map(|_| table.register().unwrap()).collect();
         assert!(table.register().is_none());

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn allows_a_burst_and_refills_over_time() {
+    fn frame_limiter_allows_a_burst_and_refills_over_time() {
         let mut limiter = FrameLimiter::new(7);
         let spend = |limiter: &mut FrameLimiter, now| limiter.take_token(FrameClass::Control, now);
         for _ in 0..1_000 {

@@ -213,7 +213,7 @@ impl<C: Default> Connection<C> {
                 return Ok(None);
             }
             let event = match self.partial.as_ref().is_some_and(|p| !p.frame.is_empty()) {
-                true => self.complete_partial(input, core, out)?,
+                true => self.complete_partial_frame(input, core, out)?,
                 false => self.read_frame(input, core, out)?,
             };
             if event.is_some() {
@@ -241,7 +241,7 @@ impl<C: Default> Connection<C> {
         out: &mut Vec<u8>,
     ) -> Result<Option<Event<'i, C>>, Reason> {
         let Some(frame) = Frame::parse(input) else {
-            self.buffer_partial(input);
+            self.buffer_partial_frame(input);
             return Ok(None);
         };
         self.check_frame(&frame)?;
@@ -250,7 +250,7 @@ impl<C: Default> Connection<C> {
             *input = &input[HEAD_BYTES..];
             self.begin_data_frame(&frame, core, out)
         } else if input.len() < total {
-            self.buffer_partial(input);
+            self.buffer_partial_frame(input);
             Ok(None)
         } else {
             let payload = &input[HEAD_BYTES..total];
@@ -335,7 +335,7 @@ impl<C: Default> Connection<C> {
 
     /// Removes a stream in any state, and remembers which side ended it.
     fn remove_stream(&mut self, id: u32, by_us: bool, core: &mut Core) -> Option<C> {
-        self.closed_streams.record(id, by_us);
+        self.closed_streams.record_closed(id, by_us);
         let position = self.streams.position(id)?;
         Some(self.remove_stream_at(position, core).call)
     }

@@ -1,7 +1,7 @@
 //! State shared by one core's connections: limits, counters, interned headers and buffers.
 
 use super::counters::Counters;
-use super::hpack::encode::Presets;
+use super::hpack::encode::HeaderPresets;
 use super::hpack::{Atoms, Head, block_cache::BlockCache, decode::DecodeBuffers};
 use super::limits::{CORE_OUT_BYTES_MAX, Limits};
 use super::pending_memory::PendingMemory;
@@ -21,7 +21,7 @@ pub struct Core {
     pub(super) copy_budget: usize,
     pub(super) block_cache: BlockCache,
     pub(super) strings: DecodeBuffers,
-    pub(super) presets: Presets,
+    pub(super) presets: HeaderPresets,
 }
 
 impl Core {
@@ -37,7 +37,7 @@ impl Core {
             copy_budget: usize::MAX,
             block_cache: BlockCache::default(),
             strings: DecodeBuffers::default(),
-            presets: Presets::new(head, ok_trailers),
+            presets: HeaderPresets::new(head, ok_trailers),
         }
     }
 

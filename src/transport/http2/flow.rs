@@ -18,7 +18,7 @@ impl SendWindow {
 
     /// Adds credit, or a change of the initial window. `false` if the window would exceed 2^31-1.
     #[must_use]
-    pub fn add(&mut self, bytes: i64) -> bool {
+    pub fn try_add_credit(&mut self, bytes: i64) -> bool {
         let sum = i64::from(self.0) + bytes;
         if !(-WINDOW_BYTES_MAX..=WINDOW_BYTES_MAX).contains(&sum) {
             return false;
@@ -74,11 +74,11 @@ mod tests {
     #[test]
     fn send_window_may_be_negative_but_not_overflow() {
         let mut window = SendWindow::new(10);
-        assert!(window.add(-15));
+        assert!(window.try_add_credit(-15));
         assert_eq!(window.available(), 0);
-        assert!(window.add(6));
+        assert!(window.try_add_credit(6));
         assert_eq!(window.available(), 1);
-        assert!(!window.add(WINDOW_BYTES_MAX));
-        assert!(window.add(WINDOW_BYTES_MAX - 1));
+        assert!(!window.try_add_credit(WINDOW_BYTES_MAX));
+        assert!(window.try_add_credit(WINDOW_BYTES_MAX - 1));
     }
 }

@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reserved_bit_is_ignored() {
+    fn reserved_bit_of_the_stream_id_is_ignored() {
         let frame = Frame::parse(&[0, 0, 0, 6, 0, 0xff, 0xff, 0xff, 0xff]).unwrap();
         assert_eq!(frame.stream, 0x7fff_ffff);
     }

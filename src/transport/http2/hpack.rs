@@ -18,6 +18,6 @@ mod table;
 
 pub use atoms::Atoms;
 pub use decode::{HpackError, decode};
-pub use encode::{Encoder, HeaderBlock, Preset};
+pub use encode::{Encoder, HeaderBlock, HeaderPreset};
 pub use fields::{FieldKind, Head};
 pub use table::Table;

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn out_of_range_values_are_rejected() {
+    fn out_of_range_http2_settings_are_rejected() {
         let cases = [
             (2, 2, Reason::Protocol),
             (4, 1 << 31, Reason::FlowControl),

@@ -172,7 +172,7 @@ pub enum ClosedBy {
 }
 
 impl ClosedStreams {
-    pub fn record(&mut self, id: u32, by_us: bool) {
+    pub fn record_closed(&mut self, id: u32, by_us: bool) {
         self.ids[usize::from(self.next)] = if by_us { id | RESET_LOCALLY } else { id };
         self.next = (self.next + 1) % self.ids.len() as u8;
     }

@@ -36,7 +36,7 @@ impl Endpoint {
             return Err(UrlError::Whitespace);
         }
         let (scheme, rest) = text.split_once("://").ok_or(UrlError::NoScheme)?;
-        let (rest, zone) = split_zone(rest);
+        let (rest, zone) = split_ipv6_zone(rest);
         // Parse with a dummy scheme, so that `url` skips the normalization that it does for
         // browsers.
         let url = Url::parse(&format!("generic://{rest}"))?;
@@ -88,7 +88,7 @@ pub fn authority(host: &str, port: Option<u16>) -> String {
 }
 
 /// Splits the IPv6 zone ID off `[fe80::1%eth0]`: the resolver supports it, but `url` does not.
-fn split_zone(rest: &str) -> (String, &str) {
+fn split_ipv6_zone(rest: &str) -> (String, &str) {
     match (rest.starts_with('['), rest.find('%'), rest.find(']')) {
         (true, Some(start), Some(end)) if start < end => {
             ([&rest[..start], &rest[end..]].concat(), &rest[start..end])

@@ -73,7 +73,7 @@ pub struct ClientOptions<'a> {
 }
 
 /// Performs the I/O of a connection until it closes. Calls make progress only while it is polled.
-pub type Driver = BoxedLocal<Result<(), CallError>>;
+pub type ConnectionDriver = BoxedLocal<Result<(), CallError>>;
 
 #[derive(Debug)]
 pub struct Client {
@@ -89,7 +89,7 @@ impl Client {
     pub async fn handshake(
         stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
         options: ClientOptions<'_>,
-    ) -> Result<(Self, Driver), CallError> {
+    ) -> Result<(Self, ConnectionDriver), CallError> {
         let ClientOptions { is_tls, authority, user_agent, response_bytes_max, concurrent_calls } =
             options;
         let authority = authority.parse::<Authority>().map_err(http::Error::from)?;
@@ -186,7 +186,7 @@ pub struct Responses {
 
 impl Responses {
     pub async fn into_single_message(mut self) -> Result<Bytes, CallError> {
-        while self.receive_chunk().await? {
+        while self.receive_body_chunk().await? {
             if self.buffer.len() > self.bytes_max {
                 return Err(CallError::TooLarge(self.bytes_max));
             }
@@ -205,7 +205,7 @@ impl Responses {
             if let Some(message) = self.take_message()? {
                 return Ok(Some(message));
             }
-            if !self.receive_chunk().await? {
+            if !self.receive_body_chunk().await? {
                 return self.buffer.is_empty().then_some(None).ok_or(CallError::InvalidMessage);
             }
         }
@@ -225,7 +225,7 @@ impl Responses {
     }
 
     /// Appends a chunk to the buffer. Returns false if the call has ended with the status OK.
-    async fn receive_chunk(&mut self) -> Result<bool, CallError> {
+    async fn receive_body_chunk(&mut self) -> Result<bool, CallError> {
         let Some(stream) = &mut self.stream else { return Ok(false) };
         let Some(chunk) = stream.data().await.transpose()? else {
             let trailers = stream.trailers().await?;

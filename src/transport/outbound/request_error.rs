@@ -54,7 +54,7 @@ mod tests {
     const LONG_TIMEOUT: Duration = Duration::from_secs(60);
 
     /// Returns the error text if the server sends `response` and closes, or stalls for `None`.
-    fn error_message(
+    fn error_from_get(
         response: Option<&str>,
         io_timeout: Duration,
         total_timeout: Duration,
@@ -82,10 +82,10 @@ mod tests {
     fn a_timeout_names_the_operation_and_its_limit() {
         let second = Duration::from_secs(1);
         assert_eq!(
-            error_message(None, second, LONG_TIMEOUT),
+            error_from_get(None, second, LONG_TIMEOUT),
             "waiting for the response timed out after 1s"
         );
-        assert_eq!(error_message(None, LONG_TIMEOUT, second), "the request timed out after 1s");
+        assert_eq!(error_from_get(None, LONG_TIMEOUT, second), "the request timed out after 1s");
     }
 
     #[test]
@@ -96,7 +96,7 @@ mod tests {
             ("HTTP/1.1 200 OK\r\n\r\n123456789", "the response body exceeds 4 bytes"),
             ("SSH-2.0\r\n\r\n", "invalid HTTP response: "),
         ] {
-            let message = error_message(Some(response), LONG_TIMEOUT, LONG_TIMEOUT);
+            let message = error_from_get(Some(response), LONG_TIMEOUT, LONG_TIMEOUT);
             assert!(message.starts_with(expected), "{response:?}: {message}");
         }
     }

@@ -30,7 +30,7 @@ impl<S: AsFd> Socket<S> {
         Self { received_max: bytes as u64, ..self }
     }
 
-    pub fn with_counter(self, received: Rc<Cell<u64>>) -> Self {
+    pub fn with_byte_counter(self, received: Rc<Cell<u64>>) -> Self {
         Self { received, ..self }
     }
 }

@@ -18,13 +18,13 @@ pub enum VerifyMode {
     Full,
 }
 
-pub fn unverified_config() -> Result<Arc<ClientConfig>, ConfigError> {
+pub fn insecure_config() -> Result<Arc<ClientConfig>, ConfigError> {
     build_config(None)
 }
 
 /// Builds a TLS client configuration that verifies the server's certificate. In either `mode`, a
 /// certificate that is itself in `cas` is accepted, so that a server can be self-signed.
-pub fn verified_config(
+pub fn verifying_client_config(
     mode: VerifyMode,
     cas: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<ClientConfig>, ConfigError> {

@@ -39,7 +39,7 @@ impl HandshakeStats {
         Self { port, counts: Arc::new(counts) }
     }
 
-    pub fn totals(&self) -> [u64; 2] {
+    pub fn counts(&self) -> [u64; 2] {
         [&self.counts.succeeded, &self.counts.failed].map(|count| count.load(Ordering::Relaxed))
     }
 

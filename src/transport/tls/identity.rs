@@ -69,7 +69,7 @@ impl Identity {
         let first = self.chain.first().ok_or(ConfigError::NoCertificate)?;
         parsed.add(first.clone()).map_err(|_| ConfigError::InvalidCertificate)?;
         let public = &parsed.roots[0].subject_public_key_info;
-        let completed = with_public_key(&self.key, public);
+        let completed = embed_public_key(&self.key, public);
         let load = |key| provider.key_provider.load_private_key(key).ok();
         let key = load(self.key).or_else(|| load(completed?)).ok_or(ConfigError::UnsupportedKey)?;
         // Compare suffixes, because `public` lacks the outer SEQUENCE of a SubjectPublicKeyInfo.
@@ -82,7 +82,7 @@ impl Identity {
 
 /// Adds the certificate's public key to an EC private key (RFC 5915). Java omits it, and ring
 /// requires it and verifies that the two match.
-fn with_public_key(key: &PrivateKeyDer<'_>, public: &[u8]) -> Option<PrivateKeyDer<'static>> {
+fn embed_public_key(key: &PrivateKeyDer<'_>, public: &[u8]) -> Option<PrivateKeyDer<'static>> {
     let info = PrivateKeyInfoRef::try_from(key.secret_der()).ok()?;
     let fields = Vec::<AnyRef<'_>>::from_der(info.private_key.as_bytes()).ok()?;
     let [version, secret, ..] = fields[..] else { return None };
@@ -151,7 +151,7 @@ fn parse_private_key(bytes: &[u8], password: &str) -> Result<PrivateKeyDer<'stat
     if text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(ConfigError::LegacyKey);
     }
-    match pem_section(&text, "ENCRYPTED PRIVATE KEY") {
+    match decode_pem_section(&text, "ENCRYPTED PRIVATE KEY") {
         Some(der) => {
             decrypt_key(&der.ok_or_else(|| corrupt_key_error("invalid Base64"))?, password)
         }
@@ -185,7 +185,7 @@ fn corrupt_key_error(reason: impl ToString) -> ConfigError {
 }
 
 /// The decoded body of a PEM section. The inner `None` means invalid Base64.
-fn pem_section(text: &str, label: &str) -> Option<Option<Vec<u8>>> {
+fn decode_pem_section(text: &str, label: &str) -> Option<Option<Vec<u8>>> {
     let (_, rest) = text.split_once(&format!("-----BEGIN {label}-----"))?;
     let body = rest.split("-----END").next()?;
     let packed: String = body.split_whitespace().collect();

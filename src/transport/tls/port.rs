@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 /// The TLS state of one port, shared by all cores.
 #[derive(Debug)]
-pub struct Port {
+pub struct TlsPort {
     config: ArcSwap<ServerConfig>,
     pub allow_plaintext: bool,
     pub handshakes: HandshakeStats,
 }
 
-impl Port {
+impl TlsPort {
     pub fn new(config: ServerConfig, allow_plaintext: bool, handshakes: HandshakeStats) -> Self {
         Self { config: ArcSwap::from_pointee(config), allow_plaintext, handshakes }
     }

@@ -56,7 +56,7 @@ impl Session {
         Ok(Self { layer, buffered: Vec::new(), stage: HandshakeStage::New })
     }
 
-    pub fn has_responded(&self) -> bool {
+    pub fn has_sent_handshake_data(&self) -> bool {
         self.stage != HandshakeStage::New
     }
 
@@ -128,20 +128,20 @@ impl Session {
                 let records = plain.len() / RECORD_BYTES_MAX + 1;
                 let capacity = plain.len() + records * OVERHEAD_BYTES;
                 let is_sent =
-                    write_records(tls, &mut self.buffered, out, capacity, |traffic, to| {
+                    append_records(tls, &mut self.buffered, out, capacity, |traffic, to| {
                         traffic.encrypt(&plain, to)
                     });
                 // Leave rustls only after a write, which flushes any key update that it has queued.
                 let is_drained = is_sent && self.buffered.is_empty() && !tls.is_handshaking();
                 if is_drained && tls.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
-                    self.release_rustls();
+                    self.switch_to_own_record_layer();
                 }
             }
             TlsLayer::Rustls(_) | TlsLayer::Closed => out.truncate(start),
         }
     }
 
-    fn release_rustls(&mut self) {
+    fn switch_to_own_record_layer(&mut self) {
         if let TlsLayer::Rustls(tls) = std::mem::replace(&mut self.layer, TlsLayer::Closed) {
             self.layer = RecordLayer::new(*tls).map_or(TlsLayer::Closed, TlsLayer::Records);
         }
@@ -152,7 +152,7 @@ impl Session {
         match std::mem::replace(&mut self.layer, TlsLayer::Closed) {
             TlsLayer::Records(mut records) => records.close(out),
             TlsLayer::Rustls(mut tls) if self.stage == HandshakeStage::Open => {
-                write_records(&mut tls, &mut self.buffered, out, OVERHEAD_BYTES, |traffic, to| {
+                append_records(&mut tls, &mut self.buffered, out, OVERHEAD_BYTES, |traffic, to| {
                     traffic.queue_close_notify(to)
                 });
             }
@@ -216,7 +216,7 @@ fn process_records(
 }
 
 /// Appends the TLS records that `write` encrypts to `out`. Returns false on failure.
-fn write_records(
+fn append_records(
     tls: &mut UnbufferedServerConnection,
     buffered: &mut [u8],
     out: &mut Vec<u8>,

@@ -1,6 +1,6 @@
 //! TLS of one HTTP connection, on a non-blocking socket.
 
-use super::Port;
+use super::TlsPort;
 use rustls::{ServerConnection, StreamOwned};
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, TcpStream};
@@ -12,9 +12,9 @@ const PLAINTEXT_REJECTION: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: clo
 
 /// A TLS connection on a non-blocking socket; reads and writes may return `WouldBlock`.
 #[derive(Debug)]
-pub struct Socket {
+pub struct TlsSocket {
     stream: StreamOwned<ServerConnection, TcpStream>,
-    port: Arc<Port>,
+    port: Arc<TlsPort>,
     stage: HandshakeStage,
 }
 
@@ -26,8 +26,8 @@ enum HandshakeStage {
     Failed,
 }
 
-impl Socket {
-    pub fn new(tcp: TcpStream, port: Arc<Port>) -> io::Result<Self> {
+impl TlsSocket {
+    pub fn new(tcp: TcpStream, port: Arc<TlsPort>) -> io::Result<Self> {
         let tls = ServerConnection::new(port.config()).map_err(io::Error::other)?;
         Ok(Self { stream: StreamOwned::new(tls, tcp), port, stage: HandshakeStage::New })
     }

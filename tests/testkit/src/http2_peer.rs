@@ -7,13 +7,13 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use nacre_transport::grpc::{Codec, Connection, Limits, PlainPath};
+use nacre_transport::grpc::{Codec, Connection, Limits, PlainHttpPath};
 use test_service::TestService;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 fn limits() -> Limits {
-    let page = |path: &str| PlainPath {
+    let page = |path: &str| PlainHttpPath {
         path: path.into(),
         body: bytes::Bytes::from_static(b"{\"status\":\"UP\"}"),
     };

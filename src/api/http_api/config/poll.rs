@@ -86,7 +86,7 @@ pub async fn poll(api: &Api, input: &Input<'_>) -> HandlerResult {
 fn defer_poll(api: Api, poll: Box<Poll>, input: &Input<'_>) -> Reply {
     let (claims, version, needs_quorum) =
         (input.claims.clone(), input.version, input.is_from_sdk());
-    reply::deferred(async move {
+    reply::deferred_reply(async move {
         let user = claims.as_ref().map(|claims| &claims.user);
         match wait_for_changes(&api, poll, user, needs_quorum).await {
             Ok(changed) => close_if_stopping(&api, long_poll_response(&changed)),

@@ -211,6 +211,7 @@ fn extract_credentials<'a>(head: &'a Parts, parameter: Option<&'a str>) -> Crede
 
 pub fn decode_segment(segment: &str) -> Result<Cow<'_, str>, CallError> {
     let decoded = form::decode_path(segment.as_bytes());
-    decoded
-        .map_err(|error| CallError::invalid(form::FormError::in_value("path", error).to_string()))
+    decoded.map_err(|error| {
+        CallError::invalid(form::FormError::invalid_value("path", error).to_string())
+    })
 }

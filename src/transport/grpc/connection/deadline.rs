@@ -15,13 +15,13 @@ enum StreamDeadline {
 impl Connection {
     /// When to call [`Self::check_deadlines`] next, on the clock passed to `receive`. The time may
     /// be early, but never late. `None` if there is no deadline.
-    pub fn next_check(&self, codec: &Codec) -> Option<u64> {
+    pub fn next_deadline_check_ms(&self, codec: &Codec) -> Option<u64> {
         let now = codec.now_ms;
         let absolute = |due: u32| {
             let ahead = due.wrapping_sub(now as u32) as i32;
             now.saturating_add_signed(i64::from(ahead))
         };
-        let transport = self.http2.next_check(&codec.http2).map(absolute);
+        let transport = self.http2.next_timeout_check(&codec.http2).map(absolute);
         let calls = self.calls_due.map(absolute);
         match (transport, calls) {
             (Some(one), Some(other)) => Some(one.min(other)),
@@ -60,7 +60,7 @@ impl Connection {
             }
         }
         for time in upcoming {
-            self.schedule_check(time);
+            self.schedule_timeout_check(time);
         }
         for (stream, expired) in overdue {
             self.expire_call(stream, expired, codec, out, service);
@@ -113,7 +113,7 @@ impl Connection {
     }
 }
 
-fn next_deadline(stream: &Stream<Call>, now: u32, request_ms: u32) -> StreamDeadline {
+fn next_deadline(stream: &Stream<CallState>, now: u32, request_ms: u32) -> StreamDeadline {
     let call = &stream.call;
     let age = now.wrapping_sub(call.started_ms);
     let ended = stream.has_flag(REMOTE_CLOSED);

@@ -80,7 +80,7 @@ impl Connection {
             codec,
             service,
         };
-        let result = reader.feed(bytes, end);
+        let result = reader.feed_bytes(bytes, end);
         if let Err(rejection) = result {
             rejection.record_in_counters(codec);
             let (status, text) = rejection.status(codec.limits.message_bytes_max);
@@ -94,7 +94,7 @@ impl Connection {
 }
 
 struct MessageReader<'a, S> {
-    call: &'a mut Call,
+    call: &'a mut CallState,
     stream: u32,
     body_bytes: &'a mut u32,
     idle_streams: &'a mut u16,
@@ -103,7 +103,7 @@ struct MessageReader<'a, S> {
 }
 
 impl<S: Service> MessageReader<'_, S> {
-    fn feed(&mut self, mut rest: &[u8], end: bool) -> Result<(), Rejection> {
+    fn feed_bytes(&mut self, mut rest: &[u8], end: bool) -> Result<(), Rejection> {
         while !rest.is_empty() {
             let complete = match &self.call.partial {
                 None => self.peek_complete_message(rest)?,
@@ -120,7 +120,7 @@ impl<S: Service> MessageReader<'_, S> {
                 continue;
             }
             rest = tail;
-            self.deliver(prefix, &message[PREFIX_BYTES..])?;
+            self.deliver_message(prefix, &message[PREFIX_BYTES..])?;
         }
         if end { self.finish_request() } else { Ok(()) }
     }
@@ -152,7 +152,7 @@ impl<S: Service> MessageReader<'_, S> {
         let buffered = self.call.partial.as_ref().map_or(0, |partial| partial.bytes.len());
         let mut left = rest;
         if buffered < PREFIX_BYTES {
-            left = self.append(left, PREFIX_BYTES)?;
+            left = self.fill_to(left, PREFIX_BYTES)?;
             let partial = self.call.partial.as_deref();
             let Some(bytes) = partial.and_then(|partial| partial.bytes.first_chunk()) else {
                 return Ok(left);
@@ -167,7 +167,7 @@ impl<S: Service> MessageReader<'_, S> {
             // The buffer holds a complete unary message, so further input starts a second one.
             return Err(Rejection::SecondMessage);
         }
-        left = self.append(left, total)?;
+        left = self.fill_to(left, total)?;
         if self.call.method.kind == CallKind::Bidi {
             self.deliver_buffered()?;
         }
@@ -175,7 +175,7 @@ impl<S: Service> MessageReader<'_, S> {
     }
 
     /// Appends bytes to the buffer until it has `total` bytes, within the limits.
-    fn append<'r>(&mut self, rest: &'r [u8], total: usize) -> Result<&'r [u8], Rejection> {
+    fn fill_to<'r>(&mut self, rest: &'r [u8], total: usize) -> Result<&'r [u8], Rejection> {
         let Some(partial) = &mut self.call.partial else { return Ok(rest) };
         let bytes = (total - partial.bytes.len()).min(rest.len());
         let limits = &self.codec.limits;
@@ -185,14 +185,14 @@ impl<S: Service> MessageReader<'_, S> {
         if connection > limits.connection_body_bytes_max
             || core > upload::usable_budget(limits.core_body_bytes_max, connection)
             || !heap::admit_request(core, message)
-            || connection > upload::EXEMPT_BYTES && !partial.upload.grow_to(message)
+            || connection > upload::EXEMPT_BYTES && !partial.upload.try_grow_to(message)
         {
             return Err(Rejection::BufferFull);
         }
         *self.body_bytes += bytes as u32;
         self.codec.body_bytes += bytes;
         let (part, left) = rest.split_at(bytes);
-        upload::append(&mut partial.bytes, part, total);
+        upload::append_bounded(&mut partial.bytes, part, total);
         Ok(left)
     }
 
@@ -209,12 +209,12 @@ impl<S: Service> MessageReader<'_, S> {
         self.codec.body_bytes -= partial.bytes.len();
         let (prefix, message) = partial.bytes.split_at(PREFIX_BYTES);
         let bytes = message.len();
-        let delivered = self.deliver(Prefix { compressed: prefix[0] == 1, bytes }, message);
+        let delivered = self.deliver_message(Prefix { compressed: prefix[0] == 1, bytes }, message);
         self.codec.recycle_buffer(partial);
         delivered.map(|()| true)
     }
 
-    fn deliver(&mut self, prefix: Prefix, message: &[u8]) -> Result<(), Rejection> {
+    fn deliver_message(&mut self, prefix: Prefix, message: &[u8]) -> Result<(), Rejection> {
         let (stream, method) = (self.stream, self.call.method);
         if !prefix.compressed {
             self.mark_delivered();
@@ -226,7 +226,7 @@ impl<S: Service> MessageReader<'_, S> {
         let result = compress::inflate(message, bytes_max, &mut inflated);
         if result.is_ok() {
             self.mark_delivered();
-            self.service.on_inflated(stream);
+            self.service.on_compressed_message(stream);
             self.service.on_message(stream, method, &inflated);
         }
         inflated.clear();

@@ -73,7 +73,7 @@ impl Connection {
         self.http2.send(stream, HeaderBlock::OkHeaders, &body, end, &mut codec.http2, out)
     }
 
-    pub fn finish(&mut self, stream: u32, codec: &mut Codec, out: &mut Vec<u8>) -> Outcome {
+    pub fn finish_with_ok(&mut self, stream: u32, codec: &mut Codec, out: &mut Vec<u8>) -> Outcome {
         let end = ResponseEnd::Trailers(HeaderBlock::OkTrailers);
         self.send(stream, (HeaderBlock::OkHeaders, &Body::default(), end), codec, out)
     }
@@ -139,7 +139,7 @@ impl Connection {
         }
         if !open.has_flag(REMOTE_CLOSED) {
             // Reset the stream if the client does not end its side in time.
-            self.schedule_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
+            self.schedule_timeout_check(codec.http2.now_ms.wrapping_add(codec.limits.request_ms));
         }
     }
 

@@ -22,7 +22,7 @@ enum Command {
 }
 
 #[derive(Debug, Default, PartialEq)]
-struct Report {
+struct Stats {
     accepted: u64,
     refused: u64,
     requests: u64,
@@ -35,23 +35,23 @@ struct Report {
 struct TestServer {
     address: SocketAddr,
     commands: SyncSender<Command>,
-    reports: Receiver<Report>,
+    reports: Receiver<Stats>,
     thread: Option<executor::Thread<()>>,
 }
 
 impl TestServer {
     fn start() -> TestServer {
-        TestServer::with_limit(limits::CONNECTIONS_MAX)
+        TestServer::with_connection_limit(limits::CONNECTIONS_MAX)
     }
 
-    fn with_limit(limit: usize) -> TestServer {
+    fn with_connection_limit(limit: usize) -> TestServer {
         let (commands, commands_in) = sync_channel::<Command>(16);
         let (reports_out, reports) = sync_channel(16);
         let (address_out, address) = sync_channel(1);
         let thread = executor::spawn_thread("test", None, move || async move {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             address_out.send(listener.local_addr().unwrap()).unwrap();
-            let server = Server::with_limit(limit);
+            let server = Server::with_connection_limit(limit);
             let stopped = run_commands(server.clone(), commands_in, reports_out);
             server.serve(listener, stopped, handle_test_request).await.unwrap();
             IS_STOPPING.set(true);
@@ -69,12 +69,12 @@ impl TestServer {
         peer
     }
 
-    fn counters(&self) -> Report {
+    fn counters(&self) -> Stats {
         self.commands.send(Command::Snapshot).unwrap();
         self.reports.recv().unwrap()
     }
 
-    fn wait_for_counters(&self, expected: impl Fn(&Report) -> bool) -> Report {
+    fn wait_for_counters(&self, expected: impl Fn(&Stats) -> bool) -> Stats {
         loop {
             let report = self.counters();
             if expected(&report) {
@@ -93,13 +93,13 @@ impl TestServer {
     }
 }
 
-async fn run_commands(server: Server, commands: Receiver<Command>, reports: SyncSender<Report>) {
+async fn run_commands(server: Server, commands: Receiver<Command>, reports: SyncSender<Stats>) {
     loop {
         match commands.try_recv() {
             Ok(Command::Sweep(seconds)) => (0..seconds).for_each(|_| server.table.tick_deadlines()),
             Ok(Command::Snapshot) => {
                 let counters = server.counters();
-                let report = Report {
+                let report = Stats {
                     accepted: counters.accepted.get(),
                     refused: counters.refused.get(),
                     requests: counters.requests.get(),
@@ -121,7 +121,7 @@ async fn run_commands(server: Server, commands: Receiver<Command>, reports: Sync
 async fn handle_test_request(info: ConnectionInfo, request: Request) -> Reply {
     match request.uri().path() {
         "/large" => reply::text(StatusCode::OK, vec![b'x'; 300_000]),
-        "/poll" => deferred::echo_deferred(info, request).await,
+        "/poll" => deferred::echo_with_deferred_reply(info, request).await,
         "/slow" => {
             executor::sleep(Duration::from_millis(300)).await;
             reply::text(StatusCode::OK, "slow")
@@ -134,7 +134,7 @@ async fn handle_test_request(info: ConnectionInfo, request: Request) -> Reply {
     }
 }
 
-fn exchange(server: &TestServer, request: &str) -> String {
+fn send_raw(server: &TestServer, request: &str) -> String {
     let mut peer = server.connect();
     peer.write_all(request.as_bytes()).unwrap();
     read_to_end(&mut peer)
@@ -150,7 +150,7 @@ fn read_to_end(peer: &mut Peer) -> String {
 #[test]
 fn serves_pipelined_requests_in_order() {
     let server = TestServer::start();
-    let text = exchange(
+    let text = send_raw(
         &server,
         "GET /a HTTP/1.1\r\nHost: x\r\n\r\nGET /b HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n",
     );
@@ -166,7 +166,7 @@ fn serves_pipelined_requests_in_order() {
 #[test]
 fn head_response_has_content_length_and_no_body() {
     let server = TestServer::start();
-    let text = exchange(&server, "HEAD /abc HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    let text = send_raw(&server, "HEAD /abc HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert!(text.contains("content-length: 4\r\n"), "{text}");
     assert!(text.ends_with("\r\n\r\n"), "{text}");
     server.stop();
@@ -179,7 +179,7 @@ fn long_head_is_accepted_and_oversized_head_gets_431() {
         let filler = "y".repeat(bytes);
         format!("GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX: {filler}\r\n\r\n")
     };
-    let text = exchange(&server, &long(400 * 1024));
+    let text = send_raw(&server, &long(400 * 1024));
     assert!(text.starts_with("HTTP/1.1 200"), "{}", &text[..text.len().min(200)]);
     let mut peer = server.connect();
     let _ = peer.write_all(long(600 * 1024).as_bytes());
@@ -192,7 +192,7 @@ fn long_head_is_accepted_and_oversized_head_gets_431() {
 }
 
 #[test]
-fn unfinished_head_times_out() {
+fn incomplete_request_headers_time_out() {
     let server = TestServer::start();
     let mut slow = server.connect();
     slow.write_all(b"GET / HTTP/1.1\r\nHo").unwrap();
@@ -246,7 +246,7 @@ fn non_http_input_gets_an_error_message_and_is_counted() {
 }
 
 #[test]
-fn unescaped_target_gets_400_with_the_location() {
+fn unescaped_query_character_gets_400_naming_the_parameter() {
     let server = TestServer::start();
     let bad =
         "POST /b?x=1&metadata={\"lane\":\"a\"} HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n";
@@ -254,7 +254,7 @@ fn unescaped_target_gets_400_with_the_location() {
         "query parameter 'metadata' contains the character \", which must be encoded as %22";
     // Send the invalid request alone, after another request, and with a truncated body.
     for (before, after) in [("", "{}"), ("GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "{}"), ("", "")] {
-        let text = exchange(&server, &format!("{before}{bad}{after}"));
+        let text = send_raw(&server, &format!("{before}{bad}{after}"));
         assert_eq!(text.matches("HTTP/1.1 200 OK").count(), usize::from(!before.is_empty()));
         assert!(text.contains("HTTP/1.1 400 Bad Request\r\n") && text.ends_with(message), "{text}");
         let length = format!("content-length: {}\r\n", message.len());
@@ -292,7 +292,7 @@ fn body_over_the_limit_gets_413() {
     let server = TestServer::start();
     let post = |body: &str| {
         let length = body.len();
-        exchange(
+        send_raw(
             &server,
             &format!(
                 "POST /body HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\
@@ -308,7 +308,7 @@ fn body_over_the_limit_gets_413() {
 #[test]
 fn large_response_is_sent_completely() {
     let server = TestServer::start();
-    let text = exchange(&server, "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    let text = send_raw(&server, "GET /large HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
     assert_eq!(
         text.matches('x').count() - text.split("\r\n\r\n").next().unwrap().matches('x').count(),
         300_000
@@ -319,7 +319,7 @@ fn large_response_is_sent_completely() {
 #[test]
 fn connections_over_the_limit_are_closed() {
     const LIMIT: usize = 64;
-    let server = TestServer::with_limit(LIMIT);
+    let server = TestServer::with_connection_limit(LIMIT);
     let peers: Vec<_> = (0..LIMIT).map(|_| server.connect()).collect();
     server.wait_for_counters(|report| report.open == LIMIT);
     assert_eq!(read_to_end(&mut server.connect()), "");
@@ -327,7 +327,7 @@ fn connections_over_the_limit_are_closed() {
     assert_eq!(report.accepted, LIMIT as u64);
     drop(peers);
     server.wait_for_counters(|report| report.open == 0);
-    assert!(exchange(&server, "GET /a HTTP/1.0\r\n\r\n").ends_with("/a"));
+    assert!(send_raw(&server, "GET /a HTTP/1.0\r\n\r\n").ends_with("/a"));
     server.stop();
 }
 

@@ -34,7 +34,7 @@ impl<C: Default> Connection<C> {
             let change = i64::from(window) - i64::from(self.peer_window);
             self.peer_window = window;
             for stream in self.streams.iter_mut() {
-                if !stream.send.add(change) {
+                if !stream.send.try_add_credit(change) {
                     return Err(Reason::FlowControl);
                 }
             }
@@ -91,7 +91,7 @@ impl<C: Default> Connection<C> {
             if increment == 0 {
                 return Err(Reason::Protocol);
             }
-            if !self.send.add(increment) {
+            if !self.send.try_add_credit(increment) {
                 return Err(Reason::FlowControl);
             }
             self.flush_pending(core, out);
@@ -102,7 +102,7 @@ impl<C: Default> Connection<C> {
         if increment == 0 {
             return self.reset_on_error(frame.stream, ErrorCode::Protocol, core, out);
         }
-        if !stream.send.add(increment) {
+        if !stream.send.try_add_credit(increment) {
             return self.reset_on_error(frame.stream, ErrorCode::FlowControl, core, out);
         }
         if stream.pending.is_some() {

@@ -4,7 +4,7 @@ use super::*;
 
 impl<C: Default> Connection<C> {
     /// When to next call [`Connection::check_timeouts`], if ever, on the [`Core::now_ms`] clock.
-    pub fn next_check(&self, core: &Core) -> Option<u32> {
+    pub fn next_timeout_check(&self, core: &Core) -> Option<u32> {
         let limits = &core.limits;
         let mut due: Option<u32> = None;
         let mut at = |since: u32, after: u32| {

@@ -12,13 +12,13 @@ pub(super) struct PartialInput {
 }
 
 impl<C: Default> Connection<C> {
-    pub(super) fn buffer_partial(&mut self, input: &mut &[u8]) {
+    pub(super) fn buffer_partial_frame(&mut self, input: &mut &[u8]) {
         let partial = self.partial.get_or_insert_default();
         partial.frame.extend_from_slice(input);
         *input = &[];
     }
 
-    pub(super) fn complete_partial<'i>(
+    pub(super) fn complete_partial_frame<'i>(
         &mut self,
         input: &mut &'i [u8],
         core: &mut Core,
@@ -34,12 +34,12 @@ impl<C: Default> Connection<C> {
                 self.check_frame(&frame)?;
             }
             if frame.kind == FrameKind::Data {
-                self.drop_partial();
+                self.free_partial_buffer();
                 return self.begin_data_frame(&frame, core, out);
             }
             fill_buffer(&mut buffer, HEAD_BYTES + frame.bytes, input);
             if buffer.len() == HEAD_BYTES + frame.bytes {
-                self.drop_partial();
+                self.free_partial_buffer();
                 return self.handle_frame(&frame, &buffer[HEAD_BYTES..], core, out);
             }
         }
@@ -48,7 +48,7 @@ impl<C: Default> Connection<C> {
     }
 
     /// Frees the buffer unless it holds an incomplete header block.
-    pub(super) fn drop_partial(&mut self) {
+    pub(super) fn free_partial_buffer(&mut self) {
         if self.partial.as_ref().is_some_and(|partial| partial.block_stream == 0) {
             self.partial = None;
         }

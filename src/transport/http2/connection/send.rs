@@ -5,7 +5,7 @@ use nacre_runtime::heap;
 
 use super::*;
 use crate::http2::hpack::HeaderBlock;
-use crate::http2::hpack::encode::Presets;
+use crate::http2::hpack::encode::HeaderPresets;
 use crate::http2::pending_memory::PendingMemory;
 use crate::http2::stream::{
     END_QUEUED, HEAD_SENT, LOCAL_CLOSED, PendingEnd, PendingOutput, ResponseEnd,
@@ -131,7 +131,7 @@ impl<C: Default> Connection<C> {
         let stream = self.streams.at_mut(position);
         stream.flags |= LOCAL_CLOSED;
         if stream.is_closed() {
-            self.closed_streams.record(stream.id, false);
+            self.closed_streams.record_closed(stream.id, false);
             self.remove_stream_at(position, core);
         }
     }
@@ -202,7 +202,7 @@ impl<C: Default> Connection<C> {
                 }
             }
         }
-        self.update_blocked_since(core.now_ms);
+        self.update_output_blocked(core.now_ms);
     }
 
     /// Sends one frame of a stream's pending output; `false` if the stream is blocked.
@@ -260,7 +260,7 @@ impl<C: Default> Connection<C> {
         let Some(pending) = stream.pending.take() else { return };
         self.pending_bytes -= pending.bytes as u32;
         pending.chunks.into_iter().for_each(|chunk| core.pending.release(chunk));
-        self.update_blocked_since(core.now_ms);
+        self.update_output_blocked(core.now_ms);
     }
 
     /// Sets the number of unsent bytes outside `out`, and sends pending output if there is capacity
@@ -278,10 +278,10 @@ impl<C: Default> Connection<C> {
         if self.pending_bytes > 0 {
             self.flush_pending(core, out);
         }
-        self.update_blocked_since(core.now_ms);
+        self.update_output_blocked(core.now_ms);
     }
 
-    fn update_blocked_since(&mut self, now_ms: u32) {
+    fn update_output_blocked(&mut self, now_ms: u32) {
         let stuck = self.pending_bytes > 0 || self.backlog > 0;
         if !stuck {
             self.flags &= !OUTPUT_BLOCKED;
@@ -297,7 +297,7 @@ fn write_headers_frame(
     id: u32,
     block: HeaderBlock<'_>,
     flags: u8,
-    presets: &Presets,
+    presets: &HeaderPresets,
     out: &mut Vec<u8>,
 ) {
     let start = out.len();

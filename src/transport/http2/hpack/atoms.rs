@@ -8,7 +8,7 @@
 
 use ahash::RandomState;
 
-use super::fields::{FieldKind, classify};
+use super::fields::{FieldKind, classify_field};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AtomId(pub(super) u32);
@@ -75,7 +75,7 @@ impl Atoms {
     /// Interns a field and takes a reference. `None` if it is new and the memory limit is reached.
     pub fn intern(&mut self, name: &[u8], value: &[u8]) -> Option<AtomId> {
         let hash = self.hasher.hash_one((name, value)) as u32;
-        let mut at = self.buckets[self.bucket(hash)];
+        let mut at = self.buckets[self.bucket_index(hash)];
         while at != NONE {
             let atom = &mut self.atoms[at as usize];
             if atom.hash == hash
@@ -100,11 +100,11 @@ impl Atoms {
         if self.live == self.buckets.len() {
             self.rehash();
         }
-        let bucket = self.bucket(hash);
+        let bucket = self.bucket_index(hash);
         let atom = Atom {
             text: [name, value].concat().into_boxed_slice(),
             name_bytes,
-            kind: classify(name, value),
+            kind: classify_field(name, value),
             references: 1,
             hash,
             next: self.buckets[bucket],
@@ -154,7 +154,7 @@ impl Atoms {
         atom.references = FREE;
         atom.next = self.free;
         self.free = at;
-        let bucket = self.bucket(hash);
+        let bucket = self.bucket_index(hash);
         if self.buckets[bucket] == at {
             self.buckets[bucket] = next;
             return;
@@ -172,13 +172,13 @@ impl Atoms {
             if self.atoms[at].references == FREE {
                 continue;
             }
-            let bucket = self.bucket(self.atoms[at].hash);
+            let bucket = self.bucket_index(self.atoms[at].hash);
             self.atoms[at].next = self.buckets[bucket];
             self.buckets[bucket] = at as u32;
         }
     }
 
-    fn bucket(&self, hash: u32) -> usize {
+    fn bucket_index(&self, hash: u32) -> usize {
         hash as usize & (self.buckets.len() - 1)
     }
 

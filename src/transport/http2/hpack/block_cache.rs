@@ -61,7 +61,7 @@ mod tests {
     use super::super::{Atoms, Head, decode, decode::DecodeBuffers, encode};
     use super::*;
 
-    fn table_with(
+    fn table_with_field(
         value: &[u8],
         atoms: &mut Atoms,
         head: &mut Head,
@@ -79,12 +79,12 @@ mod tests {
     }
 
     #[test]
-    fn cache_hits_only_if_table_entries_are_equal() {
+    fn block_cache_hits_only_if_dynamic_table_entries_are_equal() {
         let (mut atoms, mut head) = (Atoms::new(10_000), Head::default());
         let mut cache = BlockCache::default();
-        let mut one = table_with(b"one", &mut atoms, &mut head, &mut cache);
-        let mut same = table_with(b"one", &mut atoms, &mut head, &mut cache);
-        let mut two = table_with(b"two", &mut atoms, &mut head, &mut cache);
+        let mut one = table_with_field(b"one", &mut atoms, &mut head, &mut cache);
+        let mut same = table_with_field(b"one", &mut atoms, &mut head, &mut cache);
+        let mut two = table_with_field(b"two", &mut atoms, &mut head, &mut cache);
         let block = [0x83, 0xbe];
         head.clear(1_000);
         decode(&block, &mut one, &mut atoms, &mut DecodeBuffers::default(), &mut head).unwrap();

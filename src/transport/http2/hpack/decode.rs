@@ -49,7 +49,7 @@ pub fn decode(
     let mut fields = 0;
     while let Some(&first) = rest.first() {
         if first & 0x80 != 0 {
-            decode_indexed(take_integer(&mut rest, 7)?, table, atoms, head)?;
+            decode_indexed_field(take_integer(&mut rest, 7)?, table, atoms, head)?;
         } else if first & 0x40 != 0 {
             decode_literal(&mut rest, 6, table, atoms, strings)?;
             let (name, value) = (&strings.name, &strings.value);
@@ -80,7 +80,7 @@ pub fn decode(
     Ok(())
 }
 
-fn decode_indexed(
+fn decode_indexed_field(
     index: usize,
     table: &Table,
     atoms: &Atoms,

@@ -19,7 +19,7 @@ pub enum HeaderBlock<'a> {
 }
 
 /// A predefined header block, in each of its HPACK encodings.
-pub struct Preset {
+pub struct HeaderPreset {
     /// The HPACK encoding that does not use the dynamic table.
     plain: Vec<u8>,
     /// The block to send on first use, which adds its fields to the HPACK dynamic table.
@@ -32,21 +32,21 @@ pub struct Preset {
     table_bytes: u32,
 }
 
-pub struct Presets {
-    head: Preset,
-    trailers: Preset,
+pub struct HeaderPresets {
+    head: HeaderPreset,
+    trailers: HeaderPreset,
 }
 
-impl Presets {
+impl HeaderPresets {
     pub fn new(head: &[(&str, &str)], trailers: &[(&str, &str)]) -> Self {
         Self {
-            head: Preset::new(head, count_dynamic(trailers)),
-            trailers: Preset::new(trailers, 0),
+            head: HeaderPreset::new(head, count_dynamic_fields(trailers)),
+            trailers: HeaderPreset::new(trailers, 0),
         }
     }
 }
 
-fn count_dynamic(fields: &[(&str, &str)]) -> usize {
+fn count_dynamic_fields(fields: &[(&str, &str)]) -> usize {
     fields.iter().filter(|field| static_index(field).is_none()).count()
 }
 
@@ -54,7 +54,7 @@ fn static_index(field: &(&str, &str)) -> Option<usize> {
     static_table::ENTRIES.iter().position(|entry| entry == field).map(|at| at + 1)
 }
 
-impl Preset {
+impl HeaderPreset {
     fn new(fields: &[(&str, &str)], added_later: usize) -> Self {
         let mut preset = Self {
             plain: Vec::new(),
@@ -63,7 +63,7 @@ impl Preset {
             older: Vec::new(),
             table_bytes: 0,
         };
-        let mut left = count_dynamic(fields);
+        let mut left = count_dynamic_fields(fields);
         for field in fields {
             let (name, value) = (field.0.as_bytes(), field.1.as_bytes());
             if let Some(index) = static_index(field) {
@@ -86,7 +86,7 @@ impl Preset {
 }
 
 /// The index of the first HPACK static table entry with this name; 0 if there is none.
-fn name_index(name: &[u8]) -> usize {
+fn static_name_index(name: &[u8]) -> usize {
     static_table::ENTRIES.iter().position(|entry| entry.0.as_bytes() == name).map_or(0, |at| at + 1)
 }
 
@@ -102,7 +102,7 @@ fn write_literal_with_prefix(
     prefix_bits: u8,
     pattern: u8,
 ) {
-    let index = name_index(name);
+    let index = static_name_index(name);
     integer::write(out, index, prefix_bits, pattern);
     if index == 0 {
         write_string(out, name);
@@ -128,7 +128,7 @@ pub fn write_status(out: &mut Vec<u8>, code: &str) {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PeerTable {
+enum PeerTableState {
     Empty,
     /// The peer's HPACK table holds only the preset of response headers.
     Head,
@@ -140,23 +140,23 @@ enum PeerTable {
 /// A connection's HPACK encoder. It only tracks which preset headers the peer's table holds.
 #[derive(Debug, Clone, Copy)]
 pub struct Encoder {
-    peer_table: PeerTable,
+    peer_table: PeerTableState,
     /// A reduced table size that the next header block must announce first (RFC 7541, 4.2).
     pending_size_update: Option<u16>,
 }
 
 impl Default for Encoder {
     fn default() -> Self {
-        Self { peer_table: PeerTable::Empty, pending_size_update: None }
+        Self { peer_table: PeerTableState::Empty, pending_size_update: None }
     }
 }
 
 impl Encoder {
     /// Applies the peer's SETTINGS_HEADER_TABLE_SIZE. The table never exceeds its initial size.
-    pub fn set_peer_table_size(&mut self, bytes: u32, presets: &Presets) {
+    pub fn set_peer_table_size(&mut self, bytes: u32, presets: &HeaderPresets) {
         let needed = presets.head.table_bytes + presets.trailers.table_bytes;
         if bytes < needed {
-            self.peer_table = PeerTable::TooSmall;
+            self.peer_table = PeerTableState::TooSmall;
             self.pending_size_update = Some(0);
         } else if bytes < TABLE_BYTES_INITIAL {
             // If the size changed several times, the next block must announce the lowest one.
@@ -166,25 +166,25 @@ impl Encoder {
         }
     }
 
-    pub fn write(&mut self, block: HeaderBlock<'_>, presets: &Presets, out: &mut Vec<u8>) {
+    pub fn write(&mut self, block: HeaderBlock<'_>, presets: &HeaderPresets, out: &mut Vec<u8>) {
         if let Some(bytes) = self.pending_size_update.take() {
             integer::write(out, usize::from(bytes), 5, 0x20);
         }
         let bytes = match (block, self.peer_table) {
             (HeaderBlock::Plain(bytes), _) => bytes,
-            (HeaderBlock::OkHeaders, PeerTable::Empty) => {
-                self.peer_table = PeerTable::Head;
+            (HeaderBlock::OkHeaders, PeerTableState::Empty) => {
+                self.peer_table = PeerTableState::Head;
                 &presets.head.first
             }
-            (HeaderBlock::OkHeaders, PeerTable::Head) => &presets.head.newest,
-            (HeaderBlock::OkHeaders, PeerTable::Both) => &presets.head.older,
-            (HeaderBlock::OkHeaders, PeerTable::TooSmall) => &presets.head.plain,
-            (HeaderBlock::OkTrailers, PeerTable::Head) => {
-                self.peer_table = PeerTable::Both;
+            (HeaderBlock::OkHeaders, PeerTableState::Head) => &presets.head.newest,
+            (HeaderBlock::OkHeaders, PeerTableState::Both) => &presets.head.older,
+            (HeaderBlock::OkHeaders, PeerTableState::TooSmall) => &presets.head.plain,
+            (HeaderBlock::OkTrailers, PeerTableState::Head) => {
+                self.peer_table = PeerTableState::Both;
                 &presets.trailers.first
             }
-            (HeaderBlock::OkTrailers, PeerTable::Both) => &presets.trailers.newest,
-            (HeaderBlock::OkTrailers, PeerTable::Empty | PeerTable::TooSmall) => {
+            (HeaderBlock::OkTrailers, PeerTableState::Both) => &presets.trailers.newest,
+            (HeaderBlock::OkTrailers, PeerTableState::Empty | PeerTableState::TooSmall) => {
                 &presets.trailers.plain
             }
         };

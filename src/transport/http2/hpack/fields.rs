@@ -18,7 +18,7 @@ pub enum FieldKind {
 
 /// Determines the kind of a field. Malformed are: unknown pseudo-fields, connection-specific
 /// fields, upper case, control characters, and `te` other than `trailers` (RFC 9113, 8.2 and 8.3).
-pub fn classify(name: &[u8], value: &[u8]) -> FieldKind {
+pub fn classify_field(name: &[u8], value: &[u8]) -> FieldKind {
     if !value_is_valid(value) {
         return FieldKind::Malformed;
     }
@@ -37,7 +37,7 @@ pub fn classify(name: &[u8], value: &[u8]) -> FieldKind {
     }
 }
 
-fn static_kind(index: usize) -> FieldKind {
+fn static_entry_kind(index: usize) -> FieldKind {
     match index {
         1 => FieldKind::Authority,
         2 | 3 => FieldKind::Method,
@@ -127,7 +127,7 @@ impl Head {
     pub fn push_static(&mut self, index: usize) {
         let (name, value) = static_table::ENTRIES[index - 1];
         if self.count_field(name.len() + value.len()) {
-            let kind = static_kind(index);
+            let kind = static_entry_kind(index);
             self.record_field(kind, FieldSource::Static(index as u8 - 1));
             if kind == FieldKind::ContentLength {
                 self.set_content_length(value.as_bytes());
@@ -159,7 +159,7 @@ impl Head {
         self.scratch.extend_from_slice(name);
         self.scratch.extend_from_slice(value);
         let source = FieldSource::Scratch { start, name_bytes, value_bytes };
-        let kind = classify(name, value);
+        let kind = classify_field(name, value);
         self.record_field(kind, source);
         if kind == FieldKind::ContentLength {
             self.set_content_length(value);
@@ -216,11 +216,11 @@ impl Head {
     }
 
     pub fn method<'a>(&'a self, atoms: &'a Atoms) -> &'a [u8] {
-        self.method.map_or(&[], |source| self.resolve(source, atoms).1)
+        self.method.map_or(&[], |source| self.name_and_value(source, atoms).1)
     }
 
     pub fn path<'a>(&'a self, atoms: &'a Atoms) -> &'a [u8] {
-        self.path.map_or(&[], |source| self.resolve(source, atoms).1)
+        self.path.map_or(&[], |source| self.name_and_value(source, atoms).1)
     }
 
     pub fn content_length(&self) -> Option<u64> {
@@ -229,10 +229,10 @@ impl Head {
 
     /// Iterates over the regular and malformed fields in order, as (name, value).
     pub fn fields<'a>(&'a self, atoms: &'a Atoms) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        self.fields.iter().map(|source| self.resolve(*source, atoms))
+        self.fields.iter().map(|source| self.name_and_value(*source, atoms))
     }
 
-    fn resolve<'a>(&'a self, source: FieldSource, atoms: &'a Atoms) -> (&'a [u8], &'a [u8]) {
+    fn name_and_value<'a>(&'a self, source: FieldSource, atoms: &'a Atoms) -> (&'a [u8], &'a [u8]) {
         match source {
             FieldSource::Static(at) => {
                 let (name, value) = static_table::ENTRIES[usize::from(at)];
@@ -256,10 +256,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn static_kinds_match_classify() {
+    fn precomputed_kinds_of_static_table_entries_match_classification() {
         for (at, (name, value)) in static_table::ENTRIES.iter().enumerate() {
-            let kind = classify(name.as_bytes(), value.as_bytes());
-            assert_eq!(static_kind(at + 1), kind, "{name}");
+            let kind = classify_field(name.as_bytes(), value.as_bytes());
+            assert_eq!(static_entry_kind(at + 1), kind, "{name}");
         }
     }
 }

@@ -116,7 +116,8 @@ pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
             bit_count -= length;
             continue;
         }
-        let (symbol, length) = if length == 0 { decode_long(ahead)? } else { (EOS, length) };
+        let (symbol, length) =
+            if length == 0 { decode_long_code_word(ahead)? } else { (EOS, length) };
         if length > bit_count {
             // The remaining bits are too few for a code word, so they must be padding.
             return (bit_count < 8 && ahead == u32::MAX).then_some(());
@@ -130,7 +131,7 @@ pub fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
 }
 
 /// Decodes a code word longer than [`SHORT_BITS`]. Returns its symbol and length.
-fn decode_long(ahead: u32) -> Option<(u16, u32)> {
+fn decode_long_code_word(ahead: u32) -> Option<(u16, u32)> {
     for length in SHORT_BITS as usize + 1..=LENGTH_MAX {
         let word = ahead >> (32 - length);
         let position = word.wrapping_sub(CODE.first[length]);

@@ -45,7 +45,7 @@ impl PackedTimeout {
         f(&text[start..])
     }
 
-    pub fn field_bytes(self) -> usize {
+    pub fn name_and_value_len(self) -> usize {
         NAME.len() + self.with_text(<[u8]>::len)
     }
 }
@@ -60,12 +60,12 @@ mod tests {
             let packed = PackedTimeout::new(NAME, text.as_bytes()).unwrap();
             assert!(packed.0 < 1 << 30);
             packed.with_text(|value| assert_eq!(value, text.as_bytes()));
-            assert_eq!(packed.field_bytes(), 12 + text.len());
+            assert_eq!(packed.name_and_value_len(), 12 + text.len());
         }
     }
 
     #[test]
-    fn non_canonical_values_are_not_packed() {
+    fn timeouts_that_would_not_round_trip_are_not_packed() {
         for text in ["", "S", "01S", "00S", "123456789S", "5", "5s", "-5S", "5 S"] {
             assert_eq!(PackedTimeout::new(NAME, text.as_bytes()), None, "{text}");
         }

@@ -13,7 +13,7 @@ const PACKED: u32 = 1 << 31;
 
 /// A 32-bit table entry: the ID of an interned header field, or an inline timeout value.
 #[derive(Debug, Clone, Copy)]
-struct Slot(u32);
+struct StoredEntry(u32);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
@@ -28,7 +28,7 @@ pub enum InsertResult {
     TooLarge,
 }
 
-impl Slot {
+impl StoredEntry {
     fn entry(self) -> Entry {
         match self.0 & PACKED {
             0 => Entry::Atom(AtomId(self.0)),
@@ -40,7 +40,7 @@ impl Slot {
 /// An HPACK dynamic table. Call [`Table::release`] to free its interned fields (atoms).
 pub struct Table {
     /// Oldest first. At most 128 entries fit into the initial size, so moving them is cheap.
-    entries: Vec<Slot>,
+    entries: Vec<StoredEntry>,
     bytes: u16,
     /// The size limit. The peer can change it, up to the initial SETTINGS_HEADER_TABLE_SIZE.
     bytes_max: u16,
@@ -55,7 +55,7 @@ impl Default for Table {
 impl Table {
     /// Looks up an HPACK index in the dynamic table. Its indices follow those of the static table.
     pub fn get(&self, index: usize) -> Option<Entry> {
-        self.raw_slot(index).map(|slot| Slot(slot).entry())
+        self.raw_slot(index).map(|slot| StoredEntry(slot).entry())
     }
 
     /// Returns an entry's packed value. Equal header fields have equal values on one core.
@@ -74,8 +74,8 @@ impl Table {
         }
         self.evict_to_size(self.bytes_max - bytes as u16, atoms);
         let slot = match PackedTimeout::new(name, value) {
-            Some(packed) => Slot(packed.0 | PACKED),
-            None => Slot(atoms.intern(name, value)?.0),
+            Some(packed) => StoredEntry(packed.0 | PACKED),
+            None => StoredEntry(atoms.intern(name, value)?.0),
         };
         self.entries.push(slot);
         self.bytes += bytes as u16;
@@ -100,7 +100,7 @@ impl Table {
                     atoms.release(id);
                     atoms.kind_and_bytes(id).1
                 }
-                Entry::Packed(packed) => packed.field_bytes(),
+                Entry::Packed(packed) => packed.name_and_value_len(),
             };
             self.bytes -= (text_bytes + ENTRY_OVERHEAD_BYTES) as u16;
             evicted += 1;
@@ -127,6 +127,6 @@ impl Table {
     }
 
     pub fn heap_bytes(&self) -> usize {
-        self.entries.capacity() * size_of::<Slot>()
+        self.entries.capacity() * size_of::<StoredEntry>()
     }
 }

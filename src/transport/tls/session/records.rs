@@ -76,10 +76,10 @@ impl RecordLayer {
         while let [kind, _, _, high, low, rest @ ..] = &mut input[consumed..] {
             let length = usize::from(u16::from_be_bytes([*high, *low]));
             if ContentType::from(*kind) != ContentType::ApplicationData {
-                return Err(self.reject(AlertDescription::UnexpectedMessage, out));
+                return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out));
             }
             if length > CIPHERTEXT_BYTES_MAX {
-                return Err(self.reject(AlertDescription::RecordOverflow, out));
+                return Err(self.send_fatal_alert(AlertDescription::RecordOverflow, out));
             }
             let Some(record) = rest.get_mut(..length) else { break };
             consumed += HEADER_BYTES + length;
@@ -106,14 +106,14 @@ impl RecordLayer {
                 Error::PeerSentOversizedRecord => AlertDescription::RecordOverflow,
                 _ => AlertDescription::UnexpectedMessage,
             };
-            self.reject(alert, out)
+            self.send_fatal_alert(alert, out)
         })?;
         self.received = self.received.checked_add(1).ok_or(Error::DecryptError)?;
         let has_data = message.typ == kind && !message.payload.is_empty();
         self.control_records = if has_data { 0 } else { self.control_records + 1 };
         let is_interleaved = self.key_update_bytes > 0 && message.typ != ContentType::Handshake;
         if is_interleaved || self.control_records > CONTROL_RECORDS_MAX {
-            return Err(self.reject(AlertDescription::UnexpectedMessage, out));
+            return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out));
         }
         match (message.typ, message.payload) {
             (ContentType::ApplicationData, data) => plain.extend_from_slice(data),
@@ -124,7 +124,7 @@ impl RecordLayer {
                 AlertDescription::UserCanceled => {}
                 alert => return Err(Error::AlertReceived(alert)),
             },
-            _ => return Err(self.reject(AlertDescription::UnexpectedMessage, out)),
+            _ => return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out)),
         }
         Ok(false)
     }
@@ -139,8 +139,8 @@ impl RecordLayer {
         match part.strip_prefix(header_rest) {
             Some([0]) => {}
             Some([1]) => self.update_send_key(out)?,
-            Some([_]) => return Err(self.reject(AlertDescription::IllegalParameter, out)),
-            _ => return Err(self.reject(AlertDescription::UnexpectedMessage, out)),
+            Some([_]) => return Err(self.send_fatal_alert(AlertDescription::IllegalParameter, out)),
+            _ => return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out)),
         }
         let (sequence, secret) = self.secrets.update_rx_secret()?;
         let (key, iv) = key_and_iv(secret)?;
@@ -186,7 +186,7 @@ impl RecordLayer {
     }
 
     #[cold]
-    fn reject(&mut self, alert: AlertDescription, out: &mut Vec<u8>) -> Error {
+    fn send_fatal_alert(&mut self, alert: AlertDescription, out: &mut Vec<u8>) -> Error {
         self.send_alert(FATAL, alert, out);
         Error::General(format!("invalid TLS record: {alert:?}"))
     }

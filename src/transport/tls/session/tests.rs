@@ -36,7 +36,7 @@ fn server_session(server: &GeneratedCert, clients: ClientAuth, versions: &str) -
 }
 
 fn new_client(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> ClientConnection {
-    connect(client_config(ca, cert))
+    new_client_connection(client_config(ca, cert))
 }
 
 fn client_config(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> Arc<ClientConfig> {
@@ -55,7 +55,7 @@ fn client_config(ca: &GeneratedCert, cert: Option<&GeneratedCert>) -> Arc<Client
     Arc::new(config)
 }
 
-fn connect(config: Arc<ClientConfig>) -> ClientConnection {
+fn new_client_connection(config: Arc<ClientConfig>) -> ClientConnection {
     let name = ServerName::try_from("localhost").expect("a name");
     ClientConnection::new(config, name).expect("a client")
 }
@@ -138,7 +138,7 @@ fn session_is_resumed_unless_client_certificates_are_verified() {
         let client_config = client_config(&ca, Some(&client_cert));
         for expected in [HandshakeKind::Full, second] {
             let mut server = Session::new(server_config.clone()).expect("a session");
-            let mut client = connect(client_config.clone());
+            let mut client = new_client_connection(client_config.clone());
             client.writer().write_all(b"hello").expect("to memory");
             assert_eq!(exchange(&mut server, &mut client, 1_000).expect("a handshake"), b"hello");
             assert_eq!(client.handshake_kind(), Some(expected), "{versions}");
@@ -176,7 +176,7 @@ fn rejected_peer_receives_an_alert() {
 }
 
 #[test]
-fn sends_no_plaintext_and_alerts_on_invalid_records() {
+fn tls_session_never_sends_plaintext_and_alerts_on_invalid_records() {
     let [_, server_cert, _] = generate_certs();
     let mut server = server_session(&server_cert, ClientAuth::Disabled, "");
     let mut out = b"secret".to_vec();
@@ -231,7 +231,7 @@ fn corrupt_input_is_rejected_without_panic() {
 }
 
 #[test]
-fn inconsistent_options_are_rejected() {
+fn inconsistent_tls_server_options_are_rejected() {
     let [_, server_cert, client_cert] = generate_certs();
     let build_config = |identity, versions, ciphers| {
         let options = ServerOptions {

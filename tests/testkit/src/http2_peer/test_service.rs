@@ -86,7 +86,7 @@ impl Service for TestService {
         self.calls.get(&stream).map_or(HeaderBlock::OkHeaders, |call| call.header_blocks().0)
     }
 
-    fn on_inflated(&mut self, _: u32) {
+    fn on_compressed_message(&mut self, _: u32) {
         self.is_compressed = true;
     }
 

@@ -3,10 +3,10 @@ use super::*;
 const LAST_REQUEST: &str = "GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
 
 /// Echoes the body in a deferred response, which the bodies `never` and `stop` delay.
-pub(super) async fn echo_deferred(info: ConnectionInfo, request: Request) -> Reply {
+pub(super) async fn echo_with_deferred_reply(info: ConnectionInfo, request: Request) -> Reply {
     let body = crate::http1::body::read(request.into_body(), 10).await.unwrap().to_vec();
     info.deadline.extend_to(100);
-    reply::deferred(async move {
+    reply::deferred_reply(async move {
         match &body[..] {
             b"never" => future::pending().await,
             b"stop" => {
@@ -25,7 +25,7 @@ fn post_request(headers: &str, body: &str) -> String {
     format!("POST /poll HTTP/1.1\r\nHost: x\r\n{headers}Content-Length: {length}\r\n\r\n{body}")
 }
 
-fn bodies(text: &str) -> Vec<&str> {
+fn response_bodies(text: &str) -> Vec<&str> {
     let responses = text.split("HTTP/1.").skip(1);
     responses.map(|response| response.split_once("\r\n\r\n").unwrap().1).collect()
 }
@@ -38,8 +38,8 @@ fn pipelined_requests_keep_their_order() {
     let padding = format!("Padding: {}\r\n", "p".repeat(500));
     let pairs =
         (0..40).map(|number| large.to_owned() + &post_request(&padding, &number.to_string()));
-    let text = exchange(&server, &(pairs.collect::<String>() + LAST_REQUEST));
-    let bodies = bodies(&text);
+    let text = send_raw(&server, &(pairs.collect::<String>() + LAST_REQUEST));
+    let bodies = response_bodies(&text);
     assert_eq!((bodies.len(), server.counters().requests), (81, 81));
     for (number, pair) in bodies.chunks_exact(2).enumerate() {
         assert_eq!((pair[0].len(), pair[1]), (300_000, &*number.to_string()));
@@ -61,7 +61,7 @@ fn deferred_response_honors_keep_alive_and_close() {
         (post_request("", "a").replace("HTTP/1.1", "HTTP/1.0"), &["a"]),
     ] {
         assert_eq!(
-            bodies(&exchange(&server, &format!("{first}{LAST_REQUEST}"))),
+            response_bodies(&send_raw(&server, &format!("{first}{LAST_REQUEST}"))),
             expected,
             "{first}"
         );

@@ -18,7 +18,7 @@ fn handshake(ciphers: &str) -> (Session, ClientConnection) {
     let mut server = Session::new(Arc::new(options.build().unwrap())).unwrap();
     let mut config = client_config(&ca, None);
     Arc::make_mut(&mut config).enable_secret_extraction = true;
-    let mut client = connect(config);
+    let mut client = new_client_connection(config);
     exchange(&mut server, &mut client, 1_000).unwrap();
     (server, client)
 }
@@ -83,7 +83,7 @@ fn incomplete_handshake_message_is_buffered_only_up_to_the_limit() {
 }
 
 #[test]
-fn every_suite_transfers_data_across_key_updates() {
+fn every_cipher_suite_transfers_data_across_key_updates() {
     let data: Vec<u8> = (0..40_000).map(|at| (at % 251) as u8).collect();
     for suite in SUITES {
         let (mut server, mut client) = established_session(suite);
@@ -115,7 +115,7 @@ fn pending_input_and_key_update_survive_releasing_rustls() {
 }
 
 #[test]
-fn key_is_updated_before_its_record_limit() {
+fn tls_key_is_updated_before_its_record_limit() {
     let (mut server, mut client) = established_session(SUITES[0]);
     client.refresh_traffic_keys().unwrap();
     exchange(&mut server, &mut client, 1_000).unwrap();
@@ -150,7 +150,7 @@ fn modified_replayed_and_unencrypted_records_end_the_session() {
 }
 
 #[test]
-fn control_records_are_validated_per_rfc_8446() {
+fn tls_control_records_are_validated_per_rfc_8446() {
     let (data, empty): (TestRecord<'_>, TestRecord<'_>) =
         ((ApplicationData, b"x"), (ApplicationData, b""));
     let closing = [data, (Alert, &[1, 90]), (Alert, &[1, 0]), data];
