@@ -7,7 +7,7 @@ mod support;
 use nacre_testkit::database::{DatabaseServer, Kind};
 
 /// Runs a test on an empty database with Nacos' tables. Skips it if that database is not installed.
-fn with_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
+fn with_nacos_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
     if let Some(mut engine) = DatabaseServer::start(kind) {
         engine.create_tables();
         test(&mut engine);
@@ -17,10 +17,10 @@ fn with_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
 macro_rules! for_each_engine {
     ($($name:ident)*) => {
         mod mariadb {
-            $(#[test] fn $name() { super::with_tables(super::Kind::MariaDb, super::$name) })*
+            $(#[test] fn $name() { super::with_nacos_tables(super::Kind::MariaDb, super::$name) })*
         }
         mod postgresql {
-            $(#[test] fn $name() { super::with_tables(super::Kind::PostgreSql, super::$name) })*
+            $(#[test] fn $name() { super::with_nacos_tables(super::Kind::PostgreSql, super::$name) })*
         }
     };
 }
@@ -71,8 +71,8 @@ for_each_engine! {
     users_and_permissions_sync_both_ways
     restoring_the_user_tables_revokes_no_token
     tokens_and_streams_are_revoked
-    sql_changes_revoke_tokens
-    a_reader_of_one_group_sees_no_other
+    changing_users_by_sql_revokes_tokens
+    a_reader_of_one_group_cannot_see_other_groups
     acknowledged_writes_survive_a_database_crash
     failed_startup_logs_the_cause
     startup_keeps_one_copy_of_large_contents
@@ -87,7 +87,7 @@ for_each_engine! {
     database_driver_panic_only_drops_the_connection
     a_restored_row_survives_a_restart
     sql_edits_are_served_and_do_not_block_publishes
-    invalid_rows_are_reported_and_affect_no_others
+    invalid_rows_are_reported_and_do_not_affect_valid_rows
     configs_stay_served_during_a_database_restore
     a_locked_row_blocks_only_its_own_config
     changes_arrive_during_and_after_a_table_lock
@@ -100,6 +100,6 @@ for_each_engine! {
 
 /// Only MySQL is tested, because PostgreSQL's client library tries every address by itself.
 #[test]
-fn mysql_tries_every_address_of_the_host() {
-    with_tables(Kind::MariaDb, every_address_of_the_host_is_tried);
+fn mysql_client_tries_every_resolved_address_of_the_host() {
+    with_nacos_tables(Kind::MariaDb, every_address_of_the_host_is_tried);
 }

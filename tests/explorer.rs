@@ -42,7 +42,7 @@ fn parse_seeds() -> Vec<u64> {
 }
 
 /// Writes directly to stderr, because libtest captures `println!` until the test ends.
-fn report(text: &str) {
+fn print_raw(text: &str) {
     let _ = std::io::stderr().write_all(format!("{text}\n").as_bytes());
 }
 
@@ -59,7 +59,7 @@ fn run_seed(seed: u64, operations: usize) -> bool {
     let mut run = ExplorerRun::new(&plan, old_binary.filter(|_| plan.upgrades));
     let failure = match catch_unwind(AssertUnwindSafe(|| run.execute(&plan.actions))) {
         Ok(Ok(summary)) => {
-            report(&format!("seed {seed} passed in {:.0?}: {summary}", started_at.elapsed()));
+            print_raw(&format!("seed {seed} passed in {:.0?}: {summary}", started_at.elapsed()));
             return true;
         }
         Ok(Err(violation)) => violation.to_string(),
@@ -72,7 +72,7 @@ fn run_seed(seed: u64, operations: usize) -> bool {
     for (index, node) in run.bed.nodes.iter().enumerate() {
         fs::write(saved.join(format!("node-{index}.log")), node.log()).expect("save a log");
     }
-    report(&format!(
+    print_raw(&format!(
         "seed {seed} FAILED: {failure}\n{}{}Complete logs: {}\nReplay: \
          NACRE_EXPLORER_SEEDS={seed} NACRE_EXPLORER_OPERATIONS={operations} \
          tests/run --all --test faults explorer::",

@@ -15,15 +15,15 @@ fn repo_path(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
 }
 
-fn to_text(bytes: &[u8]) -> String {
+fn lossy_utf8(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn run(command: &mut Command) -> String {
+fn run_ok(command: &mut Command) -> String {
     let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let Output { status, stdout, stderr } = output;
-    let printed = to_text(&stdout);
-    assert!(status.success(), "{command:?}: {status}\n{printed}{}", to_text(&stderr));
+    let printed = lossy_utf8(&stdout);
+    assert!(status.success(), "{command:?}: {status}\n{printed}{}", lossy_utf8(&stderr));
     printed
 }
 
@@ -45,22 +45,22 @@ fn can_run_isolated(programs: &[&str]) -> bool {
 fn build_package(script: &str, dir: &Directory) -> PathBuf {
     // Strip the binary, because a debug build consists mostly of symbols.
     let binary = dir.path().join("nacre");
-    run(Command::new("strip").arg("-o").arg(&binary).arg(nacre_testkit::server::binary()));
+    run_ok(Command::new("strip").arg("-o").arg(&binary).arg(nacre_testkit::server::binary()));
     let mut command = Command::new(repo_path("tuning/packages").join(script));
     // Save time: skip the static archives, which need a compilation, and disable compression.
     command.env("STATIC", "").env("DPKG_DEB_COMPRESSOR_LEVEL", "0");
-    let printed = run(command.arg(dir.path().join("out")).env("NACRE_BIN", &binary));
+    let printed = run_ok(command.arg(dir.path().join("out")).env("NACRE_BIN", &binary));
     PathBuf::from(printed.lines().last().expect("its path"))
 }
 
 fn repack_as_older_version(package: &Path, dir: &Path) {
     let files = dir.join("files");
-    run(Command::new("dpkg-deb").arg("-R").args([package, &files]));
+    run_ok(Command::new("dpkg-deb").arg("-R").args([package, &files]));
     let control = files.join("DEBIAN/control");
     let fields = fs::read_to_string(&control).expect("its fields");
     let line = fields.lines().find(|line| line.starts_with("Version: ")).expect("a version");
     fs::write(&control, fields.replace(line, "Version: 0.0.1")).expect("written");
-    run(Command::new("dpkg-deb").args(["-Znone", "-b"]).args([&files, &dir.join("old.deb")]));
+    run_ok(Command::new("dpkg-deb").args(["-Znone", "-b"]).args([&files, &dir.join("old.deb")]));
 }
 
 #[test]
@@ -83,35 +83,37 @@ fn debian_package_installs_upgrades_and_uninstalls() {
         .output()
         .expect("it runs");
     let log = fs::read_to_string(inputs.join("log")).unwrap_or_default();
-    assert!(output.status.success(), "{}\n{log}{}", output.status, to_text(&output.stderr));
+    assert!(output.status.success(), "{}\n{log}{}", output.status, lossy_utf8(&output.stderr));
 }
 
 fn run_in_netns(python: &Path, script: &str, arguments: &[&Path]) {
     let mut command = Command::new("unshare");
     command.args(["--net", "--mount", "timeout", "300"]).arg(python);
-    run(command.arg(repo_path("tests/packages").join(script)).args(arguments));
+    run_ok(command.arg(repo_path("tests/packages").join(script)).args(arguments));
 }
 
 #[test]
-fn image_accepts_nacos_environment_variables() {
+fn container_image_accepts_nacos_environment_variables() {
     if !can_run_isolated(&["skopeo", "unshare", "ip", "python3"]) {
         return;
     }
     let dir = Directory::new("image");
     let image = build_package("image", &dir);
     for kind in ["oci-archive", "docker-archive"] {
-        let config = run(Command::new("skopeo")
-            .args(["inspect", "--config"])
-            .arg(format!("{kind}:{}", image.display())));
+        let config = run_ok(
+            Command::new("skopeo")
+                .args(["inspect", "--config"])
+                .arg(format!("{kind}:{}", image.display())),
+        );
         assert!(config.contains("\"65532:65532\""), "{config}");
     }
     run_in_netns(Path::new("python3"), "containers.py", &[Path::new("image"), &image]);
 }
 
 /// Returns the directory with helm and the manifest validator, or `None` if the test is skipped.
-fn prepare_tools() -> Option<PathBuf> {
+fn prepare_helm_tools() -> Option<PathBuf> {
     let output = Command::new(repo_path("tests/packages/prepare")).output().expect("it runs");
-    let printed = to_text(&output.stdout);
+    let printed = lossy_utf8(&output.stdout);
     let last = printed.lines().last().unwrap_or_default();
     match output.status.code() {
         Some(0) => Some(PathBuf::from(last)),
@@ -119,20 +121,20 @@ fn prepare_tools() -> Option<PathBuf> {
             skipped(last.trim_start_matches("skipped: "));
             None
         }
-        _ => panic!("prepare: {printed}{}", to_text(&output.stderr)),
+        _ => panic!("prepare: {printed}{}", lossy_utf8(&output.stderr)),
     }
 }
 
 fn render_chart(tools: &Path, arguments: &[&str]) -> String {
     let mut helm = Command::new(tools.join("helm/bin/helm"));
-    run(helm.args(["template", "nacre"]).arg(repo_path("tuning/packages/chart")).args(arguments))
+    run_ok(helm.args(["template", "nacre"]).arg(repo_path("tuning/packages/chart")).args(arguments))
 }
 
 #[test]
 fn agent_pod_manifest_is_valid() {
-    let Some(tools) = prepare_tools() else { return };
+    let Some(tools) = prepare_helm_tools() else { return };
     let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
-    run(validate.args(["--strict", "-k", "1.25"]).arg(repo_path("tuning/agent/pod.yaml")));
+    run_ok(validate.args(["--strict", "-k", "1.25"]).arg(repo_path("tuning/agent/pod.yaml")));
 }
 
 #[test]
@@ -140,7 +142,7 @@ fn kubernetes_manifests_are_valid_and_start_a_cluster() {
     if !can_run_isolated(&["unshare", "ip"]) {
         return;
     }
-    let Some(tools) = prepare_tools() else { return };
+    let Some(tools) = prepare_helm_tools() else { return };
     let plain = fs::read_to_string(repo_path("tuning/packages/kubernetes.yaml"))
         .expect("read the manifests");
     let (comment, plain) = plain.split_once("---\n").expect("manifests");
@@ -164,7 +166,7 @@ fn kubernetes_manifests_are_valid_and_start_a_cluster() {
         fs::write(&path, manifests).expect("written");
         for version in ["1.25", "1.37"] {
             let mut validate = Command::new(tools.join("python/bin/kubernetes-validate"));
-            run(validate.args(["--strict", "-k", version]).arg(&path));
+            run_ok(validate.args(["--strict", "-k", version]).arg(&path));
         }
     }
     let image = build_package("image", &dir);
@@ -177,7 +179,7 @@ fn the_dockerfile_matches_the_image_and_the_compose_services_run() {
     if !can_run_isolated(&["unshare", "ip"]) {
         return;
     }
-    let Some(tools) = prepare_tools() else { return };
+    let Some(tools) = prepare_helm_tools() else { return };
     let dir = Directory::new("compose");
     let image = build_package("image", &dir);
     run_in_netns(&tools.join("python/bin/python"), "compose.py", &[&image, &repo_path("")]);
@@ -192,7 +194,7 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     let checksums = build_package("release", &dir);
     let release = checksums.parent().expect("a directory");
     let shell = |script: &str| {
-        run(Command::new("bash").args(["-eo", "pipefail", "-c", script]).current_dir(release))
+        run_ok(Command::new("bash").args(["-eo", "pipefail", "-c", script]).current_dir(release))
     };
     let verified = shell("sha256sum --check --strict SHA256SUMS");
     for ending in [".deb", ".oci.tar", "-linux.tar.gz", "LICENSE", "THIRD-PARTY-NOTICES"] {
@@ -221,12 +223,12 @@ fn a_release_has_checksums_and_notices_and_its_archive_runs_the_quick_start() {
     let url = format!("{}/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP", node.address());
     assert_eq!(shell(&format!("curl -sS -X POST '{url}&content=color:+blue'")), "true");
     assert_eq!(shell(&format!("curl -sS '{url}'")), "color: blue");
-    let listed = run(Command::new(binary).args(["inspect", "configs"]).current_dir(node.home()));
+    let listed = run_ok(Command::new(binary).args(["inspect", "configs"]).current_dir(node.home()));
     assert!(listed.contains("app.yaml"), "{listed}");
 }
 
 #[test]
-fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
+fn packaging_rejects_a_non_static_binary_and_an_already_used_release_directory() {
     let dir = Directory::new("rejected");
     fs::write(dir.path().join("earlier.deb"), "").expect("written");
     for (script, options, expected) in
@@ -235,20 +237,20 @@ fn packaging_rejects_a_dynamic_binary_as_static_and_a_used_release_directory() {
         let mut command = Command::new(repo_path("tuning/packages").join(script));
         command.args(options).arg(dir.path()).env("NACRE_BIN", "/bin/sh");
         let output = command.output().expect("it runs");
-        let message = to_text(&output.stderr);
+        let message = lossy_utf8(&output.stderr);
         assert!(!output.status.success() && message.contains(expected), "{script}: {message}");
     }
 }
 
 #[test]
-fn notices_script_evaluates_licence_expressions() {
+fn third_party_notices_script_evaluates_licence_expressions() {
     let script = repo_path("tuning/packages/notices.py");
-    run(Command::new("python3").args(["-B", "-m", "doctest"]).arg(script));
+    run_ok(Command::new("python3").args(["-B", "-m", "doctest"]).arg(script));
 }
 
 #[test]
-fn the_chart_supports_all_namespaces_and_dns() {
-    let Some(tools) = prepare_tools() else { return };
+fn helm_chart_renders_wildcard_namespace_import_and_dns() {
+    let Some(tools) = prepare_helm_tools() else { return };
     let values = "kubernetes.import=true,kubernetes.namespaces={shop=prod,*=public},\
                   dns.enabled=true,dns.networks={10.0.0.0/8},dns.namespaces={public}";
     let manifests = render_chart(&tools, &["--set", values]);
@@ -263,17 +265,18 @@ fn the_chart_supports_all_namespaces_and_dns() {
 }
 
 #[test]
-fn completions_work_and_man_pages_are_generated() {
+fn shell_completions_work_and_man_pages_are_generated() {
     let dir = Directory::new("documents");
-    let script = run(Command::new(nacre_testkit::server::binary()).args(["completions", "bash"]));
+    let script =
+        run_ok(Command::new(nacre_testkit::server::binary()).args(["completions", "bash"]));
     let completion =
         "COMP_WORDS=(nacre sta); COMP_CWORD=1; _nacre nacre sta nacre; echo \"$COMPREPLY\"";
     // Use a file, because the script exceeds the maximum length of an argument.
     let file = dir.path().join("complete.bash");
     fs::write(&file, format!("{script}\n{completion}")).expect("the script");
-    let completed = run(Command::new("bash").arg(&file));
+    let completed = run_ok(Command::new("bash").arg(&file));
     assert_eq!(completed, "status\n");
-    run(Command::new(nacre_testkit::server::binary()).arg("man").arg(dir.path()));
+    run_ok(Command::new(nacre_testkit::server::binary()).arg("man").arg(dir.path()));
     let page = fs::read_to_string(dir.path().join("nacre.1")).expect("the page");
     assert!(page.contains(".SH \"EXIT CODES\"") && page.contains("nacos.server.main.port"));
     assert!(dir.path().join("nacre-agent.1").exists());

@@ -39,7 +39,7 @@ macro_rules! sdk_tests {
         #[test]
         $(#[$attribute])?
         fn $property() {
-            if nacre_testkit::prepared::has_sdk($sdk) {
+            if nacre_testkit::prepared::can_run_sdk_driver($sdk) {
                 crate::sdk::$from::$property($sdk);
             }
         }
@@ -49,46 +49,46 @@ macro_rules! sdk_tests {
 sdk_tests! {
     properties:
     java_3_2_1 is "java-3.2.1":
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
         reregisters_after_restart;
     java_3_1_1 is "java-3.1.1":
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
         reregisters_after_restart;
     java_2_5_1 is "java-2.5.1":
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
         reregisters_after_restart;
     go_2_3_2 is "go-2.3.2":
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
         reregisters_after_restart;
     python_3_2_0 is "python-3.2.0":
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
         reregisters_after_restart;
     python_2_0_11 is "python-2.0.11" (slow):
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
         reregisters_after_a_detected_outage;
     rust_0_8_3 is "rust-0.8.3" (slow):
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
         is_removed_on_disconnect
-        reregisters_after_restart calls_within_a_millisecond;
+        reregisters_after_restart median_call_takes_under_1_ms;
     python_rust_0_8_0 is "python_rust-0.8.0":
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal is_removed_on_disconnect reregisters_after_restart
         queries_right_after_subscribe;
     npm_rust_0_8_0 is "npm_rust-0.8.0":
-        registers_and_is_found registers_a_batch_and_replaces_it
+        registration_is_visible registers_a_batch_and_replaces_it
         is_notified_of_add_change_and_removal is_removed_on_disconnect reregisters_after_restart;
 }
 
@@ -122,39 +122,39 @@ sdk_tests! {
 
 sdk_tests! {
     maintainer:
-    maintainer_3_2_1 is "maintainer-3.2.1-2026.03.30": every_method_works;
-    maintainer_3_1_0 is "maintainer-3.1.0" (slow): every_method_works;
+    maintainer_3_2_1 is "maintainer-3.2.1-2026.03.30": assert_every_method_works;
+    maintainer_3_1_0 is "maintainer-3.1.0" (slow): assert_every_method_works;
 }
 
 sdk_tests! {
     properties_config:
-    java_3_2_1_config is "java-3.2.1": works_before_and_after_a_crash fuzzy_watch_reports_changes;
+    java_3_2_1_config is "java-3.2.1": config_client_works_across_a_crash fuzzy_watch_reports_changes;
     java_3_1_1_config is "java-3.1.1":
-        works_before_and_after_a_crash fuzzy_watch_reports_changes
+        config_client_works_across_a_crash fuzzy_watch_reports_changes
         accepts_both_default_namespace_names;
-    java_2_5_1_config is "java-2.5.1": works_before_and_after_a_crash;
-    go_2_3_2_config is "go-2.3.2": works_before_and_after_a_crash;
-    python_3_2_0_config is "python-3.2.0": works_before_and_after_a_crash;
-    python_2_0_11_config is "python-2.0.11" (slow): works_before_and_after_a_crash;
-    rust_0_8_3_config is "rust-0.8.3" (slow): works_before_and_after_a_crash;
+    java_2_5_1_config is "java-2.5.1": config_client_works_across_a_crash;
+    go_2_3_2_config is "go-2.3.2": config_client_works_across_a_crash;
+    python_3_2_0_config is "python-3.2.0": config_client_works_across_a_crash;
+    python_2_0_11_config is "python-2.0.11" (slow): config_client_works_across_a_crash;
+    rust_0_8_3_config is "rust-0.8.3" (slow): config_client_works_across_a_crash;
 }
 
 sdk_tests! {
     properties_stores:
-    java_3_2_1_stores is "java-3.2.1": works_on_mariadb works_on_postgresql;
-    go_2_3_2_stores is "go-2.3.2" (slow): works_on_mariadb works_on_postgresql;
-    python_3_2_0_stores is "python-3.2.0" (slow): works_on_mariadb works_on_postgresql;
+    java_3_2_1_stores is "java-3.2.1": sdk_works_on_mariadb sdk_works_on_postgresql;
+    go_2_3_2_stores is "go-2.3.2" (slow): sdk_works_on_mariadb sdk_works_on_postgresql;
+    python_3_2_0_stores is "python-3.2.0" (slow): sdk_works_on_mariadb sdk_works_on_postgresql;
 }
 
 sdk_tests! {
     properties_persistent:
-    java_3_2_1_persistent is "java-3.2.1": instances_outlive_their_client_and_a_server_crash;
+    java_3_2_1_persistent is "java-3.2.1": persistent_instances_outlive_their_client_and_a_server_crash;
     java_3_1_1_persistent is "java-3.1.1":
-        instances_outlive_their_client_and_a_server_crash service_rejects_mixed_instance_kinds
-        tcp_checks_change_health_both_ways
-        http_checks_change_health_both_ways operator_metadata_overrides_registered_metadata;
-    go_2_3_2_persistent is "go-2.3.2": instances_outlive_their_client_and_a_server_crash
-        service_rejects_mixed_instance_kinds;
+        persistent_instances_outlive_their_client_and_a_server_crash service_rejects_mixing_ephemeral_and_persistent_instances
+        tcp_checks_mark_instances_unhealthy_and_healthy_again
+        http_checks_mark_instances_unhealthy_and_healthy_again operator_metadata_overrides_registered_metadata;
+    go_2_3_2_persistent is "go-2.3.2": persistent_instances_outlive_their_client_and_a_server_crash
+        service_rejects_mixing_ephemeral_and_persistent_instances;
 }
 
 // HTTP clients, which send heartbeats and receive changes by UDP push or by polling.

@@ -28,7 +28,7 @@ fn temp_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()))
 }
 
-fn unit_values(setting: &str) -> Vec<String> {
+fn systemd_unit_values(setting: &str) -> Vec<String> {
     let unit = fs::read_to_string(tuning_file("systemd/nacre.service")).expect("the unit");
     let values = unit.lines().filter_map(|line| line.strip_prefix(setting)?.strip_prefix('='));
     values.map(str::to_owned).collect()
@@ -170,7 +170,7 @@ fn systemd_filter_allows_lowering_thread_priority() {
     }
     let sets = systemd_syscall_sets();
     let mut allowed = expand_syscalls("@default", &sets);
-    for line in unit_values("SystemCallFilter") {
+    for line in systemd_unit_values("SystemCallFilter") {
         let (names, is_denied) = match line.strip_prefix('~') {
             Some(names) => (names, true),
             None => (line.as_str(), false),
@@ -194,7 +194,7 @@ fn systemd_filter_allows_lowering_thread_priority() {
 #[test]
 fn systemd_unit_waits_for_network_and_time_sync() {
     for setting in ["Wants", "After"] {
-        let targets = unit_values(setting).join(" ");
+        let targets = systemd_unit_values(setting).join(" ");
         for target in ["network-online.target", "time-sync.target"] {
             assert!(targets.split(' ').any(|listed| listed == target), "{setting}={targets}");
         }

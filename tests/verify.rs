@@ -12,9 +12,9 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 
 #[derive(Default)]
-struct CommandList(Vec<Bytes>);
+struct CommandListMachine(Vec<Bytes>);
 
-impl Machine for CommandList {
+impl Machine for CommandListMachine {
     type Output = usize;
 
     fn apply(&mut self, position: u64, command: &Bytes, records: &mut Vec<Record>) -> usize {
@@ -51,8 +51,9 @@ impl DataDir {
         let disk =
             StorageThreads::start(Arc::new(Directory::new(&self.0.join(DIR)).unwrap())).unwrap();
         CoreRuntime::new(1).block_on(async {
-            let group =
-                Group::open(disk, Settings::default(), CommandList::default()).await.unwrap();
+            let group = Group::open(disk, Settings::default(), CommandListMachine::default())
+                .await
+                .unwrap();
             for number in 0..100 {
                 group.propose_and_wait(Bytes::from(vec![number; 2_000])).await.unwrap();
             }

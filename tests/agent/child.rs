@@ -30,7 +30,7 @@ fn child_starts_only_after_its_config_exists() {
          --file orders.yaml=./app.yaml -- ./orders -c 'cp app.yaml seen; python3 app.py {port}'",
         server.address()
     ));
-    agent.wait_problem("orders.yaml does not exist");
+    agent.wait_for_problem("orders.yaml does not exist");
     assert_eq!((agent.event_count("child_started"), listed_ports(&server)), (0, vec![]));
     publish(&server, "orders.yaml", "a: 1");
     wait_for_listed_ports(&server, &[port]);
@@ -94,9 +94,9 @@ fn a_changed_environment_restarts_the_child() {
     home.wait_for_file("seen", "1 /nowhere\n");
     wait_for_listed_ports(&server, &[1]);
     delete_config(&server, "env");
-    agent.wait_problem("the config does not exist");
+    agent.wait_for_problem("the config does not exist");
     publish(&server, "env", &format!("db.url={}", "x".repeat(128 << 10)));
-    agent.wait_problem("exceed 128 KiB");
+    agent.wait_for_problem("exceed 128 KiB");
     assert_eq!((agent.limit_hits("environment_bytes"), agent.event_count("child_started")), (1, 1));
     publish(&server, "env", "db.url=2");
     home.wait_for_file("seen", "1 /nowhere\n2\n");
@@ -149,7 +149,7 @@ fn env_config_is_parsed_according_to_its_format() {
         ("l", "yaml", "a: {b: secret}\nA_B: 2", "become the variable APP_A_B"),
     ] {
         let agent = publish_as(data_id, kind, content);
-        agent.wait_problem(problem);
+        agent.wait_for_problem(problem);
         assert_eq!(agent.event_count("child_started"), 0);
         assert!(!agent.log().contains("secret"));
     }

@@ -27,7 +27,7 @@ fn run_nacre(home: &AgentEnv, arguments: &[&str], input: &str) -> Option<String>
     output.status.success().then(|| String::from_utf8(output.stdout).unwrap())
 }
 
-pub fn create_admin(server: &Server) -> AgentEnv {
+pub fn create_admin_and_env(server: &Server) -> AgentEnv {
     let mut home = AgentEnv::new(&server.address());
     home.write("password", PASSWORD);
     let data = server.home().join("data");
@@ -73,12 +73,12 @@ fn agent_fails_over_from_a_frozen_server() {
 fn agent_logs_in_again_when_its_token_expires() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
     let server = Server::start_with(&[AUTH_FLAGS, lifetime].concat());
-    let home = create_admin(&server);
+    let home = create_admin_and_env(&server);
     home.write("password", "wrong");
     let agent = home.start(
         "--password-file password --service orders --port 1 --check none --lease 2s --file a=a",
     );
-    agent.wait_problem("check the user, the password");
+    agent.wait_for_problem("check the user, the password");
     home.write("password", format!("{PASSWORD}\r\n"));
     agent.wait_status("/services/0/registered", true);
     until("a second login", || agent.event_count("logged_in") > 1);
@@ -88,14 +88,14 @@ fn agent_logs_in_again_when_its_token_expires() {
     }
     assert!(!agent.log().contains(PASSWORD));
     let anonymous = AgentEnv::new(&server.address());
-    anonymous.start("--config a").wait_problem("the server requires authentication");
+    anonymous.start("--config a").wait_for_problem("the server requires authentication");
 }
 
 #[test]
-fn supports_tls_context_path_and_token_rotation() {
+fn agent_works_with_tls_a_context_path_and_token_rotation() {
     let certificates = Certificates::generate();
     let mut server = Server::start_with(&AUTH_FLAGS);
-    let mut home = create_admin(&server);
+    let mut home = create_admin_and_env(&server);
     server.kill();
     server.add_arguments(&as_strs(
         &[certificates.http_arguments(), certificates.grpc_arguments()].concat(),
@@ -111,17 +111,17 @@ fn supports_tls_context_path_and_token_rotation() {
 
     home.write("token", "invalid");
     let agent = home.start("--file a=b --token-file token");
-    agent.wait_problem("the server rejects the token");
+    agent.wait_for_problem("the server rejects the token");
     home.write("token", run_nacre(&home, &["login"], "password").unwrap());
     home.wait_for_file("b", "1");
 
     let other = Certificates::generate();
     home.start(&format!("--config a --ca-file {}", other.path("authority")))
-        .wait_problem("certificate");
+        .wait_for_problem("certificate");
 }
 
 #[test]
-fn maximum_watches_and_instances_fit_on_one_connection() {
+fn one_agent_connection_carries_the_maximum_watches_and_instances() {
     let (server, home) = start();
     let services = (1..=50).map(|port| format!("{{name: orders, port: {port}, check: none}},"));
     home.write("agent.yaml", format!("services: [{}]", services.collect::<String>()));
@@ -134,27 +134,28 @@ fn maximum_watches_and_instances_fit_on_one_connection() {
 }
 
 #[test]
-fn error_names_the_disabled_module() {
+fn agent_error_names_the_server_module_that_is_disabled() {
     for (mode, flags, disabled) in [
         ("naming", "--file a=a", "config"),
         ("config", "--service a --port 1 --check none --timeout 1s --drain 0", "naming"),
     ] {
         let server = Server::start_with(&["-D", &format!("nacos.functionMode={mode}")]);
         let mut agent = AgentEnv::new(&server.address()).start(flags);
-        agent.wait_problem(&format!("the server's {disabled} module is disabled"));
+        agent.wait_for_problem(&format!("the server's {disabled} module is disabled"));
         agent.kill();
     }
 }
 
 #[test]
-fn an_oversized_message_is_rejected() {
+fn agent_rejects_an_oversized_grpc_response() {
     let port = free_port();
-    let _server = GrpcServer::on_port(port + 1_000, |path, _| match path.ends_with("/Check") {
-        true => Reply::Message(vec![8, 1]),
-        false => Reply::Message(vec![0; (32 << 20) + 1]),
-    });
+    let _server =
+        GrpcServer::listen_on_port(port + 1_000, |path, _| match path.ends_with("/Check") {
+            true => Reply::Message(vec![8, 1]),
+            false => Reply::Message(vec![0; (32 << 20) + 1]),
+        });
     let agent = AgentEnv::new(&format!("127.0.0.1:{port}")).start("--config a");
-    agent.wait_problem("the message exceeds");
+    agent.wait_for_problem("the message exceeds");
     assert!(agent.limit_hits("message_bytes") > 0);
 }
 
@@ -177,7 +178,7 @@ fn start_slow_proxy(listener: TcpListener, target: SocketAddr) {
 }
 
 #[test]
-fn slow_config_download_may_exceed_the_timeout() {
+fn agent_timeout_does_not_abort_a_slow_config_download() {
     let (server, proxy) = (Server::start(), Port::open());
     let content = "x".repeat(800_000);
     publish(&server, "a", &content);

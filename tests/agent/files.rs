@@ -1,8 +1,8 @@
 //! Config files, templates, validation and reloads.
 
 use crate::agent::support::{
-    BackgroundLoad, assert_contains, change_instance, delete_config, is_root_or_skip, publish,
-    start, wait_for_listed_ports,
+    BackgroundLoad, assert_contains, delete_config, is_root_or_skip, publish,
+    register_or_deregister, start, wait_for_listed_ports,
 };
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -56,7 +56,7 @@ fn a_reader_never_sees_a_partial_file_when_the_agent_is_killed() {
 }
 
 #[test]
-fn new_file_is_validated_in_a_private_directory_with_its_siblings() {
+fn new_file_is_validated_in_a_private_directory_next_to_its_sibling_files() {
     let (server, home) = start();
     publish(&server, "a", "new");
     home.write("a.yaml", "old");
@@ -81,7 +81,7 @@ fn new_file_is_validated_in_a_private_directory_with_its_siblings() {
     assert!(!directory.exists());
 
     publish(&server, "a", "new");
-    home.start("--file a=a.yaml --reload false").wait_problem("exit status: 1");
+    home.start("--file a=a.yaml --reload false").wait_for_problem("exit status: 1");
     assert_eq!(file_names(&home), [".nacre-reload.a.yaml.tmp", "a.yaml", "hold"]);
 }
 
@@ -130,7 +130,7 @@ fn old_file_is_kept_on_full_disk_and_updated_once_space_is_freed() {
     let new = "new".repeat(4_000);
     publish(&server, "a", &new);
     agent.wait_status("/files/0/state", "stale");
-    agent.wait_problem(r#""component":"cache","error":"No space left"#);
+    agent.wait_for_problem(r#""component":"cache","error":"No space left"#);
     assert_eq!(home.read(&path("a")), "old");
     home.remove(&path("ballast"));
     home.wait_for_file(&path("a"), &new);
@@ -157,7 +157,7 @@ fn rapid_changes_are_debounced_and_the_last_content_wins() {
 }
 
 #[test]
-fn a_hanging_command_delays_neither_checks_nor_other_files() {
+fn hanging_command_delays_neither_health_checks_nor_other_files() {
     let (server, home) = start();
     home.write("hold", "");
     let settings = format!(
@@ -188,7 +188,7 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
     home.write("hold", "");
     let line = format!("--file a=a --reload '{BLOCKING_COMMAND}; cp a seen'");
     let agent = home.start(&format!("{line} --command-timeout 500ms"));
-    agent.wait_problem("killed after 500ms");
+    agent.wait_for_problem("killed after 500ms");
     assert!(agent.limit_hits("command_timeout") > 0);
     home.remove("hold");
     until("a reload succeeds", || agent.event_count("reloaded") == 1);
@@ -197,7 +197,7 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
 
     publish(&server, "a", "2");
     let mut agent = home.start("--file a=a --reload false");
-    agent.wait_problem("exit status: 1");
+    agent.wait_for_problem("exit status: 1");
     agent.kill();
     home.start(&format!("{line} --once")).assert_exit(0);
     assert_eq!(home.read("seen"), "2");
@@ -209,19 +209,19 @@ fn a_reload_is_repeated_after_a_timeout_and_after_a_crash() {
 fn file_is_kept_when_config_is_deleted_or_server_loses_data() {
     let (mut server, home) = start();
     publish(&server, "a", "\u{feff}secret: 1\r\n");
-    change_instance(&server, "POST", "127.0.0.1", 1);
+    register_or_deregister(&server, "POST", "127.0.0.1", 1);
     home.write("t", "{{ services.orders | map(attribute='address') | join }}");
     let agent = home.start("--file a=a --watch orders --template t=b");
     home.wait_for_file("a", "\u{feff}secret: 1\r\n");
     home.wait_for_file("b", "127.0.0.1:1");
     delete_config(&server, "a");
-    agent.wait_problem("config DEFAULT_GROUP@@a does not exist");
+    agent.wait_for_problem("config DEFAULT_GROUP@@a does not exist");
 
     server.kill();
     agent.wait_status("/live", false);
     let mut empty = Server::spawn_on(server.http_port(), &[]);
     empty.wait_ready();
-    agent.wait_problem("has 0 healthy instances");
+    agent.wait_for_problem("has 0 healthy instances");
     assert_eq!([home.read("a"), home.read("b")], ["\u{feff}secret: 1\r\n", "127.0.0.1:1"]);
     publish(&empty, "a", "2");
     home.wait_for_file("a", "2");
@@ -233,7 +233,7 @@ fn once_flag_writes_files_and_dry_run_flag_only_prints() {
     let (server, home) = start();
     publish(&server, "p", "# comment\nmax\\ size : 1\\\n  0\r\nname=\\u00e4 $(touch x)\n");
     for (ip, port) in [("127.0.0.2", 1), ("::1", 2), ("127.0.0.1", 3)] {
-        change_instance(&server, "POST", ip, port);
+        register_or_deregister(&server, "POST", ip, port);
     }
     wait_for_listed_ports(&server, &[1, 2, 3]);
     let template = "{% set p = configs.p | from_properties %}{{ p['max size'] }} {{ p.name }}\
@@ -275,7 +275,7 @@ fn template_errors_and_limits_are_reported() {
         home.start("--config a --template undefined=u --template large=l --template slow=s");
     for text in ["undefined:2: undefined value", "output exceeds", "more than 5000000 instructions"]
     {
-        agent.wait_problem(text);
+        agent.wait_for_problem(text);
     }
     assert!(agent.limit_hits("template") >= 2);
     assert_eq!(file_names(&home), ["large", "slow", "undefined"]);
@@ -284,8 +284,8 @@ fn template_errors_and_limits_are_reported() {
 #[test]
 fn empty_output_and_invalid_addresses_are_not_written() {
     let (server, home) = start();
-    change_instance(&server, "POST", "127.0.0.1", 0);
-    change_instance(&server, "POST", "127.0.0.1", 1);
+    register_or_deregister(&server, "POST", "127.0.0.1", 0);
+    register_or_deregister(&server, "POST", "127.0.0.1", 1);
     wait_for_listed_ports(&server, &[0, 1]);
     home.write("t", "{{ services.orders | map(attribute='address') | join }}");
     symlink("missing/real", home.path("link")).unwrap();
@@ -293,7 +293,7 @@ fn empty_output_and_invalid_addresses_are_not_written() {
     assert_eq!(home.read("missing/real"), "127.0.0.1:1");
 
     home.write("t", " \n");
-    home.start("--watch orders --template t=link").wait_problem("output is empty");
+    home.start("--watch orders --template t=link").wait_for_problem("output is empty");
     assert_eq!(home.read("link"), "127.0.0.1:1");
     home.start("--watch orders --template t=link --allow-empty --once").assert_exit(0);
     assert_eq!(home.read("link"), " \n");
@@ -310,8 +310,8 @@ fn cache_keeps_last_valid_content_of_invalid_or_deleted_configs() {
     publish(&server, "a", "bad");
     delete_config(&server, "b");
     let mut agent = home.start(line);
-    agent.wait_problem("validation failed");
-    agent.wait_problem("does not exist");
+    agent.wait_for_problem("validation failed");
+    agent.wait_for_problem("does not exist");
     agent.signal(Signal::TERM);
     agent.assert_exit(0);
 

@@ -1,6 +1,8 @@
 //! Tests of the agent's local DNS and HTTP servers and its disk cache.
 
-use crate::agent::support::{assert_contains, change_instance, healthy_hosts, publish, start};
+use crate::agent::support::{
+    assert_contains, healthy_hosts, publish, register_or_deregister, start,
+};
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::{self, get_text, send};
 use nacre_testkit::server::free_port;
@@ -29,7 +31,7 @@ fn restarted_agent_serves_cache_until_the_server_is_back() {
     }
     let ((mut server, home), http, dns) = (start(), free_port(), free_port());
     publish(&server, "a", "1");
-    change_instance(&server, "POST", "127.0.0.2", 80);
+    register_or_deregister(&server, "POST", "127.0.0.2", 80);
     let line = format!(
         "--cache cache --file a=a --config a --watch orders --http 127.0.0.1:{http} \
          --dns 127.0.0.1:{dns}"
@@ -57,8 +59,8 @@ fn restarted_agent_serves_cache_until_the_server_is_back() {
 
     server.start_again();
     publish(&server, "a", "2");
-    change_instance(&server, "DELETE", "127.0.0.2", 80);
-    change_instance(&server, "POST", "127.0.0.3", 80);
+    register_or_deregister(&server, "DELETE", "127.0.0.2", 80);
+    register_or_deregister(&server, "POST", "127.0.0.3", 80);
     home.wait_for_file("a", "2");
     until("DNS catches up", || dig(dns, "+short orders.nacos") == "127.0.0.3\n");
     agent.wait_status("/live", true);
@@ -105,8 +107,8 @@ fn cache_format_1_is_read_and_unusable_caches_are_ignored() {
     ] {
         write(content, mode);
         let agent = home.start(&format!("{line} {flags}"));
-        agent.wait_problem(problem);
-        agent.wait_problem("no server has sent DEFAULT_GROUP@@a yet");
+        agent.wait_for_problem(problem);
+        agent.wait_for_problem("no server has sent DEFAULT_GROUP@@a yet");
         assert!(!home.path("a").exists());
     }
 }
@@ -116,7 +118,7 @@ fn local_http_is_read_only_and_serves_only_watched_resources() {
     let ((server, home), http) = (start(), free_port());
     publish(&server, "a", "1");
     publish(&server, "private", "secret");
-    change_instance(&server, "POST", "127.0.0.2", 80);
+    register_or_deregister(&server, "POST", "127.0.0.2", 80);
     let line = "--config a --config missing --watch orders --file private=p";
     let agent = home.start(&format!("{line} --http 127.0.0.1:{http}"));
     agent.wait_status("/ready", true);
@@ -166,9 +168,9 @@ fn local_dns_resolves_services_and_truncates_large_responses() {
         return;
     }
     let ((server, home), http, dns) = (start(), free_port(), free_port());
-    change_instance(&server, "POST", "::1", 81);
+    register_or_deregister(&server, "POST", "::1", 81);
     for last in 1..=40 {
-        change_instance(&server, "POST", &format!("127.0.0.{last}"), 80);
+        register_or_deregister(&server, "POST", &format!("127.0.0.{last}"), 80);
     }
     let line = "--watch orders --watch shop@@com.Empty --watch a.b --watch a_b";
     let agent = home.start(&format!("{line} --http 127.0.0.1:{http} --dns 127.0.0.1:{dns}"));

@@ -1,6 +1,6 @@
 //! Tests of the `nacre lock` command.
 
-use crate::agent::connection::{AUTH_FLAGS, PASSWORD, create_admin};
+use crate::agent::connection::{AUTH_FLAGS, PASSWORD, create_admin_and_env};
 use crate::agent::support::{assert_contains, child_pids};
 use nacre_client::messages::GrpcStream;
 use nacre_proto::standard::Message;
@@ -58,7 +58,7 @@ fn prepare_scripts(mut home: AgentEnv) -> AgentEnv {
 
 fn wait_until_locks_are_available(home: &AgentEnv) {
     until("a lock is granted", || {
-        home.start_lock("probe --timeout 30s -- touch probe").wait();
+        home.start_lock("probe --timeout 30s -- touch probe").wait_for_exit();
         home.path("probe").exists()
     });
 }
@@ -117,7 +117,7 @@ impl MockLockServer {
                 (_, status) => Reply::Status(status),
             };
         let home = prepare_scripts(AgentEnv::new(&format!("127.0.0.1:{port}")));
-        Self { status, home, _server: GrpcServer::on_port(port + 1_000, respond) }
+        Self { status, home, _server: GrpcServer::listen_on_port(port + 1_000, respond) }
     }
 
     fn run_ignoring_sigterm(&self, flags: &str) -> Agent {
@@ -159,7 +159,7 @@ fn lock_runs_commands_one_at_a_time_in_arrival_order() {
 }
 
 #[test]
-fn reports_exit_codes_and_forwards_signals() {
+fn lock_command_reports_exit_codes_and_forwards_signals() {
     let (server, mut home) = start_server_and_env();
     let long_name = format!("{} -- true", "x".repeat(513));
     for (line, code, message) in [
@@ -216,7 +216,7 @@ fn leftover_descendants_are_killed_before_lock_release() {
 }
 
 #[test]
-fn an_unrenewed_lease_terminates_and_then_kills_all_descendants() {
+fn unrenewed_lease_sends_sigterm_then_sigkill_to_all_descendants() {
     let mock = MockLockServer::start(8_000, Duration::ZERO);
     let mut lock = mock.run_ignoring_sigterm("--lease 8s --stop-timeout 3s");
     mock.status.store(14, SeqCst);
@@ -261,7 +261,7 @@ fn killing_lock_process_or_watchdog_kills_all_descendants() {
 }
 
 #[test]
-fn a_revoked_grant_kills_the_command_immediately() {
+fn losing_the_lock_on_the_server_kills_the_command_immediately() {
     let mut mock = MockLockServer::start(600_000, Duration::ZERO);
     // A child that `nacre lock` inherits through `exec` does not belong to the command.
     mock.home.write("wrapper", "(sh hold; echo survived > inherited) & exec \"$@\"");
@@ -276,7 +276,7 @@ fn a_revoked_grant_kills_the_command_immediately() {
 }
 
 #[test]
-fn lease_starts_when_the_request_is_sent() {
+fn lease_time_counts_from_the_request_not_from_the_response() {
     let mock = MockLockServer::start(1_000, Duration::from_millis(700));
     mock.home.start_lock("job --lease 1s -w 0 --timeout 1s -- touch ran").assert_exit(69);
     assert!(!mock.home.path("ran").exists());
@@ -311,10 +311,10 @@ fn the_holder_keeps_the_lock_when_its_server_is_killed() {
 }
 
 #[test]
-fn an_expired_token_is_replaced_and_bad_credentials_fail() {
+fn an_expired_token_is_renewed_and_bad_credentials_fail() {
     let lifetime = ["-D", "nacos.core.auth.plugin.nacos.token.expire.seconds=3"];
     let server = Server::start_with(&[AUTH_FLAGS, lifetime].concat());
-    let mut home = prepare_scripts(create_admin(&server));
+    let mut home = prepare_scripts(create_admin_and_env(&server));
     wait_until_locks_are_available(&home);
     home.write("password", "wrong");
     let log = home.start_lock("job --password-file password -- true").assert_exit(77);

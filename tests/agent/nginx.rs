@@ -108,9 +108,9 @@ fn no_request_fails_during_redeploys_and_cluster_restarts() {
     let good = home.read("nginx.conf");
     until("the cluster has a leader", || cluster.publish(0, "probe", "2"));
     publish(&cluster.nodes[0], "extra", "no such directive;");
-    nginx.agent.wait_problem("validation failed");
+    nginx.agent.wait_for_problem("validation failed");
     upstream.0.signal(Signal::TERM);
-    nginx.agent.wait_problem("has 0 healthy instances");
+    nginx.agent.wait_for_problem("has 0 healthy instances");
     load.finish();
     assert_eq!(home.read("nginx.conf"), good);
     assert_eq!(nginx.agent.event_count("child_started"), 1);

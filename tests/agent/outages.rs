@@ -1,7 +1,8 @@
 //! Tests of the agent against a node without a quorum and a server that has lost its data.
 
 use crate::agent::support::{
-    change_instance, change_service_instance, healthy_hosts, publish, start, wait_for_listed_ports,
+    change_service_instance, healthy_hosts, publish, register_or_deregister, start,
+    wait_for_listed_ports,
 };
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::http::send;
@@ -38,9 +39,9 @@ fn without_quorum_agent_creates_missing_files_but_replaces_none() {
     let child = "--env a -- sh -c 'cat plain rendered new >seen; exec sleep 600'";
     let agent = home.start(&format!("{files} --file a=new {child}"));
     home.wait_for_file("seen", "v2<v2>v1");
-    agent.wait_problem("cannot confirm");
+    agent.wait_for_problem("cannot confirm");
     let cached = home.start(&local);
-    cached.wait_problem("cannot confirm");
+    cached.wait_for_problem("cannot confirm");
     assert_eq!(send(http, "GET", "/nacos/v1/cs/configs?group=g&dataId=b").status, 404);
 
     cluster.nodes[1].respawn();
@@ -59,7 +60,7 @@ fn without_quorum_only_files_of_ephemeral_instances_are_updated() {
     let instance = format!("serviceName=stored&ip=127.0.0.1&port={port}&ephemeral=false");
     let register = format!("/nacos/v1/ns/instance?{instance}");
     until("the write succeeds", || send(&cluster.nodes[0], "POST", &register).status == 200);
-    change_instance(&cluster.nodes[0], "POST", "127.0.0.1", 7);
+    register_or_deregister(&cluster.nodes[0], "POST", "127.0.0.1", 7);
     wait_for_listed_ports(&cluster.nodes[0], &[7]);
     let home = AgentEnv::new(&cluster.nodes[0].address());
     home.write("p", "{{ services.stored[0].port }}");
@@ -77,7 +78,7 @@ fn without_quorum_only_files_of_ephemeral_instances_are_updated() {
     let _ephemeral = home.start("--watch orders --template e=orders");
     home.wait_for_file("orders", "7");
     home.wait_for_file("new", &port);
-    agent.wait_problem("cannot confirm");
+    agent.wait_for_problem("cannot confirm");
     assert_eq!(home.read("stored"), "newer");
     cluster.nodes[1].respawn();
     home.wait_for_file("stored", &port);
@@ -87,7 +88,7 @@ fn without_quorum_only_files_of_ephemeral_instances_are_updated() {
 fn service_lost_by_server_does_not_block_updates_of_its_group() {
     let (mut server, home) = start();
     change_service_instance(&server, "lost", "POST", "127.0.0.1", 1);
-    change_instance(&server, "POST", "127.0.0.1", 2);
+    register_or_deregister(&server, "POST", "127.0.0.1", 2);
     wait_for_listed_ports(&server, &[2]);
     home.write("t", PORTS_TEMPLATE);
     let line = "--cache cache --watch * --template t=ports";
@@ -96,7 +97,7 @@ fn service_lost_by_server_does_not_block_updates_of_its_group() {
     server.kill();
     let mut empty = Server::spawn_on(server.http_port(), &[]);
     empty.wait_ready();
-    change_instance(&empty, "POST", "127.0.0.1", 3);
+    register_or_deregister(&empty, "POST", "127.0.0.1", 3);
     let agent = home.start(line);
     home.wait_for_file("ports", "13");
     // If the server had withheld the empty list, the agent would have logged a data loss first.
@@ -106,10 +107,10 @@ fn service_lost_by_server_does_not_block_updates_of_its_group() {
 }
 
 #[test]
-fn cache_is_kept_when_the_server_has_lost_its_data() {
+fn agent_cache_is_kept_when_the_server_has_lost_its_data() {
     let ((mut server, home), http) = (start(), free_port());
     publish(&server, "a", "mode=1\n");
-    change_instance(&server, "POST", "127.0.0.1", 7);
+    register_or_deregister(&server, "POST", "127.0.0.1", 7);
     wait_for_listed_ports(&server, &[7]);
     home.write("t", PORTS_TEMPLATE);
     let files = "--cache cache --file a=a --watch * --watch orders --template t=ports";
@@ -126,7 +127,7 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     ["a", "ports", "seen"].into_iter().for_each(|name| home.remove(name));
     let agent = home.start(&line);
     home.wait_for_file("seen", "1 mode=1 7\n");
-    agent.wait_problem("may have lost its data");
+    agent.wait_for_problem("may have lost its data");
     assert_eq!(healthy_hosts(http)[0]["port"], 7);
     drop(agent);
     home.start(&format!("{files} --once")).assert_exit(0);
@@ -140,8 +141,8 @@ fn cache_is_kept_when_the_server_has_lost_its_data() {
     drop(agent);
 
     // If the server knows the service, its empty list is trusted.
-    change_instance(&empty, "POST", "127.0.0.1", 8);
-    change_instance(&empty, "DELETE", "127.0.0.1", 8);
+    register_or_deregister(&empty, "POST", "127.0.0.1", 8);
+    register_or_deregister(&empty, "DELETE", "127.0.0.1", 8);
     wait_for_listed_ports(&empty, &[]);
     let agent = home.start(&format!("--cache cache {list} --retain-instances 1h"));
     agent.wait_status("/live", true);

@@ -72,7 +72,7 @@ fn get_returns_configs_and_subscribers_are_notified() {
     client.call("GET a").expect_reply(&format!("$35\r\n1||{MD5_OF_1}\r\n"));
     client.call("GET bar").expect_reply("$2\r\na|\r\n");
     client.call("GET cut").expect_reply("-ERR the config contains ||").read_until("\r\n");
-    agent.wait_problem("the config contains ||");
+    agent.wait_for_problem("the config contains ||");
     client.call("GET missing").call("GET private").expect_reply("$-1\r\n$-1\r\n");
     client.call("KEYS *").expect_reply(&resp_array("a bar cut"));
     for command in ["SET a 2", "HELLO 3", "CONFIG SET dir /", "GET", "SELECT 1"] {
@@ -110,7 +110,7 @@ fn a_subscriber_is_notified_after_a_restart_of_the_agent() {
 }
 
 #[test]
-fn missing_data_bad_input_and_limits_return_errors() {
+fn redis_commands_fail_on_unloaded_data_bad_input_and_limits() {
     let (home, port) = (AgentEnv::new(&format!("127.0.0.1:{}", free_port())), free_port());
     let agent = home.start(&format!("--config a --redis 127.0.0.1:{port}"));
     agent.wait_status("/ready", false);

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 const FAST_CHECKS: &str = "--service orders --check-interval 20ms --check-timeout 90s --drain 0";
 
 #[test]
-fn registration_changes_only_at_the_check_thresholds() {
+fn health_changes_only_after_the_configured_consecutive_check_results() {
     let ((server, home), application) = (start(), Port::open());
     let (listener, port) = (application.listener().unwrap(), application.number());
 
@@ -81,10 +81,11 @@ fn tcp_grpc_and_command_checks_control_registration() {
     let ((server, home), mut tcp, grpc) = (start(), Port::closed(), free_port());
     let health = Arc::new(AtomicU8::new(1));
     let shared = health.clone();
-    let _grpc = GrpcServer::on_port(grpc, move |_, request| match request.ends_with(b"shop") {
-        true => Reply::Message(vec![8, shared.load(SeqCst)]),
-        false => Reply::Status(5),
-    });
+    let _grpc =
+        GrpcServer::listen_on_port(grpc, move |_, request| match request.ends_with(b"shop") {
+            true => Reply::Message(vec![8, shared.load(SeqCst)]),
+            false => Reply::Status(5),
+        });
     let (port, fast) = (tcp.number(), "name: orders, check-interval: 100ms");
     let settings = format!(
         "services:\n- {{{fast}, port: {port}}}\n\
@@ -135,7 +136,7 @@ fn graceful_stop_under_load_loses_no_request() {
 }
 
 #[test]
-fn instance_and_operator_changes_survive_agent_restarts() {
+fn instance_and_its_operator_edits_survive_agent_restarts() {
     let (server, home) = start();
     let line = format!("{FAST_CHECKS} --port 1 --check none --lease 10m --maintenance-file out");
     let mut agent = home.start(&format!("{line} --keep-registered --weight 2"));

@@ -1,6 +1,6 @@
 //! Tests of invalid settings and of the example files.
 
-use crate::agent::support::{assert_contains, change_instance, publish, start};
+use crate::agent::support::{assert_contains, publish, register_or_deregister, start};
 use nacre_testkit::agent::AgentEnv;
 use nacre_testkit::port::Port;
 use nacre_testkit::server::{binary, free_port};
@@ -111,10 +111,10 @@ fn example_systemd_unit_restarts_after_any_failure() {
 }
 
 #[test]
-fn the_example_settings_render_their_files() {
+fn agent_renders_the_files_of_the_example_settings() {
     let (server, home) = start();
     publish(&server, "orders.yaml", "size: 1\n");
-    change_instance(&server, "POST", "127.0.0.1", 80);
+    register_or_deregister(&server, "POST", "127.0.0.1", 80);
     crate::agent::support::wait_for_listed_ports(&server, &[80]);
     home.write("upstreams.j2", include_str!("../../tuning/agent/upstreams.j2"));
     let settings = include_str!("../../tuning/agent/agent.yaml").replace("/etc/nacre/", "");

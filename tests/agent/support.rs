@@ -27,7 +27,7 @@ pub fn delete_config(server: &Server, data_id: &str) {
 }
 
 /// Registers (POST) or deregisters (DELETE) an instance of `orders` that needs no heartbeats.
-pub fn change_instance(server: &Server, method: &str, ip: &str, port: u16) {
+pub fn register_or_deregister(server: &Server, method: &str, ip: &str, port: u16) {
     change_service_instance(server, "orders", method, ip, port);
 }
 

@@ -4,7 +4,7 @@ use crate::agent::support::{assert_contains, change_service_instance, publish, s
 use nacre_testkit::wait::until;
 
 #[test]
-fn filters_and_statements_are_rendered() {
+fn template_filters_and_statements_are_rendered() {
     let (server, home) = start();
     publish(&server, "y", "db: {hosts: [a, 'b \"&'], port: 5432, country: no}");
     publish(&server, "j", r#"{"a": [1, {"b": null}]}"#);
@@ -93,7 +93,7 @@ fn template_tracks_the_services_of_a_group() {
     home.remove("out");
     let configs: String = (0..196).map(|number| format!("--file {number}={number} ")).collect();
     let agent = home.start(&format!("{line} {configs}"));
-    agent.wait_problem("the group has too many services");
+    agent.wait_for_problem("the group has too many services");
     until("the limit is counted", || agent.limit_hits("watches") > 0);
     assert!(!home.path("out").exists());
 }

@@ -53,7 +53,7 @@ fn send_batch_endpoint_request(grpc: &Grpc, name: &str, endpoints: &[Value]) -> 
 }
 
 #[test]
-fn old_and_new_agent_cards_keep_all_fields_and_get_defaults() {
+fn cards_in_0_x_and_1_0_format_keep_their_fields_and_get_defaults() {
     let grpc = shared_node().admin(0).grpc();
     let old = agent_card("a2a-old", "1.0.0");
     let interfaces = json!([
@@ -110,7 +110,7 @@ fn repeated_release_is_a_no_op_and_latest_changes_only_on_request() {
 }
 
 #[test]
-fn service_registered_card_lists_the_endpoints_of_its_version() {
+fn card_with_registration_type_service_lists_its_versions_endpoints() {
     let (http, name) = (shared_node().admin(0), "a2a live");
     let (reader, provider) = (http.grpc(), http.grpc());
     let published = json!(["http://agent.invalid/a2a"]);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const ALL_AI_PERMISSIONS: Fields<'_> = &[("public:*:ai/*", "rw")];
 
 #[test]
-fn every_route_requires_its_permission() {
+fn every_ai_route_requires_its_permission() {
     let node = shared_node();
     let reader = node.create_user(0, "matrix-reader", &[("matrix:*:ai/*", "r")]);
     let other = [("matrix:*:config/*", "rw"), ("matrix:*:naming/*", "rw"), ("dev:*:*", "rw")];
@@ -39,7 +39,7 @@ fn every_route_requires_its_permission() {
 }
 
 #[test]
-fn permission_can_be_limited_to_one_resource() {
+fn permission_can_be_limited_to_one_ai_resource() {
     let node = shared_node();
     let (admin, user) =
         (node.admin(0), node.create_user(0, "one-name", &[("public:*:ai/one-own", "rw")]));
@@ -97,17 +97,17 @@ fn private_resource_is_not_found_for_other_users() {
     for (group, data_id) in [
         ("nacre-ai-record", "prompt.private.json"),
         ("nacos-ai-prompt", "private.json"),
-        (&own.version_group("1.0.0"), "content.json"),
+        (&own.version_config_group("1.0.0"), "content.json"),
     ] {
-        assert!(node.admin(0).config(group, data_id).is_some(), "{group}");
+        assert!(node.admin(0).read_config(group, data_id).is_some(), "{group}");
         let reply = other.get("/v1/cs/configs", &[("group", group), ("dataId", data_id)]);
         assert_eq!(reply.status, 403, "{group}");
     }
 }
 
 #[test]
-fn anonymous_reads_only_public_resources_and_writes_are_audited() {
-    let node = Fixture::start_node(&[
+fn anonymous_users_read_only_public_resources_and_writes_are_audited() {
+    let node = TestCluster::start_node(&[
         "nacos.core.auth.nacos.anonymous.ai.enabled=true",
         "nacre.log=warn,nacre::audit=info",
         "nacre.log.format=json",

@@ -1,7 +1,7 @@
 //! Tests of MCP servers' fixed addresses in services that have other instances or references.
 
 use crate::ai::mcp::{
-    config_json, direct_spec, field_values, list_instances, put_server_with_address, server,
+    config_json, direct_spec, field_values, list_instances, mcp_spec, put_server_with_address,
 };
 use crate::ai::support::*;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const MCP: &str = "/v3/admin/ai/mcp";
 
 fn try_release(http: &Http, name: &str, version: &str, endpoint: &str, is_draft: bool) -> Response {
-    let server = server(name, version, "mcp-sse").to_string();
+    let server = mcp_spec(name, version, "mcp-sse").to_string();
     let fields = [
         ("serverSpecification", &*server),
         ("endpointSpecification", endpoint),
@@ -23,12 +23,12 @@ pub fn release_server(http: &Http, name: &str, version: &str, endpoint: &str) ->
     try_release(http, name, version, endpoint, false).data().as_str().unwrap().to_owned()
 }
 
-pub fn gateway_versions(http: &Http, id: &str) -> Value {
+pub fn versions_seen_by_gateways(http: &Http, id: &str) -> Value {
     let file = config_json(http, "mcp-server-versions", &format!("{id}-mcp-versions.json"));
     file.map_or(json!([]), |file| field_values(&file["versionDetails"], "version"))
 }
 
-fn change_instance(http: &Http, method: &str, service: &str, port: &str, ephemeral: &str) {
+fn instance_request(http: &Http, method: &str, service: &str, port: &str, ephemeral: &str) {
     let fields = [
         ("groupName", "mcp-endpoints"),
         ("serviceName", service),
@@ -51,18 +51,18 @@ fn wait_for_ports(http: &Http, service: &str, expected: &[u16]) {
 fn fixed_address_is_registered_once_ephemeral_instances_are_gone() {
     let (http, name) = (shared_node().admin(0), "fixed-ephemeral");
     let id = release_server(&http, name, "1", "null");
-    change_instance(&http, "POST", "fixed-ephemeral::1", "80", "true");
-    change_instance(&http, "DELETE", "fixed-ephemeral::1", "80", "true");
-    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 81);
+    instance_request(&http, "POST", "fixed-ephemeral::1", "80", "true");
+    instance_request(&http, "DELETE", "fixed-ephemeral::1", "80", "true");
+    put_server_with_address(&http, &mcp_spec(name, "1", "mcp-sse"), 81);
     wait_for_ports(&http, "fixed-ephemeral::1", &[81]);
 
     try_release(&http, name, "2", &direct_spec(82), true).data();
-    change_instance(&http, "POST", "fixed-ephemeral::2", "80", "true");
+    instance_request(&http, "POST", "fixed-ephemeral::2", "80", "true");
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name)]);
     assert_eq!(submit().status, 409);
     release_server(&http, name, "3", &direct_spec(83));
-    assert_eq!(gateway_versions(&http, &id), json!(["1", "3"]));
-    change_instance(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
+    assert_eq!(versions_seen_by_gateways(&http, &id), json!(["1", "3"]));
+    instance_request(&http, "DELETE", "fixed-ephemeral::2", "80", "true");
     submit().data();
     wait_for_ports(&http, "fixed-ephemeral::2", &[82]);
 }
@@ -72,7 +72,7 @@ fn unregistrable_fixed_address_does_not_block_other_mcp_versions() {
     let (http, name) = (shared_node().admin(0), "fixed-blocked");
     // Simulates an ephemeral instance that registers just after a submit has checked for none.
     let id = try_release(&http, name, "1", &direct_spec(81), true).data();
-    change_instance(&http, "POST", "fixed-blocked::1", "80", "true");
+    instance_request(&http, "POST", "fixed-blocked::1", "80", "true");
     let mut record = config_json(&http, "nacre-ai-record", "mcp.fixed-blocked.json").unwrap();
     record["versions"][0]["status"] = "online".into();
     record["pending"] = json!({"versions": ["1"]});
@@ -80,21 +80,21 @@ fn unregistrable_fixed_address_does_not_block_other_mcp_versions() {
 
     release_server(&http, name, "2", &direct_spec(82));
     wait_for_ports(&http, "fixed-blocked::2", &[82]);
-    assert_eq!(gateway_versions(&http, id.as_str().unwrap()), json!(["1", "2"]));
+    assert_eq!(versions_seen_by_gateways(&http, id.as_str().unwrap()), json!(["1", "2"]));
     let submit = || http.post(&format!("{MCP}/submit"), &[("mcpName", name), ("version", "1")]);
     assert!(submit().text().contains("has ephemeral instances"));
-    change_instance(&http, "DELETE", "fixed-blocked::1", "80", "true");
+    instance_request(&http, "DELETE", "fixed-blocked::1", "80", "true");
     submit().data();
     wait_for_ports(&http, "fixed-blocked::1", &[81]);
 }
 
 #[test]
-fn registry_removes_only_the_address_that_it_registered() {
+fn deleting_an_mcp_server_keeps_instances_that_others_added_to_its_service() {
     let (http, name) = (shared_node().admin(0), "fixed-shared");
     release_server(&http, name, "1", &direct_spec(81));
-    change_instance(&http, "POST", "fixed-shared::1", "90", "false");
+    instance_request(&http, "POST", "fixed-shared::1", "90", "false");
     release_server(&http, name, "2", &direct_spec(82));
-    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 83);
+    put_server_with_address(&http, &mcp_spec(name, "1", "mcp-sse"), 83);
     wait_for_ports(&http, "fixed-shared::1", &[83, 90]);
     http.delete(MCP, &[("mcpName", name)]).data();
     wait_for_ports(&http, "fixed-shared::1", &[90]);
@@ -143,7 +143,7 @@ pub fn check_delete_release_race(nodes: &[Http]) {
         for http in nodes {
             wait_for_ports(http, &format!("{name}::1"), &[81]);
             until("the versions file is current", || {
-                gateway_versions(http, detail["id"].as_str().unwrap())
+                versions_seen_by_gateways(http, detail["id"].as_str().unwrap())
                     == field_values(&detail["allVersions"], "version")
             });
         }
@@ -152,7 +152,7 @@ pub fn check_delete_release_race(nodes: &[Http]) {
 
 #[test]
 fn mcp_server_referencing_its_own_service_can_change_its_address() {
-    let (http, server) = (shared_node().admin(0), server("fixed-own", "1", "mcp-sse"));
+    let (http, server) = (shared_node().admin(0), mcp_spec("fixed-own", "1", "mcp-sse"));
     put_server_with_address(&http, &server, 81);
     let data = json!({"groupName": "mcp-endpoints", "serviceName": "fixed-own::1"});
     let (specification, endpoint) = (server.to_string(), json!({"type": "REF", "data": data}));

@@ -44,7 +44,7 @@ fn uploaded_spec_is_served_as_json_and_stored_in_nacos_layout() {
     assert_eq!(found["pageItems"][0]["name"], "w1");
 
     let config = |group, data_id| -> Value {
-        serde_json::from_str(&http.config(group, data_id).unwrap()).unwrap()
+        serde_json::from_str(&http.read_config(group, data_id).unwrap()).unwrap()
     };
     let group = "agentspec__enc.7731__enc.302e302e31";
     assert_eq!(

@@ -1,6 +1,6 @@
 //! Tests that each request's memory and work are bounded, and that reads share encoded responses.
 
-use crate::ai::mcp::{expect_success, server};
+use crate::ai::mcp::{expect_success, mcp_spec};
 use crate::ai::skill::zip_archive;
 use crate::ai::support::*;
 use nacre_testkit::http::mock::{CLOSE, MockServer};
@@ -29,7 +29,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     let large = format!(r#"{{"name":"a","versionDetails":{}}}"#, object_array(500_000));
     let body = large.clone();
     let source = MockServer::start(move |request| request.respond_with(200, &[CLOSE], &body));
-    let node = Fixture::start_node(&[
+    let node = TestCluster::start_node(&[
         "nacre.memory.limit=256MiB",
         &format!(
             "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
@@ -39,7 +39,7 @@ fn documents_of_many_small_elements_stay_within_the_memory_limit() {
     let (admin, reader) =
         (node.admin(0), node.create_user(0, "reader", &[("other:*:config/*", "r")]));
     let release = |http: &Http, name: &str, count| {
-        let (server, tools) = (server(name, "1", "stdio"), object_array(count));
+        let (server, tools) = (mcp_spec(name, "1", "stdio"), object_array(count));
         let body = format!(
             r#"{{"serverSpecification":{server},"toolSpecification":{{"tools":{tools}}},
                 "mcpName":"{name}"}}"#
@@ -75,12 +75,12 @@ fn too_many_json_members_or_resource_tags_are_rejected() {
 }
 
 #[test]
-fn readers_share_one_cached_encoding_until_the_content_changes() {
-    let node = Fixture::start_node(&[]);
+fn concurrent_reads_share_one_encoded_response_until_content_changes() {
+    let node = TestCluster::start_node(&[]);
     let admin = node.admin(0);
     let put = |method, description: &str| {
         let tools = json!({"tools": [{"name": "a", "description": description}]}).to_string();
-        let server = server("read", "1", "stdio").to_string();
+        let server = mcp_spec("read", "1", "stdio").to_string();
         let fields = [("serverSpecification", &*server), ("toolSpecification", &tools)];
         admin.send(method, MCP, &fields).data();
     };
@@ -108,11 +108,13 @@ fn readers_share_one_cached_encoding_until_the_content_changes() {
 }
 
 #[test]
-fn mcp_list_scans_gateway_configs_once_despite_deleted_servers() {
-    let node = Fixture::start_node(&[]);
+fn listing_mcp_servers_scans_configs_once_regardless_of_deleted_servers() {
+    let node = TestCluster::start_node(&[]);
     let admin = node.admin(0);
     for name in ["kept", "gone-1", "gone-2", "gone-3"] {
-        admin.post(MCP, &[("serverSpecification", &server(name, "1", "stdio").to_string())]).data();
+        admin
+            .post(MCP, &[("serverSpecification", &mcp_spec(name, "1", "stdio").to_string())])
+            .data();
         if name != "kept" {
             admin.delete(MCP, &[("mcpName", name)]).data();
         }
@@ -124,7 +126,7 @@ fn mcp_list_scans_gateway_configs_once_despite_deleted_servers() {
 
 #[test]
 fn a_denied_upload_is_not_unpacked_and_is_audited() {
-    let node = Fixture::start_node(&["nacre.log=warn,nacre::audit=info"]);
+    let node = TestCluster::start_node(&["nacre.log=warn,nacre::audit=info"]);
     let user = node.create_user(0, "bob", &[("b:*:ai/own", "rw")]);
     let upload = |namespace, archive: &[u8]| {
         let path = format!("{SKILLS}/upload/batch");

@@ -39,8 +39,8 @@ fn assert_served(nodes: &[Http], key: &str, version: &str, template: &str) {
     for http in nodes {
         let prompt = Prompt(http, key);
         assert_eq!(served_template(http, key, version), template);
-        assert_eq!(prompt.version_in_config(version).as_deref(), Some(template), "{key} {version}");
-        assert_eq!(prompt.latest_in_config(), prompt.latest());
+        assert_eq!(prompt.stored_template(version).as_deref(), Some(template), "{key} {version}");
+        assert_eq!(prompt.stored_latest(), prompt.latest());
         assert_eq!(prompt.record()["pending"], Value::Null);
     }
 }
@@ -118,7 +118,7 @@ fn check_deletion_keeps_later_version(nodes: &[Http]) {
     }
 }
 
-fn check_versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
+fn check_versions_survive_kills(cluster: &mut TestCluster, nodes: &[Http]) {
     const VERSIONS: usize = 4;
     let done = AtomicUsize::new(0);
     thread::scope(|scope| {
@@ -145,7 +145,7 @@ fn check_versions_survive_kills(cluster: &mut Fixture, nodes: &[Http]) {
 
 #[test]
 fn no_version_is_lost_under_concurrent_writes_and_node_kills() {
-    let mut cluster = Fixture::start_cluster(&[]);
+    let mut cluster = TestCluster::start_cluster(&[]);
     let nodes: Vec<Http> = (0..3).map(|node| cluster.admin(node)).collect();
     check_concurrent_releases_have_one_winner(&nodes);
     check_draft_update_keeps_published_version(&nodes);

@@ -1,6 +1,6 @@
 //! Tests that responses match the published specifications and what third-party clients expect.
 
-use crate::ai::mcp::{expect_success, field_values, put_server_with_address, server};
+use crate::ai::mcp::{expect_success, field_values, mcp_spec, put_server_with_address};
 use crate::ai::skill::zip_archive;
 use crate::ai::support::*;
 use nacre_testkit::http::mock::{CLOSE, MockServer};
@@ -19,7 +19,7 @@ fn publish_and_get_card(card: &Value) -> Value {
 }
 
 #[test]
-fn agent_cards_have_security_fields_in_old_and_new_format() {
+fn agent_cards_have_security_fields_in_old_and_new_a2a_format() {
     let old = publish_and_get_card(&json!({
         "name": "form-old", "version": "1", "url": "http://127.0.0.1:1/",
         "securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "K"}},
@@ -69,7 +69,7 @@ fn mcp_server_restarted_while_offline_regains_its_endpoint() {
     let release = |tool: &str| {
         let request = json!({
             "mcpName": name.1,
-            "serverSpecification": server(name.1, "1", "mcp-sse"),
+            "serverSpecification": mcp_spec(name.1, "1", "mcp-sse"),
             "toolSpecification": {"tools": [{"name": tool}]},
         });
         grpc.call("ReleaseMcpServerRequest", request)["errorCode"].take()
@@ -98,7 +98,7 @@ fn mcp_registry_serves_placeholders_but_no_secret_values() {
             "name": "A", "isSecret": true, "value": value, "variables": variables,
         })
     };
-    let mut local = server("inputs", "1", "stdio");
+    let mut local = mcp_spec("inputs", "1", "stdio");
     local["description"] = "long ".repeat(30).into();
     local["packages"] = json!([{
         "registryType": "npm", "identifier": "a",
@@ -111,7 +111,8 @@ fn mcp_registry_serves_placeholders_but_no_secret_values() {
         ],
     }]);
     put_server_with_address(&shared_node().admin(0), &local, 81);
-    let reply = shared_node().registry(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
+    let reply =
+        shared_node().mcp_registry_client(0).get("/v0.1/servers/local%2Finputs/versions/1", &[]);
     assert!(!reply.text().contains("hidden"), "{}", reply.text());
     let served = reply.json()["server"].take();
     let values = field_values(&served["packages"][0]["environmentVariables"], "value");
@@ -122,10 +123,10 @@ fn mcp_registry_serves_placeholders_but_no_secret_values() {
 }
 
 #[test]
-fn registry_orders_and_filters_versions_and_allows_cors() {
-    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
+fn mcp_registry_orders_and_filters_versions_and_allows_cors() {
+    let (admin, registry) = (shared_node().admin(0), shared_node().mcp_registry_client(0));
     for (version, status) in [("3", "deleted"), ("2", "deprecated"), ("1", "active")] {
-        let mut server = server("filters/a", version, "stdio");
+        let mut server = mcp_spec("filters/a", version, "stdio");
         server["status"] = status.into();
         put_server_with_address(&admin, &server, 81);
     }
@@ -149,7 +150,7 @@ fn registry_orders_and_filters_versions_and_allows_cors() {
 }
 
 #[test]
-fn imported_mcp_server_keeps_its_source_status() {
+fn imported_mcp_server_keeps_the_status_it_had_in_the_source_registry() {
     let source = MockServer::start(|request| {
         let status = request.target.split('/').nth(3).unwrap_or_default();
         let packages = json!([{"registryType": "npm", "identifier": "a"}]);
@@ -157,7 +158,7 @@ fn imported_mcp_server_keeps_its_source_status() {
         let entry = json!({"server": server, "_meta": {OFFICIAL_META_KEY: {"status": status}}});
         request.respond_with(200, &[CLOSE], &entry.to_string());
     });
-    let node = Fixture::start_node(&[&format!(
+    let node = TestCluster::start_node(&[&format!(
         "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
         source.port()
     )]);
@@ -184,8 +185,9 @@ fn skill_names_and_descriptions_follow_the_agent_skills_spec() {
     let skill = [namespace, ("skillName", "a-b"), ("scope", "PUBLIC")];
     admin.post("/v3/admin/ai/skills/submit", &skill).data();
     admin.put("/v3/admin/ai/skills/scope", &skill).data();
-    let index =
-        shared_node().registry(0).get("/registry/rules/.well-known/agent-skills/index.json", &[]);
+    let index = shared_node()
+        .mcp_registry_client(0)
+        .get("/registry/rules/.well-known/agent-skills/index.json", &[]);
     let description = index.json()["skills"][0]["description"].take();
     assert_eq!(description.as_str().map(|text| text.chars().count()), Some(1_024));
 }

@@ -1,6 +1,6 @@
 //! Imports of tools from a mock MCP server, and of servers from another node, all on loopback.
 
-use crate::ai::mcp::{field_values, put_server_with_address, server};
+use crate::ai::mcp::{field_values, mcp_spec, put_server_with_address};
 use crate::ai::support::*;
 use nacre_testkit::http;
 use nacre_testkit::http::mock::{CLOSE, MockRequest, MockServer};
@@ -107,7 +107,7 @@ fn import_from_private_address_is_rejected_by_default() {
 
 #[test]
 fn tools_are_imported_from_an_allowed_address_within_limits() {
-    let (mock, node) = (MockMcpServer::start(), Fixture::start_node(&[ALLOW_LOOPBACK]));
+    let (mock, node) = (MockMcpServer::start(), TestCluster::start_node(&[ALLOW_LOOPBACK]));
     let console = node.console_client(0);
     let import = |transport, path| mock.import_tools(&console, "127.0.0.1", transport, path);
     for (transport, path) in
@@ -150,15 +150,15 @@ fn no_import_source_is_enabled_by_default() {
 }
 
 #[test]
-fn servers_are_imported_from_the_configured_registry() {
+fn mcp_servers_are_imported_from_the_configured_registry() {
     let source = shared_node().admin(0);
-    put_server_with_address(&source, &server("copied/remote", "1.0.0", "mcp-streamable"), 81);
-    let mut local = server("copied/local", "2.0.0", "stdio");
+    put_server_with_address(&source, &mcp_spec("copied/remote", "1.0.0", "mcp-streamable"), 81);
+    let mut local = mcp_spec("copied/local", "2.0.0", "stdio");
     local["packages"] = json!([{"registryType": "npm", "identifier": "a", "x-note": 1}]);
     put_server_with_address(&source, &local, 81);
-    let node = Fixture::start_node(&[&format!(
+    let node = TestCluster::start_node(&[&format!(
         "nacos.plugin.ai-resource-import.mcp-registry-protocol.endpoint=http://127.0.0.1:{}",
-        shared_node().registry(0).port
+        shared_node().mcp_registry_client(0).port
     )]);
     let admin = node.admin(0);
     let call = |action: &str, fields: &[(&str, &str)]| {

@@ -94,7 +94,7 @@ fn recreated_user_does_not_inherit_private_resources() {
     prompt.release("1", "isolated-secret").data();
     // Returns, for each read API, whether it exposes the resource.
     let is_visible = |http: &Http| {
-        let group = prompt.version_group("1");
+        let group = prompt.version_config_group("1");
         let query = json!({"group": group, "dataId": "content.json"});
         let list = |filter: Fields<'_>| {
             let fields = [&[("search", "blur"), ("includeInternal", "true")], filter].concat();
@@ -211,7 +211,7 @@ fn naming_api_hides_the_endpoints_of_a_private_mcp_server() {
     let (owner, other) =
         (node.create_user(0, "mcp-owner", &all), node.create_user(0, "mcp-other", &all));
     let (namespace, group) = (("namespaceId", "endpoints"), ("groupName", "mcp-endpoints"));
-    let server = crate::ai::mcp::server("hidden", "1", "mcp-sse").to_string();
+    let server = crate::ai::mcp::mcp_spec("hidden", "1", "mcp-sse").to_string();
     let endpoint = r#"{"type":"DIRECT","data":{"address":"127.0.0.1","port":"4711"}}"#;
     let fields = [namespace, ("serverSpecification", &server), ("endpointSpecification", endpoint)];
     owner.post("/v3/client/ai/mcp", &fields).data();

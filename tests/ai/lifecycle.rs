@@ -34,29 +34,31 @@ impl Prompt<'_> {
 
     #[track_caller]
     pub fn latest(&self) -> Option<String> {
-        self.query(&[]).map(|prompt| template(&prompt))
+        self.query(&[]).map(|prompt| template_text(&prompt))
     }
 
-    pub fn latest_in_config(&self) -> Option<String> {
+    pub fn stored_latest(&self) -> Option<String> {
         self.template_in_config("nacos-ai-prompt", &format!("{}.json", self.1))
     }
 
     /// Returns a version's template from the config in which Nacos would store it.
-    pub fn version_in_config(&self, version: &str) -> Option<String> {
-        self.template_in_config(&self.version_group(version), "content.json")
+    pub fn stored_template(&self, version: &str) -> Option<String> {
+        self.template_in_config(&self.version_config_group(version), "content.json")
     }
 
-    pub fn version_group(&self, version: &str) -> String {
+    pub fn version_config_group(&self, version: &str) -> String {
         let hex = |text: &str| text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
         format!("prompt__enc.{}__enc.{}", hex(self.1), hex(version))
     }
 
     fn template_in_config(&self, group: &str, data_id: &str) -> Option<String> {
-        self.0.config(group, data_id).map(|json| template(&serde_json::from_str(&json).unwrap()))
+        self.0
+            .read_config(group, data_id)
+            .map(|json| template_text(&serde_json::from_str(&json).unwrap()))
     }
 
     pub fn record(&self) -> Value {
-        let json = self.0.config("nacre-ai-record", &format!("prompt.{}.json", self.1));
+        let json = self.0.read_config("nacre-ai-record", &format!("prompt.{}.json", self.1));
         serde_json::from_str(&json.expect("a record")).unwrap()
     }
 
@@ -81,7 +83,7 @@ impl Prompt<'_> {
     }
 }
 
-fn template(prompt: &Value) -> String {
+fn template_text(prompt: &Value) -> String {
     prompt["template"].as_str().expect("a template").to_owned()
 }
 
@@ -93,13 +95,13 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     assert_eq!(prompt.create_draft("1.0.1", "another").status, 409);
     prompt.send("PUT", "/draft", &[("template", "second")]).data();
     assert_eq!(prompt.query(&[("version", "1.0.0")]), None);
-    assert_eq!((prompt.latest_in_config(), prompt.version_in_config("1.0.0")), (None, None));
+    assert_eq!((prompt.stored_latest(), prompt.stored_template("1.0.0")), (None, None));
     assert_eq!(prompt.content_config_count(), 1, "the replaced content is removed");
     for transition in ["publish", "online", "offline"] {
         assert_eq!(prompt.apply_transition(transition, "1.0.0").status, 400, "{transition}");
     }
     assert_eq!(prompt.send("POST", "/submit", &[]).data(), "1.0.0");
-    for found in [prompt.latest(), prompt.latest_in_config(), prompt.version_in_config("1.0.0")] {
+    for found in [prompt.latest(), prompt.stored_latest(), prompt.stored_template("1.0.0")] {
         assert_eq!(found.as_deref(), Some("second"));
     }
     // nacos-cli sends a publish request after its submit request, so that must succeed too.
@@ -112,7 +114,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
 }
 
 #[test]
-fn latest_is_last_published_version_or_else_highest_online_one() {
+fn latest_label_is_the_last_published_or_else_highest_online_version() {
     let http = shared_node().admin(0);
     let prompt = Prompt(&http, "life-latest");
     for version in ["1.10.0", "1.9.0", "1.2.0"] {
@@ -128,16 +130,16 @@ fn latest_is_last_published_version_or_else_highest_online_one() {
     ] {
         prompt.apply_transition(transition, version).data();
         assert_eq!(prompt.latest().as_deref(), latest, "{transition} {version}");
-        assert_eq!(prompt.latest_in_config().as_deref(), latest, "{transition} {version}");
+        assert_eq!(prompt.stored_latest().as_deref(), latest, "{transition} {version}");
     }
     assert_eq!(prompt.query(&[("version", "1.9.0")]), None);
     assert_eq!(
-        prompt.version_in_config("1.9.0").as_deref(),
+        prompt.stored_template("1.9.0").as_deref(),
         Some("1.9.0"),
         "offline content is kept"
     );
     prompt.send("PUT", "/status", &[("enabled", "false")]).data();
-    assert_eq!((prompt.latest(), prompt.latest_in_config()), (None, None));
+    assert_eq!((prompt.latest(), prompt.stored_latest()), (None, None));
     prompt.send("POST", "/online", &[]).data();
     assert_eq!(prompt.latest().as_deref(), Some("1.2.0"));
 }
@@ -185,12 +187,12 @@ fn deleted_resource_leaves_a_tombstone_and_its_name_is_reusable() {
     assert_eq!((prompt.content_config_count(), prompt.latest().as_deref()), (1, Some("one")));
     prompt.send("DELETE", "", &[]).data();
     assert_eq!(
-        (prompt.latest(), prompt.latest_in_config(), prompt.version_in_config("1.0.0")),
+        (prompt.latest(), prompt.stored_latest(), prompt.stored_template("1.0.0")),
         (None, None, None)
     );
     assert_eq!((prompt.content_config_count(), &prompt.record()["versions"]), (0, &json!([])));
     assert_eq!(prompt.send("GET", "/list", &[]).data()["totalCount"], 0);
     assert_eq!(prompt.send("DELETE", "", &[]).status, 404);
     prompt.release("1.0.0", "again").data();
-    assert_eq!(prompt.version_in_config("1.0.0").as_deref(), Some("again"));
+    assert_eq!(prompt.stored_template("1.0.0").as_deref(), Some("again"));
 }

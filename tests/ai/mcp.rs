@@ -9,7 +9,7 @@ const ENDPOINTS: &str = "/v3/client/ai/mcp/endpoints";
 const CLIENT_ID: &str = "X-Nacos-Client-Id";
 const SERVER_ID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
 
-pub fn server(name: &str, version: &str, protocol: &str) -> Value {
+pub fn mcp_spec(name: &str, version: &str, protocol: &str) -> Value {
     json!({
         "name": name,
         "protocol": protocol,
@@ -46,22 +46,22 @@ fn try_release(grpc: &Grpc, server: &Value, mut request: Value) -> Value {
 /// Releases a remote MCP server, and returns its ID.
 #[track_caller]
 fn release(grpc: &Grpc, name: &str, version: &str) -> String {
-    let server = server(name, version, "mcp-sse");
+    let server = mcp_spec(name, version, "mcp-sse");
     let response =
         expect_success(try_release(grpc, &server, json!({"toolSpecification": tools_spec()})));
     response["mcpId"].as_str().unwrap().to_owned()
 }
 
-fn try_query(grpc: &Grpc, name: &str, version: &str) -> Value {
+fn try_query_server(grpc: &Grpc, name: &str, version: &str) -> Value {
     grpc.call("QueryMcpServerRequest", json!({"mcpName": name, "version": version}))
 }
 
 #[track_caller]
-fn query(grpc: &Grpc, name: &str, version: &str) -> Value {
-    expect_success(try_query(grpc, name, version))["mcpServerDetailInfo"].take()
+fn query_server(grpc: &Grpc, name: &str, version: &str) -> Value {
+    expect_success(try_query_server(grpc, name, version))["mcpServerDetailInfo"].take()
 }
 
-fn call_endpoint(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u16) -> Value {
+fn endpoint_rpc(grpc: &Grpc, kind: &str, name: &str, version: Option<&str>, port: u16) -> Value {
     let request = json!({
         "mcpName": name, "type": kind, "version": version, "address": "127.0.0.1", "port": port,
     });
@@ -84,11 +84,11 @@ fn without_nulls(value: Value) -> Value {
 }
 
 fn backend_ports(grpc: &Grpc, name: &str, version: &str) -> Value {
-    field_values(&query(grpc, name, version)["backendEndpoints"], "port")
+    field_values(&query_server(grpc, name, version)["backendEndpoints"], "port")
 }
 
 pub fn config_json(http: &Http, group: &str, data_id: &str) -> Option<Value> {
-    http.config(group, data_id).map(|content| serde_json::from_str(&content).unwrap())
+    http.read_config(group, data_id).map(|content| serde_json::from_str(&content).unwrap())
 }
 
 fn versions_file(http: &Http, id: &str) -> Option<Value> {
@@ -125,8 +125,8 @@ fn apply_transition(http: &Http, action: &str, name: &str, version: &str) -> Val
 fn release_keeps_all_fields_and_new_version_becomes_latest() {
     let (http, name) = (shared_node().admin(0), "mcp-release");
     let grpc = http.grpc();
-    assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
-    let mut first = server(name, "1.0.0", "mcp-sse");
+    assert_eq!(try_query_server(&grpc, name, "")["errorCode"], 404);
+    let mut first = mcp_spec(name, "1.0.0", "mcp-sse");
     first["x-owner"] = json!({"team": "a"});
     let parts = json!({
         "toolSpecification": tools_spec(),
@@ -135,7 +135,7 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
     let id = expect_success(try_release(&grpc, &first, parts.clone()))["mcpId"].take();
     assert_eq!(try_release(&grpc, &first, json!({}))["errorCode"], 409);
 
-    let detail = query(&grpc, name, "");
+    let detail = query_server(&grpc, name, "");
     assert_eq!((&detail["id"], &detail["x-owner"]), (&id, &first["x-owner"]));
     assert_eq!(detail["toolSpec"], tools_spec());
     assert_eq!(detail["resourceSpec"], parts["resourceSpecification"]);
@@ -143,12 +143,12 @@ fn release_keeps_all_fields_and_new_version_becomes_latest() {
     assert_eq!(detail["remoteServerConfig"]["serviceRef"]["serviceName"], "mcp-release::1.0.0");
 
     assert_eq!(release(&grpc, name, "0.9.0"), id);
-    let (latest, old) = (query(&grpc, name, ""), query(&grpc, name, "1.0.0"));
+    let (latest, old) = (query_server(&grpc, name, ""), query_server(&grpc, name, "1.0.0"));
     assert_eq!(latest["version"], "0.9.0");
     assert_eq!(field_values(&latest["allVersions"], "is_latest"), json!([false, true]));
     assert_eq!(old["versionDetail"]["is_latest"], false);
     assert_eq!(old["description"], "version 1.0.0");
-    assert_eq!(try_query(&grpc, name, "3")["errorCode"], 404);
+    assert_eq!(try_query_server(&grpc, name, "3")["errorCode"], 404);
     let detail = http.get(MCP, &[("mcpId", id.as_str().unwrap())]).data();
     assert_eq!(http.get("/v3/client/ai/mcp", &[("mcpName", name)]).data(), detail);
     assert_eq!(without_nulls(detail), without_nulls(latest));
@@ -191,13 +191,12 @@ fn release_writes_configs_in_nacos_layout_and_notifies_listeners() {
 fn endpoint_is_removed_when_its_connection_closes() {
     let (http, name) = (shared_node().admin(0), "mcp-endpoint");
     let (reader, provider) = (http.grpc(), http.grpc());
-    assert_eq!(call_endpoint(&provider, "registerEndpoint", name, None, 81)["errorCode"], 404);
+    assert_eq!(endpoint_rpc(&provider, "registerEndpoint", name, None, 81)["errorCode"], 404);
     release(&reader, name, "1");
-    let response =
-        expect_success(call_endpoint(&provider, "registerEndpoint", name, Some("1"), 81));
+    let response = expect_success(endpoint_rpc(&provider, "registerEndpoint", name, Some("1"), 81));
     assert_eq!(response["type"], "registerEndpoint");
     let expected = json!([{"address": "127.0.0.1", "port": 81, "path": "/mcp"}]);
-    assert_eq!(query(&reader, name, "")["backendEndpoints"], expected);
+    assert_eq!(query_server(&reader, name, "")["backendEndpoints"], expected);
     let listed = list_instances(&http, "mcp-endpoints", "mcp-endpoint::1");
     assert_eq!(listed[0]["metadata"], json!({"_mcp_server_version": "1"}));
     provider.client.kill();
@@ -205,27 +204,27 @@ fn endpoint_is_removed_when_its_connection_closes() {
 
     // The SDKs deregister without a version, even after the latest version has changed.
     let provider = http.grpc();
-    expect_success(call_endpoint(&provider, "registerEndpoint", name, None, 82));
+    expect_success(endpoint_rpc(&provider, "registerEndpoint", name, None, 82));
     release(&reader, name, "2");
-    expect_success(call_endpoint(&provider, "registerEndpoint", name, None, 83));
+    expect_success(endpoint_rpc(&provider, "registerEndpoint", name, None, 83));
     assert_eq!(backend_ports(&reader, name, "1"), json!([82]));
-    expect_success(call_endpoint(&provider, "deregisterEndpoint", name, None, 82));
+    expect_success(endpoint_rpc(&provider, "deregisterEndpoint", name, None, 82));
     assert_eq!(
         (backend_ports(&reader, name, "1"), backend_ports(&reader, name, "2")),
         (json!([]), json!([83]))
     );
 
-    assert_eq!(call_endpoint(&provider, "other", name, None, 82)["errorCode"], 400);
-    assert_eq!(call_endpoint(&provider, "registerEndpoint", name, None, 0)["errorCode"], 400);
-    assert_eq!(call_endpoint(&provider, "registerEndpoint", name, Some("3"), 82)["errorCode"], 404);
-    expect_success(try_release(&reader, &server("mcp-local", "1", "stdio"), json!({})));
+    assert_eq!(endpoint_rpc(&provider, "other", name, None, 82)["errorCode"], 400);
+    assert_eq!(endpoint_rpc(&provider, "registerEndpoint", name, None, 0)["errorCode"], 400);
+    assert_eq!(endpoint_rpc(&provider, "registerEndpoint", name, Some("3"), 82)["errorCode"], 404);
+    expect_success(try_release(&reader, &mcp_spec("mcp-local", "1", "stdio"), json!({})));
     assert_eq!(
-        call_endpoint(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"],
+        endpoint_rpc(&provider, "registerEndpoint", "mcp-local", None, 82)["errorCode"],
         404
     );
 }
 
-fn register_http(http: &Http, name: &str, port: &str) -> Response {
+fn http_register(http: &Http, name: &str, port: &str) -> Response {
     http.post(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
 }
 
@@ -238,10 +237,10 @@ fn http_client_re_registers_after_its_endpoint_is_removed() {
     let (admin, name) = (shared_node().admin(0), "mcp-http");
     let (grpc, http) = (admin.grpc(), shared_node().admin(0).with_header(CLIENT_ID, "client-1"));
     release(&grpc, name, "1");
-    assert_eq!(register_http(&admin, name, "81").status, 400);
+    assert_eq!(http_register(&admin, name, "81").status, 400);
     assert_eq!((send_heartbeat(&http).status, send_heartbeat(&http).code()), (404, 50404));
-    assert_eq!(register_http(&http, name, "81").data()["heartbeatIntervalMillis"], 5000);
-    register_http(&http, name, "82").data();
+    assert_eq!(http_register(&http, name, "81").data()["heartbeatIntervalMillis"], 5000);
+    http_register(&http, name, "82").data();
     send_heartbeat(&http).data();
     assert_eq!(backend_ports(&grpc, name, ""), json!([82]));
     let other = shared_node().create_user(0, "mcp-http", &[("public:*:ai/*", "rw")]);
@@ -251,7 +250,7 @@ fn http_client_re_registers_after_its_endpoint_is_removed() {
     let instance = [service, [("ip", "127.0.0.1"), ("port", "82")]].concat();
     admin.delete("/v3/admin/ns/instance", &instance).data();
     assert_eq!(send_heartbeat(&http).code(), 50404);
-    register_http(&http, name, "82").data();
+    http_register(&http, name, "82").data();
     send_heartbeat(&http).data();
     http.delete(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", "82")]).data();
     assert_eq!(backend_ports(&grpc, name, ""), json!([]));
@@ -259,7 +258,7 @@ fn http_client_re_registers_after_its_endpoint_is_removed() {
 }
 
 #[test]
-fn the_endpoints_of_an_http_client_are_limited() {
+fn an_http_client_can_register_only_a_limited_number_of_endpoints() {
     let (http, name) = (shared_node().admin(0).with_header(CLIENT_ID, "full"), "mcp-full");
     let grpc = http.grpc();
     release(&grpc, name, "1");
@@ -273,7 +272,7 @@ fn the_endpoints_of_an_http_client_are_limited() {
         "instances": entries,
     });
     expect_success(grpc.call("BatchInstanceRequest", request));
-    assert!(register_http(&http, name, "81").text().contains("100 endpoints"));
+    assert!(http_register(&http, name, "81").text().contains("100 endpoints"));
     assert_eq!(http.metric(r#"nacre_ai_limits_total{limit="mcp_client_endpoints"}"#), 1);
 }
 
@@ -281,10 +280,10 @@ fn the_endpoints_of_an_http_client_are_limited() {
 fn fixed_address_is_a_persistent_instance_deleted_with_its_version() {
     let http = shared_node().admin(0);
     let (grpc, name, neighbour) = (http.grpc(), "mcp-fixed", "mcp-fixed-2");
-    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 80);
-    put_server_with_address(&http, &server(name, "1", "mcp-sse"), 81);
-    put_server_with_address(&http, &server(name, "2", "mcp-sse"), 82);
-    put_server_with_address(&http, &server(neighbour, "1", "mcp-sse"), 83);
+    put_server_with_address(&http, &mcp_spec(name, "1", "mcp-sse"), 80);
+    put_server_with_address(&http, &mcp_spec(name, "1", "mcp-sse"), 81);
+    put_server_with_address(&http, &mcp_spec(name, "2", "mcp-sse"), 82);
+    put_server_with_address(&http, &mcp_spec(neighbour, "1", "mcp-sse"), 83);
     let listed = |service| list_instances(&http, "mcp-endpoints", service);
     until("the address is replaced", || {
         field_values(&listed("mcp-fixed::1"), "port") == json!([81])
@@ -293,7 +292,7 @@ fn fixed_address_is_a_persistent_instance_deleted_with_its_version() {
     let service = [("groupName", "mcp-endpoints"), ("serviceName", "mcp-fixed::1")];
     let metadata = http.get("/v3/admin/ns/service", &service).data()["metadata"].take();
     assert_eq!(metadata, json!({"__nacos.ai.mcp.service__": "true"}));
-    let id = query(&grpc, name, "")["id"].as_str().unwrap().to_owned();
+    let id = query_server(&grpc, name, "")["id"].as_str().unwrap().to_owned();
 
     http.delete(MCP, &[("mcpName", name), ("version", "2")]).data();
     until("version 2 has no address", || listed("mcp-fixed::2") == json!([]));
@@ -308,25 +307,25 @@ fn fixed_address_is_a_persistent_instance_deleted_with_its_version() {
 }
 
 #[test]
-fn live_endpoints_survive_deletion_and_conflict_with_fixed_address() {
+fn registered_endpoints_outlive_their_mcp_server_and_block_a_fixed_address() {
     let (http, name) = (shared_node().admin(0), "mcp-live");
     let grpc = http.grpc();
     release(&grpc, name, "1");
-    expect_success(call_endpoint(&grpc, "registerEndpoint", name, None, 81));
+    expect_success(endpoint_rpc(&grpc, "registerEndpoint", name, None, 81));
     http.delete(MCP, &[("mcpName", name)]).data();
     release(&grpc, name, "1");
     assert_eq!(backend_ports(&grpc, name, ""), json!([81]));
 
-    let (server, address) = (server(name, "1", "mcp-streamable").to_string(), direct_spec(82));
+    let (server, address) = (mcp_spec(name, "1", "mcp-streamable").to_string(), direct_spec(82));
     let fields = [("serverSpecification", &*server), ("endpointSpecification", &address)];
     assert_eq!(http.put(MCP, &fields).status, 409);
-    assert_eq!(query(&grpc, name, "")["protocol"], "mcp-sse");
+    assert_eq!(query_server(&grpc, name, "")["protocol"], "mcp-sse");
 }
 
 #[test]
 fn a_draft_is_invisible_until_it_is_submitted() {
     let (http, name) = (shared_node().admin(0), "mcp-draft");
-    let (grpc, mut draft) = (http.grpc(), server(name, "1.0.0", "mcp-sse"));
+    let (grpc, mut draft) = (http.grpc(), mcp_spec(name, "1.0.0", "mcp-sse"));
     let id =
         expect_success(try_release(&grpc, &draft, json!({"createDraft": true})))["mcpId"].take();
     let id = id.as_str().unwrap();
@@ -338,7 +337,7 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     assert_eq!(detail["endpointSpecification"].to_string(), address);
     assert_eq!(http.put(MCP, &fields).status, 409);
 
-    assert_eq!(try_query(&grpc, name, "1.0.0")["errorCode"], 404);
+    assert_eq!(try_query_server(&grpc, name, "1.0.0")["errorCode"], 404);
     assert_eq!(versions_file(&http, id), None);
     assert_eq!(list_instances(&http, "mcp-endpoints", "mcp-draft::1.0.0"), json!([]));
     let found = |path: &str, field| http.get(path, &[(field, name)]).data()["pageItems"].take();
@@ -346,11 +345,11 @@ fn a_draft_is_invisible_until_it_is_submitted() {
     assert_eq!(field_values(&found(&format!("{MCP}/list"), "mcpName"), "id"), json!([id]));
 
     assert_eq!(apply_transition(&http, "submit", name, "1.0.0")["status"], "online");
-    assert_eq!(query(&grpc, name, "")["description"], "edited");
+    assert_eq!(query_server(&grpc, name, "")["description"], "edited");
     until("the address is listed", || backend_ports(&grpc, name, "") == json!([81]));
     assert_eq!(http.put(&format!("{MCP}/draft"), &fields).status, 404);
 
-    let second = server(name, "2.0.0", "stdio").to_string();
+    let second = mcp_spec(name, "2.0.0", "stdio").to_string();
     http.post(&format!("{MCP}/draft"), &[("serverSpecification", &second)]).data();
     assert_eq!(
         field_values(&versions_file(&http, id).unwrap()["versionDetails"], "version"),
@@ -361,34 +360,34 @@ fn a_draft_is_invisible_until_it_is_submitted() {
 }
 
 #[test]
-fn latest_version_changes_by_lifecycle_transitions_not_labels() {
+fn latest_version_follows_lifecycle_transitions_and_cannot_be_set_as_a_label() {
     let (http, name) = (shared_node().admin(0), "mcp-latest");
     let grpc = http.grpc();
     let [id, ..] = ["1.10.0", "1.9.0", "2.0.0"].map(|version| release(&grpc, name, version));
     let labels = r#"{"latest":"1.9.0","stable":"1.9.0"}"#;
     http.put(&format!("{MCP}/labels"), &[("mcpName", name), ("labels", labels)]).data();
-    assert_eq!(query(&grpc, name, "")["version"], "2.0.0");
+    assert_eq!(query_server(&grpc, name, "")["version"], "2.0.0");
 
     apply_transition(&http, "offline", name, "2.0.0");
-    assert_eq!(query(&grpc, name, "")["version"], "1.10.0");
-    assert_eq!(try_query(&grpc, name, "2.0.0")["errorCode"], 404);
+    assert_eq!(query_server(&grpc, name, "")["version"], "1.10.0");
+    assert_eq!(try_query_server(&grpc, name, "2.0.0")["errorCode"], 404);
     let versions = versions_file(&http, &id).unwrap();
     assert_eq!(field_values(&versions["versionDetails"], "version"), json!(["1.10.0", "1.9.0"]));
     apply_transition(&http, "online", name, "2.0.0");
-    assert_eq!(query(&grpc, name, "")["toolSpec"], tools_spec());
+    assert_eq!(query_server(&grpc, name, "")["toolSpec"], tools_spec());
 
     http.put(&format!("{MCP}/status"), &[("mcpName", name), ("enabled", "false")]).data();
-    let mut next = server(name, "3.0.0", "stdio");
+    let mut next = mcp_spec(name, "3.0.0", "stdio");
     next["enabled"] = true.into();
     expect_success(try_release(&grpc, &next, json!({})));
-    assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
+    assert_eq!(try_query_server(&grpc, name, "")["errorCode"], 404);
     assert_eq!(versions_file(&http, &id).unwrap()["enabled"], false);
 }
 
 #[test]
-fn server_stored_by_nacos_is_served_extended_and_deleted() {
+fn mcp_server_written_by_nacos_can_be_read_given_new_versions_and_deleted() {
     let (http, name) = (shared_node().admin(0), "mcp-foreign");
-    let (grpc, mut stored) = (http.grpc(), server(name, "1.0.0", "stdio"));
+    let (grpc, mut stored) = (http.grpc(), mcp_spec(name, "1.0.0", "stdio"));
     stored["toolsDescriptionRef"] = "old-1.0.0-mcp-tools.json".into();
     publish_config(&http, "mcp-tools", "old-1.0.0-mcp-tools.json", &tools_spec());
     publish_config(&http, "mcp-server", "old-1.0.0-mcp-server.json", &stored);
@@ -397,18 +396,18 @@ fn server_stored_by_nacos_is_served_extended_and_deleted() {
         json!({"name": name, "latestPublishedVersion": "1.0.0", "versionDetails": details});
     publish_config(&http, "mcp-server-versions", "old-mcp-versions.json", &versions);
 
-    let detail = query(&grpc, name, "");
+    let detail = query_server(&grpc, name, "");
     assert_eq!((&detail["id"], &detail["toolSpec"]), (&json!("old"), &tools_spec()));
     assert_eq!(detail["versionDetail"]["release_date"], "2025-06-01T10:00:00Z");
     let listed = http.get(&format!("{MCP}/list"), &[("mcpName", "P-FOREI"), ("search", "blur")]);
     assert_eq!(field_values(&listed.data()["pageItems"], "version"), json!(["1.0.0"]));
 
     assert_eq!(release(&grpc, name, "2.0.0"), "old");
-    assert_eq!(query(&grpc, name, "1.0.0")["toolSpec"], tools_spec());
+    assert_eq!(query_server(&grpc, name, "1.0.0")["toolSpec"], tools_spec());
     let versions = versions_file(&http, "old").unwrap();
     assert_eq!(field_values(&versions["versionDetails"], "version"), json!(["1.0.0", "2.0.0"]));
     http.delete(MCP, &[("mcpName", name)]).data();
-    assert_eq!(try_query(&grpc, name, "")["errorCode"], 404);
+    assert_eq!(try_query_server(&grpc, name, "")["errorCode"], 404);
     assert_eq!(config_json(&http, "mcp-tools", "old-1.0.0-mcp-tools.json"), None);
 }
 
@@ -416,7 +415,7 @@ fn server_stored_by_nacos_is_served_extended_and_deleted() {
 fn longest_name_is_accepted_and_tools_are_enabled_by_default() {
     let (http, name) = (shared_node().admin(0), "n".repeat(114));
     let tools = json!({"toolsMeta": {"a": {}, "b": {"enabled": false}}});
-    let (server, parts) = (server(&name, "1", "mcp-sse"), json!({"toolSpecification": tools}));
+    let (server, parts) = (mcp_spec(&name, "1", "mcp-sse"), json!({"toolSpecification": tools}));
     let id = expect_success(try_release(&http.grpc(), &server, parts))["mcpId"].take();
     let id = id.as_str().unwrap();
     assert_eq!(http.get(MCP, &[("mcpId", id)]).data()["name"], name);
@@ -430,7 +429,7 @@ fn client_http_api_releases_and_searches_servers() {
     for (name, protocol, tools) in
         [("mcp-search-a", "stdio", json!(null)), ("mcp-search-b", "mcp-sse", tools_spec())]
     {
-        let (server, tools) = (server(name, "1", protocol).to_string(), tools.to_string());
+        let (server, tools) = (mcp_spec(name, "1", protocol).to_string(), tools.to_string());
         let fields = [("serverSpecification", &*server), ("toolSpecification", &tools)];
         assert_eq!(http.post("/v3/client/ai/mcp", &fields).data().as_str().unwrap().len(), 36);
     }
@@ -450,7 +449,7 @@ fn client_http_api_releases_and_searches_servers() {
 fn an_invalid_specification_is_rejected_and_stores_nothing() {
     let (http, name) = (shared_node().admin(0), "mcp-invalid");
     let create = |change: &Value, endpoint: &str| {
-        let mut server = server(name, "1", "mcp-sse");
+        let mut server = mcp_spec(name, "1", "mcp-sse");
         server.as_object_mut().unwrap().extend(change.as_object().unwrap().clone());
         let server = server.to_string();
         http.post(MCP, &[("serverSpecification", &server), ("endpointSpecification", endpoint)])
@@ -491,20 +490,20 @@ fn service_reference_requires_permission_on_that_service() {
     let grpc = shared_node().create_user(0, "mcp-only", &[("public:*:ai/*", "rw")]).grpc();
     let reference = json!({"type": "REF", "data": {"groupName": "G", "serviceName": "payments"}});
     let request = json!({"endpointSpecification": reference});
-    let server = server("mcp-reference", "1", "mcp-sse");
+    let server = mcp_spec("mcp-reference", "1", "mcp-sse");
     assert_eq!(try_release(&grpc, &server, request.clone())["errorCode"], 403);
     expect_success(try_release(&shared_node().admin(0).grpc(), &server, request));
     assert_eq!(
-        call_endpoint(&grpc, "registerEndpoint", "mcp-reference", None, 81)["errorCode"],
+        endpoint_rpc(&grpc, "registerEndpoint", "mcp-reference", None, 81)["errorCode"],
         403
     );
     release(&grpc, "mcp-own-service", "1");
-    expect_success(call_endpoint(&grpc, "registerEndpoint", "mcp-own-service", None, 81));
+    expect_success(endpoint_rpc(&grpc, "registerEndpoint", "mcp-own-service", None, 81));
 }
 
 #[test]
 fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
-    let (cluster, name) = (Fixture::start_cluster(&[]), "mcp-cluster");
+    let (cluster, name) = (TestCluster::start_cluster(&[]), "mcp-cluster");
     let clients = [0, 1, 2].map(|node| cluster.admin(node).grpc());
     let ids = std::thread::scope(|scope| {
         let threads = [(0, "1"), (1, "2"), (2, "3")].map(|(node, version)| {
@@ -514,8 +513,8 @@ fn concurrent_releases_on_three_nodes_share_one_id_and_lose_no_version() {
         threads.map(|thread| thread.join().unwrap())
     });
     assert!(ids.iter().all(|id| *id == ids[0]), "{ids:?}");
-    expect_success(call_endpoint(&clients[0], "registerEndpoint", name, Some("1"), 81));
-    register_http(&cluster.admin(0).with_header(CLIENT_ID, "a"), name, "82").data();
+    expect_success(endpoint_rpc(&clients[0], "registerEndpoint", name, Some("1"), 81));
+    http_register(&cluster.admin(0).with_header(CLIENT_ID, "a"), name, "82").data();
     for (node, grpc) in clients.iter().enumerate() {
         let http = cluster.admin(node).with_header(CLIENT_ID, "a");
         until("the node accepts the heartbeat", || send_heartbeat(&http).status == 200);

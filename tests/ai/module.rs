@@ -14,7 +14,7 @@ fn announced_abilities(grpc: &Grpc) -> Vec<&str> {
 
 /// Sends a request; returns the response's type and `errorCode`. The type matters because an
 /// `ErrorResponse` makes the Java SDK reconnect.
-fn type_and_code(grpc: &Grpc, kind: &str, body: &str) -> (String, i64) {
+fn call_for_type_and_code(grpc: &Grpc, kind: &str, body: &str) -> (String, i64) {
     let response = grpc.client.call_raw(kind, body.as_bytes(), &[]).expect("a response");
     let code = response.json().expect("JSON")["errorCode"].as_i64().expect("a code");
     (response.kind, code)
@@ -30,7 +30,7 @@ fn only_supported_features_are_announced() {
         json!({ "radV1": false, "mcp": true, "skill": true, "prompt": true, "agentSpec": true });
     assert_eq!(capabilities, json!({ "schemaVersion": 1, "capabilities": expected }));
     assert_eq!(
-        type_and_code(&grpc, "AgentSearchRpcRequest", "{}"),
+        call_for_type_and_code(&grpc, "AgentSearchRpcRequest", "{}"),
         ("AgentSearchResponse".into(), 501)
     );
     let reply = http.post("/v3/client/ai/agents/watch", &[]);
@@ -49,19 +49,19 @@ fn invalid_grpc_request_gets_an_error_in_its_matching_response_type() {
         ["", "null", "[]", "{", r#"{"promptKey":7}"#, r#"{"promptKey":"p","namespaceId":"a b"}"#]
     {
         let expected = ("QueryPromptResponse".into(), 400);
-        assert_eq!(type_and_code(&grpc, "QueryPromptRequest", body), expected, "{body}");
+        assert_eq!(call_for_type_and_code(&grpc, "QueryPromptRequest", body), expected, "{body}");
     }
     let without_setup = http.connect_grpc_with(Profile { setup: false, ..Profile::module("ai") });
     assert_eq!(
-        type_and_code(&without_setup, "QueryPromptRequest", "{}"),
+        call_for_type_and_code(&without_setup, "QueryPromptRequest", "{}"),
         ("ErrorResponse".into(), 301)
     );
 }
 
 #[test]
-fn each_port_serves_its_own_routes_and_rejects_cross_site_writes() {
+fn console_and_registry_ports_serve_own_routes_and_console_rejects_cross_site_posts() {
     let node = shared_node();
-    let (console, registry) = (node.console_client(0), node.registry(0));
+    let (console, registry) = (node.console_client(0), node.mcp_registry_client(0));
     console.get("/v3/console/ai/prompt/list", &[]).data();
     assert_eq!(console.get("/v3/admin/ai/prompt/list", &[]).status, 404);
     for path in ["/", "/metrics", "/v3/admin/ai/prompt/list", "/nacos/v3/client/ai/capabilities"] {
@@ -76,16 +76,16 @@ fn each_port_serves_its_own_routes_and_rejects_cross_site_writes() {
 #[test]
 fn disabled_registry_announces_no_abilities_and_returns_501() {
     for setting in ["nacos.extension.ai.enabled=false", "nacos.functionMode=naming"] {
-        let node = Fixture::start_node(&[setting, "nacos.ai.mcp.registry.enabled=true"]);
+        let node = TestCluster::start_node(&[setting, "nacos.ai.mcp.registry.enabled=true"]);
         let (http, grpc) = (node.admin(0), node.admin(0).grpc());
         assert_eq!(announced_abilities(&grpc), [""; 0]);
         assert_eq!(
-            type_and_code(&grpc, "QueryPromptRequest", "{}"),
+            call_for_type_and_code(&grpc, "QueryPromptRequest", "{}"),
             ("QueryPromptResponse".into(), 501)
         );
         let reply = http.get("/v3/admin/ai/mcp/list", &[]);
         assert!(reply.status == 501 && reply.text().contains("disabled"), "{reply:?}");
-        assert!(node.registry(0).try_send("GET", "/v0/servers", &[]).is_err());
+        assert!(node.mcp_registry_client(0).try_send("GET", "/v0/servers", &[]).is_err());
     }
 }
 
@@ -116,7 +116,7 @@ fn format_route_row(row: &Route) -> String {
 }
 
 #[test]
-fn paths_doc_is_up_to_date() {
+fn paths_md_matches_the_ai_route_table() {
     let mut rows = nacre_ai::http_routes();
     rows.sort_by_key(|row| (row.path, row.verb.allowed_methods()));
     for pair in rows.windows(2) {

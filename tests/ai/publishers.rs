@@ -1,13 +1,13 @@
 //! MCP endpoints of HTTP clients.
 
-use crate::ai::mcp::server;
-use crate::ai::support::{Fixture, Http, Response, shared_node, until};
+use crate::ai::mcp::mcp_spec;
+use crate::ai::support::{Http, Response, TestCluster, shared_node, until};
 use serde_json::Value;
 
 const ENDPOINTS: &str = "/v3/client/ai/mcp/endpoints";
 
 fn release_server(http: &Http, name: &str) {
-    let specification = server(name, "1", "mcp-sse").to_string();
+    let specification = mcp_spec(name, "1", "mcp-sse").to_string();
     let fields = [("mcpName", name), ("serverSpecification", &specification)];
     http.post("/v3/client/ai/mcp", &fields).data();
 }
@@ -75,8 +75,8 @@ fn mcp_servers_of_one_client_may_share_an_address() {
 
 #[test]
 fn endpoints_count_against_the_quota_of_their_own_namespace() {
-    let node = Fixture::start_node(&["nacre.quota.instances=*=3"]);
-    let (admin, specification) = (node.admin(0), server("s", "1", "mcp-sse").to_string());
+    let node = TestCluster::start_node(&["nacre.quota.instances=*=3"]);
+    let (admin, specification) = (node.admin(0), mcp_spec("s", "1", "mcp-sse").to_string());
     for (namespace, ports) in [("a", ["81", "82", "83", "84"]), ("b", ["81"; 4])] {
         let name = [("namespaceId", namespace), ("mcpName", "s")];
         admin
@@ -97,7 +97,7 @@ fn endpoints_count_against_the_quota_of_their_own_namespace() {
 
 #[test]
 fn endpoints_can_be_registered_without_a_quorum() {
-    let (mut cluster, name) = (Fixture::start_cluster(&[]), "alone");
+    let (mut cluster, name) = (TestCluster::start_cluster(&[]), "alone");
     let http = with_client_id(&cluster.admin(0), "x");
     release_server(&http, name);
     cluster.servers.truncate(1);

@@ -1,6 +1,6 @@
 //! Tests of the standard MCP registry API.
 
-use crate::ai::mcp::{field_values, put_server_with_address, server};
+use crate::ai::mcp::{field_values, mcp_spec, put_server_with_address};
 use crate::ai::support::*;
 use serde_json::{Value, json};
 
@@ -9,9 +9,9 @@ const OFFICIAL_META: &str = "io.modelcontextprotocol.registry/official";
 
 #[test]
 fn pagination_lists_every_public_server_once() {
-    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
+    let (admin, registry) = (shared_node().admin(0), shared_node().mcp_registry_client(0));
     let create = |path: &str, namespace: &str, name: &str| {
-        let server = server(&format!("paged/{name}"), "1", "stdio").to_string();
+        let server = mcp_spec(&format!("paged/{name}"), "1", "stdio").to_string();
         admin.post(path, &[("namespaceId", namespace), ("serverSpecification", &server)]).data();
     };
     for name in ["d", "b", "a", "c", "private", "disabled", "offline"] {
@@ -56,10 +56,10 @@ fn pagination_lists_every_public_server_once() {
 }
 
 #[test]
-fn served_version_lists_its_remotes_and_omits_secrets() {
-    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
-    put_server_with_address(&admin, &server("remote/a", "1", "mcp-sse"), 81);
-    let mut second = server("remote/a", "2", "mcp-streamable");
+fn mcp_registry_lists_remote_endpoints_of_a_version_without_secrets() {
+    let (admin, registry) = (shared_node().admin(0), shared_node().mcp_registry_client(0));
+    put_server_with_address(&admin, &mcp_spec("remote/a", "1", "mcp-sse"), 81);
+    let mut second = mcp_spec("remote/a", "2", "mcp-streamable");
     let header = json!({"name": "X-Key", "value": "hidden", "isSecret": true});
     second["localServerConfig"] = json!({"env": "hidden"});
     second["remoteServerConfig"]["frontEndpointConfigList"] = json!([{
@@ -84,10 +84,12 @@ fn served_version_lists_its_remotes_and_omits_secrets() {
 }
 
 #[test]
-fn a_deletion_between_pages_skips_no_server() {
-    let (admin, registry) = (shared_node().admin(0), shared_node().registry(0));
+fn deleting_an_mcp_server_between_pages_skips_no_other_server() {
+    let (admin, registry) = (shared_node().admin(0), shared_node().mcp_registry_client(0));
     for name in ["moved/a", "moved/b", "moved/c"] {
-        admin.post(MCP, &[("serverSpecification", &server(name, "1", "stdio").to_string())]).data();
+        admin
+            .post(MCP, &[("serverSpecification", &mcp_spec(name, "1", "stdio").to_string())])
+            .data();
     }
     let page = |cursor: &str| {
         registry.get("/v0.1/servers", &[("search", "moved/"), ("limit", "1"), ("cursor", cursor)])

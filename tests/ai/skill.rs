@@ -15,7 +15,7 @@ use zip::{CompressionMethod, ZipArchive, ZipWriter};
 const ADMIN: &str = "/v3/admin/ai/skills";
 const CLIENT: &str = "/v3/client/ai/skills";
 
-fn path(suffix: &str) -> String {
+fn url(suffix: &str) -> String {
     format!("{ADMIN}/{suffix}")
 }
 
@@ -51,18 +51,18 @@ fn skill_md(name: &str, more: &str) -> Vec<u8> {
 }
 
 fn upload(http: &Http, fields: &[(&str, &str)], archive: &[u8]) -> Response {
-    http.upload(&path("upload"), fields, "skill.zip", archive)
+    http.upload(&url("upload"), fields, "skill.zip", archive)
 }
 
-fn publish(http: &Http, name: &str, files: &[(&str, &[u8])]) {
+fn publish_skill(http: &Http, name: &str, files: &[(&str, &[u8])]) {
     let main = skill_md(name, "");
     let archive = zip_archive(&[&[("SKILL.md", &main[..])], files].concat());
     assert_eq!(upload(http, &[], &archive).data(), name);
-    http.post(&path("submit"), &[("skillName", name)]).data();
+    http.post(&url("submit"), &[("skillName", name)]).data();
 }
 
 fn set_public(http: &Http, name: &str) {
-    http.put(&path("scope"), &[("skillName", name), ("scope", "PUBLIC")]).data();
+    http.put(&url("scope"), &[("skillName", name), ("scope", "PUBLIC")]).data();
 }
 
 #[test]
@@ -70,7 +70,7 @@ fn download_has_nacos_headers_and_supports_conditional_requests() {
     let (http, name) = (shared_node().admin(0), ("name", "headers"));
     let missing = http.get(CLIENT, &[name]);
     assert_eq!((missing.status, missing.code()), (404, 20004));
-    publish(&http, "headers", &[("scripts/run.sh", b"one")]);
+    publish_skill(&http, "headers", &[("scripts/run.sh", b"one")]);
     let reply = http.get(CLIENT, &[name]);
     assert_eq!(unzip(&reply)["headers/scripts/run.sh"], b"one");
     let md5 = reply.header("x-nacos-skill-md5").unwrap();
@@ -94,7 +94,7 @@ fn download_has_nacos_headers_and_supports_conditional_requests() {
         assert_eq!(reply.header("x-nacos-skill-resolved-version"), None);
     }
 
-    publish(&http, "headers", &[("scripts/run.sh", b"two")]);
+    publish_skill(&http, "headers", &[("scripts/run.sh", b"two")]);
     let script = |fields: &[(&str, &str)]| {
         unzip(&http.get(CLIENT, fields)).remove("headers/scripts/run.sh").unwrap()
     };
@@ -104,19 +104,19 @@ fn download_has_nacos_headers_and_supports_conditional_requests() {
 }
 
 #[test]
-fn published_versions_have_nacos_layout() {
+fn published_skill_versions_are_stored_in_nacos_layout() {
     let http = shared_node().admin(0);
-    publish(&http, "ab", &[("a/b", b"text"), ("cipher-aes-x", b"plain"), ("bin", b"\xff")]);
-    let config = |data_id| http.config("skill_enc.6162__enc.302e302e31", data_id);
+    publish_skill(&http, "ab", &[("a/b", b"text"), ("cipher-aes-x", b"plain"), ("bin", b"\xff")]);
+    let config = |data_id| http.read_config("skill_enc.6162__enc.302e302e31", data_id);
     assert_eq!(config("SKILL.md").unwrap().as_bytes(), skill_md("ab", ""));
     assert_eq!(config("enc.612f62").as_deref(), Some("text"));
     assert_eq!(config("enc.6369706865722d6165732d78").as_deref(), Some("plain"));
     assert_eq!(config("bin").as_deref(), Some("/w=="));
-    let index = || http.config("skill_ab", "skill_index.json");
+    let index = || http.read_config("skill_ab", "skill_index.json");
     let files = ["SKILL.md", "a/b", "bin", "cipher-aes-x"];
     let expected = json!({"labels": {"latest": "0.0.1"}, "versions": {"0.0.1": files}});
     assert_eq!(serde_json::from_str::<Value>(&index().unwrap()).unwrap(), expected);
-    http.post(&path("offline"), &[("skillName", "ab"), ("scope", "skill")]).data();
+    http.post(&url("offline"), &[("skillName", "ab"), ("scope", "skill")]).data();
     assert_eq!((index(), http.get(CLIENT, &[("name", "ab")]).status), (None, 404));
     http.delete(ADMIN, &[("skillName", "ab")]).data();
     assert_eq!((config("SKILL.md"), config("bin")), (None, None));
@@ -132,7 +132,7 @@ fn upload_is_assigned_the_first_unused_candidate_version() {
     let all = archive("version: 1.10\nmetadata:\n  version: '2.0.0'\n", meta);
     for expected in ["1.10.0", "2.0.0", "3.0.0", "4.0.0", "4.0.1"] {
         upload(&http, &[("targetVersion", "4.0.0")], &all).data();
-        assert_eq!(http.post(&path("submit"), &[name]).data(), expected);
+        assert_eq!(http.post(&url("submit"), &[name]).data(), expected);
     }
     assert_eq!(upload(&http, &[("targetVersion", "next")], &all).status, 400);
     assert_eq!(upload(&http, &[("uploadAction", "OVERWRITE_DRAFT")], &all).status, 409);
@@ -144,7 +144,7 @@ fn upload_is_assigned_the_first_unused_candidate_version() {
         let meta = http.get(ADMIN, &[name]).data();
         assert_eq!(meta["editingVersion"], expected);
         assert_eq!(meta["versions"].as_array().unwrap().len(), 6);
-        let files = unzip(&http.get(&path("version/download"), &[name, ("version", expected)]));
+        let files = unzip(&http.get(&url("version/download"), &[name, ("version", expected)]));
         assert_eq!(files["versions/_meta.json"], b"{}");
     }
 }
@@ -152,14 +152,18 @@ fn upload_is_assigned_the_first_unused_candidate_version() {
 #[test]
 fn editing_skill_card_keeps_resource_files() {
     let (http, name) = (shared_node().admin(0), ("skillName", "cards"));
-    publish(&http, "cards", &[("a/b.sh", b"1"), ("a_b.sh", b"2"), ("logo", b"\0\xff"), ("e", b"")]);
+    publish_skill(
+        &http,
+        "cards",
+        &[("a/b.sh", b"1"), ("a_b.sh", b"2"), ("logo", b"\0\xff"), ("e", b"")],
+    );
     let before = unzip(&http.get(CLIENT, &[("name", "cards")]));
-    assert_eq!(http.post(&path("draft"), &[name, ("basedOnVersion", "0.0.1")]).data(), "0.0.2");
-    let mut card = http.get(&path("version"), &[name, ("version", "0.0.2")]).data();
+    assert_eq!(http.post(&url("draft"), &[name, ("basedOnVersion", "0.0.1")]).data(), "0.0.2");
+    let mut card = http.get(&url("version"), &[name, ("version", "0.0.2")]).data();
     assert_eq!(card["resource"]["a_b__sh"]["type"], "a");
     assert_eq!(card["resource"]["logo"]["metadata"]["encoding"], "base64");
     card["skillMd"] = "Only a body".into();
-    let update = |card: &Value| http.put(&path("draft"), &[("skillCard", &card.to_string())]);
+    let update = |card: &Value| http.put(&url("draft"), &[("skillCard", &card.to_string())]);
     update(&card).data();
     for (pointer, value, cause) in [
         ("/resource/e/type", "..", "'..'"),
@@ -172,7 +176,7 @@ fn editing_skill_card_keeps_resource_files() {
         let reply = update(&card);
         assert!(reply.status == 400 && reply.text().contains(cause), "{}", reply.text());
     }
-    http.post(&path("submit"), &[name]).data();
+    http.post(&url("submit"), &[name]).data();
     let mut expected = before;
     let main = "---\nname: \"cards\"\ndescription: \"About cards\"\n---\n\nOnly a body";
     expected.insert("cards/SKILL.md".into(), main.into());
@@ -195,17 +199,17 @@ fn batch_upload_stores_valid_entries_and_reports_the_rest() {
         ("repo/s/e/SKILL.md", &skill_md("batch-good", "")),
     ]);
     let names = || {
-        let list = http.get(&path("list"), &[("skillName", "batch-"), ("search", "blur")]).data();
+        let list = http.get(&url("list"), &[("skillName", "batch-"), ("search", "blur")]).data();
         field_values(&list["pageItems"], "name")
     };
-    let checked = http.upload(&path("upload/precheck"), &[], "all.zip", &archive).data();
+    let checked = http.upload(&url("upload/precheck"), &[], "all.zip", &archive).data();
     let invalid = "INVALID_SKILL";
     let codes = ["NOT_A_SKILL", "READY", invalid, "DRAFT_EXISTS", "VERSION_ADJUSTED", invalid];
     assert_eq!(field_values(&checked, "precheckCode"), json!(codes));
     assert_eq!([&checked[4]["entryPath"], &checked[4]["targetVersion"]], ["repo/s/d/", "2.0.0"]);
     assert_eq!(names(), json!(["batch-draft"]));
 
-    let result = http.upload(&path("upload/batch"), &[], "all.zip", &archive).data();
+    let result = http.upload(&url("upload/batch"), &[], "all.zip", &archive).data();
     assert_eq!(result["succeeded"], json!(["batch-good", "batch-short"]));
     let failed = ["repo/docs", "repo/s/b", "batch-draft", "repo/s/e"];
     assert_eq!(field_values(&result["failed"], "name"), json!(failed));
@@ -216,34 +220,34 @@ fn batch_upload_stores_valid_entries_and_reports_the_rest() {
 
 #[test]
 fn private_skill_is_not_found_for_other_users() {
-    let fixture = Fixture::start_node(&["nacos.plugin.auth.nacos.anonymous.ai.enabled=true"]);
+    let fixture = TestCluster::start_node(&["nacos.plugin.auth.nacos.anonymous.ai.enabled=true"]);
     let owner = fixture.create_user(0, "owner", &[("public:*:ai/*", "rw")]);
     let other = fixture.create_user(0, "other", &[("public:*:ai/*", "rw")]);
     let reader = fixture.create_user(0, "reader", &[("public:*:ai/*", "r")]);
     let (anonymous, name) = (fixture.anonymous_client(0), [("name", "secret")]);
     let missing = other.get(CLIENT, &name);
-    publish(&owner, "secret", &[]);
+    publish_skill(&owner, "secret", &[]);
     assert_eq!(owner.get(CLIENT, &name).status, 200);
     for http in [&other, &anonymous] {
         let reply = http.get(CLIENT, &name);
         assert_eq!((reply.status, reply.text()), (404, missing.text()));
-        assert_eq!(http.get(&path("list"), &[]).data()["totalCount"], 0);
+        assert_eq!(http.get(&url("list"), &[]).data()["totalCount"], 0);
     }
-    assert_eq!(other.get(&path("version/download"), &[("skillName", "secret")]).status, 404);
+    assert_eq!(other.get(&url("version/download"), &[("skillName", "secret")]).status, 404);
     assert_eq!(other.get("/v3/client/ai/skills/search", &[]).data()["totalCount"], 0);
     assert_eq!(other.get("/v3/client/ai/resources/search", &[]).data()["items"], json!([]));
     for (http, name) in [(&other, "secret"), (&reader, "new")] {
         let archive = zip_archive(&[("SKILL.md", &skill_md(name, ""))]);
         assert_eq!(upload(http, &[("overwrite", "true")], &archive).status, 403);
         assert_eq!(upload(&anonymous, &[], &archive).status, 403);
-        let checked = http.upload(&path("upload/precheck"), &[], "a.zip", &archive).data();
+        let checked = http.upload(&url("upload/precheck"), &[], "a.zip", &archive).data();
         assert_eq!(checked[0]["precheckCode"], "NO_PERMISSION");
     }
 
     set_public(&owner, "secret");
     for http in [&other, &reader, &anonymous] {
         assert_eq!(http.get(CLIENT, &name).status, 200);
-        assert_eq!(http.get(&path("list"), &[]).data()["totalCount"], 1);
+        assert_eq!(http.get(&url("list"), &[]).data()["totalCount"], 1);
     }
     assert_eq!(
         fixture.anonymous_client(0).with_header("accessToken", "wrong").get(CLIENT, &name).status,
@@ -254,10 +258,10 @@ fn private_skill_is_not_found_for_other_users() {
 
 #[test]
 fn discovery_serves_public_online_skills() {
-    let (http, registry) = (shared_node().admin(0), shared_node().registry(0));
-    publish(&http, "wk-files", &[("docs/说明 1.html", b"<script>"), ("logo", b"\xff")]);
+    let (http, registry) = (shared_node().admin(0), shared_node().mcp_registry_client(0));
+    publish_skill(&http, "wk-files", &[("docs/说明 1.html", b"<script>"), ("logo", b"\xff")]);
     for name in ["wk-single", "wk-private", "wk-disabled"] {
-        publish(&http, name, &[]);
+        publish_skill(&http, name, &[]);
     }
     for name in ["wk-draft", "wk-single"] {
         let main = format!("---\nname: {name}\ndescription: Unpublished\n---\n");
@@ -266,7 +270,7 @@ fn discovery_serves_public_online_skills() {
     for name in ["wk-files", "wk-single", "wk-disabled", "wk-draft"] {
         set_public(&http, name);
     }
-    http.post(&path("offline"), &[("skillName", "wk-disabled")]).data();
+    http.post(&url("offline"), &[("skillName", "wk-disabled")]).data();
 
     let get = |suffix: &str| registry.get(&format!("/registry/public/.well-known/{suffix}"), &[]);
     let own_skills = |mut index: Value| {
@@ -304,10 +308,10 @@ fn discovery_serves_public_online_skills() {
 #[test]
 fn a_resource_search_pages_through_all_types() {
     let http = shared_node().admin(0);
-    publish(&http, "needle-a", &[]);
-    publish(&http, "needle-b", &[]);
+    publish_skill(&http, "needle-a", &[]);
+    publish_skill(&http, "needle-b", &[]);
     upload(&http, &[], &zip_archive(&[("SKILL.md", &skill_md("needle-draft", ""))])).data();
-    http.put(&path("biz-tags"), &[("skillName", "needle-b"), ("bizTags", "x,y")]).data();
+    http.put(&url("biz-tags"), &[("skillName", "needle-b"), ("bizTags", "x,y")]).data();
     let prompt = [("promptKey", "needle-p"), ("version", "1"), ("template", "text")];
     http.post("/v3/admin/ai/prompt", &prompt).data();
     let search = |fields: &[(&str, &str)]| {

@@ -1,6 +1,6 @@
 //! Tests of AI registry storage: format, interrupted writes, damaged records, quotas, config API.
 
-use crate::ai::addresses::{gateway_versions, release_server};
+use crate::ai::addresses::{release_server, versions_seen_by_gateways};
 use crate::ai::lifecycle::Prompt;
 use crate::ai::mcp::direct_spec;
 use crate::ai::support::*;
@@ -19,7 +19,7 @@ fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
         http.set_config("nacre-ai-content", &data_id, &content);
     }
     let prompt = Prompt(http, name);
-    http.set_config(&prompt.version_group("0.9.0"), "content.json", r#"{"template":"Hi"}"#);
+    http.set_config(&prompt.version_config_group("0.9.0"), "content.json", r#"{"template":"Hi"}"#);
     let record = FIXTURE.replace("fixture", name);
     http.set_config("nacre-ai-record", &format!("prompt.{name}.json"), &record);
     prompt
@@ -28,8 +28,8 @@ fn store_interrupted_write<'a>(http: &'a Http, name: &'a str) -> Prompt<'a> {
 #[test]
 fn retried_request_completes_an_interrupted_write() {
     let http = shared_node().admin(0);
-    type Request = fn(&Prompt<'_>) -> Response;
-    let requests: [(&str, Request); 2] = [
+    type PromptRequest = fn(&Prompt<'_>) -> Response;
+    let requests: [(&str, PromptRequest); 2] = [
         ("store-release", |prompt| prompt.release("1.0.0", "Hello")),
         ("store-submit", |prompt| prompt.apply_transition("submit", "1.0.0")),
     ];
@@ -39,10 +39,10 @@ fn retried_request_completes_an_interrupted_write() {
         assert_eq!(prompt.query(&[("version", "0.9.0")]), None);
         assert_eq!(prompt.release("1.0.0", "Other content").status, 409);
         repeat(&prompt).data();
-        assert_eq!(prompt.version_in_config("1.0.0").as_deref(), Some("Hello"));
-        assert_eq!(prompt.latest_in_config().as_deref(), Some("Hello"));
+        assert_eq!(prompt.stored_template("1.0.0").as_deref(), Some("Hello"));
+        assert_eq!(prompt.stored_latest().as_deref(), Some("Hello"));
         assert_eq!(
-            (prompt.version_in_config("0.9.0"), prompt.version_in_config("1.1.0")),
+            (prompt.stored_template("0.9.0"), prompt.stored_template("1.1.0")),
             (None, None)
         );
         assert_eq!((prompt.content_config_count(), &prompt.record()["pending"]), (2, &Value::Null));
@@ -69,7 +69,7 @@ fn an_unreadable_record_is_reported_and_never_overwritten() {
             assert_eq!(reply.status, 500, "{reply:?}");
             assert!(reply.text().contains(&data_id) && reply.text().contains(reason), "{reply:?}");
         }
-        assert_eq!(http.config("nacre-ai-record", &data_id).as_deref(), Some(content));
+        assert_eq!(http.read_config("nacre-ai-record", &data_id).as_deref(), Some(content));
         assert_eq!(prompt.send("GET", "/list", &[]).data()["totalCount"], 0);
     }
     assert!(http.metric("nacre_ai_unreadable_total") >= 9);
@@ -101,7 +101,7 @@ fn large_whitespace_content_is_stored_in_chunks_and_round_trips() {
 
 #[test]
 fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
-    let node = Fixture::start_node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
+    let node = TestCluster::start_node(&["isCapacityLimitCheck=true", "defaultTenantQuota=5"]);
     let http = node.admin(0);
     let prompt = Prompt(&http, "quota");
     // A release uses four of the five configs in the quota: record, content, version and mirror.
@@ -109,7 +109,7 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
     assert_eq!(prompt.release("2.0.0", &"x".repeat(200_000)).status, 413);
     let reply = prompt.release("2.0.0", "two");
     assert!(reply.status == 400 && reply.text().contains("repeat the request"), "{reply:?}");
-    assert_eq!(prompt.latest_in_config().as_deref(), Some("one"), "the index is written last");
+    assert_eq!(prompt.stored_latest().as_deref(), Some("one"), "the index is written last");
     let other = Prompt(&http, "other").create_draft("1.0.0", "rejected");
     assert!(other.text().contains("limit exceeded"), "{other:?}");
     prompt.send("DELETE", "", &[]).data();
@@ -118,7 +118,7 @@ fn config_quotas_apply_and_a_full_namespace_can_be_cleaned_up() {
 
 #[test]
 fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
-    let mut node = Fixture::start_node(&[]);
+    let mut node = TestCluster::start_node(&[]);
     let (http, name) = (node.admin(0), ("mcpName", "full"));
     let [id, ..] =
         ["1", "2", "3"].map(|version| release_server(&http, "full", version, &direct_spec(81)));
@@ -136,15 +136,15 @@ fn mcp_server_can_be_taken_offline_and_deleted_over_storage_quota() {
         ("DELETE", "", ("mcpId", &id), json!([])),
     ] {
         http.send(method, &format!("/v3/admin/ai/mcp{operation}"), &[name, field]).data();
-        assert_eq!(gateway_versions(&http, &id), versions, "{method} {operation}");
+        assert_eq!(versions_seen_by_gateways(&http, &id), versions, "{method} {operation}");
     }
 }
 
 #[test]
-fn an_unrelated_config_is_neither_replaced_nor_removed() {
+fn unrelated_config_at_a_registry_key_is_not_replaced_or_removed() {
     let http = shared_node().admin(0);
     let prompt = Prompt(&http, "store-taken");
-    let version_group = prompt.version_group("1");
+    let version_group = prompt.version_config_group("1");
     for (group, data_id) in
         [("nacos-ai-prompt", "store-taken.json"), (&*version_group, "content.json")]
     {
@@ -154,7 +154,7 @@ fn an_unrelated_config_is_neither_replaced_nor_removed() {
         prompt.send("DELETE", "", &[]).data();
         assert_eq!(prompt.create_draft("1", "text").status, 409);
         assert_eq!(prompt.release("1", "text").status, 409);
-        assert_eq!(http.config(group, data_id).as_deref(), Some("unrelated"));
+        assert_eq!(http.read_config(group, data_id).as_deref(), Some("unrelated"));
         http.delete("/v3/admin/cs/config", &[("groupName", group), ("dataId", data_id)]).data();
     }
     prompt.release("1", "text").data();

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 use std::net::UdpSocket;
 
 /// Creates a public MCP server. Returns a read-only client and a function that sets its scope.
-fn create_public_server(namespace: &'static str) -> (Http, impl Fn(&str)) {
+fn create_public_mcp_server(namespace: &'static str) -> (Http, impl Fn(&str)) {
     let node = shared_node();
     let (admin, id) = (node.admin(0), ("namespaceId", namespace));
-    let server = crate::ai::mcp::server("m", "1", "mcp-sse").to_string();
+    let server = crate::ai::mcp::mcp_spec("m", "1", "mcp-sse").to_string();
     let endpoint = r#"{"type":"DIRECT","data":{"address":"127.0.0.1","port":"4711"}}"#;
     let fields = [id, ("serverSpecification", &server), ("endpointSpecification", endpoint)];
     admin.post("/v3/client/ai/mcp", &fields).data();
@@ -38,8 +38,8 @@ fn assert_pushes_follow_scope(set_scope: impl Fn(&str), next: impl Fn() -> Value
 }
 
 #[test]
-fn subscriber_sees_endpoints_only_while_they_are_public() {
-    let (reader, set_scope) = create_public_server("scope-grpc");
+fn subscriber_sees_mcp_endpoints_only_while_their_server_is_public() {
+    let (reader, set_scope) = create_public_mcp_server("scope-grpc");
     let (grpc, request) = (
         reader.grpc(),
         json!({
@@ -52,8 +52,8 @@ fn subscriber_sees_endpoints_only_while_they_are_public() {
 }
 
 #[test]
-fn udp_subscriber_sees_endpoints_only_while_they_are_public() {
-    let (reader, set_scope) = create_public_server("scope-udp");
+fn udp_subscriber_sees_mcp_endpoints_only_while_their_server_is_public() {
+    let (reader, set_scope) = create_public_mcp_server("scope-udp");
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
     socket.set_read_timeout(Some(WAIT)).expect("set a timeout");
     let port = socket.local_addr().expect("an address").port().to_string();
@@ -71,7 +71,7 @@ fn udp_subscriber_sees_endpoints_only_while_they_are_public() {
 
 #[test]
 fn fuzzy_watch_lists_services_only_while_they_are_public() {
-    let (reader, set_scope) = create_public_server("scope-fuzzy");
+    let (reader, set_scope) = create_public_mcp_server("scope-fuzzy");
     let watch = |module: &str, group: &str, known: &[&str]| {
         let (grpc, request) = (
             reader.grpc(),

@@ -17,31 +17,31 @@ pub const STORAGE: &str = "/v3/admin/ai/storage";
 
 pub type Fields<'a> = &'a [(&'a str, &'a str)];
 
-pub struct Fixture {
+pub struct TestCluster {
     pub servers: Vec<Server>,
     ports: Vec<[u16; 2]>,
     token: String,
     /// A self-reference, set only for the shared fixture so that its clients can keep it alive.
-    weak_self: Weak<Fixture>,
+    weak_self: Weak<TestCluster>,
     _home: Directory,
 }
 
 /// Returns the single node that concurrently running tests share. Its registry port is enabled.
-pub fn shared_node() -> Arc<Fixture> {
-    static SHARED: Mutex<Weak<Fixture>> = Mutex::new(Weak::new());
+pub fn shared_node() -> Arc<TestCluster> {
+    static SHARED: Mutex<Weak<TestCluster>> = Mutex::new(Weak::new());
     let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
     shared.upgrade().unwrap_or_else(|| {
         let registry =
             ["nacos.ai.mcp.registry.enabled=true", "nacos.ai.skill.registry.enabled=true"];
-        let fixture = Fixture::start_node(&registry);
+        let fixture = TestCluster::start_node(&registry);
         let fixture =
-            Arc::new_cyclic(|weak_self| Fixture { weak_self: weak_self.clone(), ..fixture });
+            Arc::new_cyclic(|weak_self| TestCluster { weak_self: weak_self.clone(), ..fixture });
         *shared = Arc::downgrade(&fixture);
         fixture
     })
 }
 
-impl Fixture {
+impl TestCluster {
     pub fn start_node(settings: &[&str]) -> Self {
         Self::start(1, settings)
     }
@@ -108,7 +108,7 @@ impl Fixture {
         Http { port: self.ports[node][0], context_path: "", ..self.admin(node) }
     }
 
-    pub fn registry(&self, node: usize) -> Http {
+    pub fn mcp_registry_client(&self, node: usize) -> Http {
         Http { port: self.ports[node][1], context_path: "", ..self.anonymous_client(node) }
     }
 
@@ -131,7 +131,7 @@ pub struct Http {
     grpc_address: SocketAddr,
     context_path: &'static str,
     headers: Vec<(String, String)>,
-    fixture: Option<Arc<Fixture>>,
+    fixture: Option<Arc<TestCluster>>,
 }
 
 impl Http {
@@ -206,7 +206,7 @@ impl Http {
         self.request("POST", path).header("content-type", content_type).body(body).send()
     }
 
-    pub fn config(&self, group: &str, data_id: &str) -> Option<String> {
+    pub fn read_config(&self, group: &str, data_id: &str) -> Option<String> {
         if group.starts_with("nacre-ai-") {
             let stored = self.get(STORAGE, &[("groupName", group), ("dataId", data_id)]).data();
             return stored["content"].as_str().map(str::to_owned);
@@ -248,7 +248,7 @@ impl Http {
 
 pub struct Grpc {
     pub client: Client,
-    _fixture: Option<Arc<Fixture>>,
+    _fixture: Option<Arc<TestCluster>>,
 }
 
 impl Grpc {

@@ -35,7 +35,7 @@ fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
     pipeline.ok("config apply configs --propose");
     admin.ok("change publish 2 --bypass -m outage");
     assert_contains(&pipeline.ok("change rollback 2"), "change 3: completed");
-    assert_eq!(pipeline.get("a"), "new\n");
+    assert_eq!(pipeline.get_config("a"), "new\n");
     pipeline.fails(5, "config apply configs --propose", "conflicts");
     assert_eq!(pipeline.json("change list --all").as_array().unwrap().len(), 3);
     node.admin_ok("DELETE", "/v3/auth/role?role=deploy");
@@ -44,7 +44,7 @@ fn a_pipeline_proposes_and_rolls_out_an_approved_change() {
 }
 
 #[test]
-fn reverting_a_file_cancels_its_rollout() {
+fn reverting_a_config_file_cancels_its_rollout() {
     let (_server, cli) = start();
     let edit = |content| cli.write("configs/DEFAULT_GROUP/a", content);
     edit("good");
@@ -59,7 +59,7 @@ fn reverting_a_file_cancels_its_rollout() {
 }
 
 #[test]
-fn applying_one_group_does_not_block_proposing_the_same_revision() {
+fn proposal_succeeds_after_another_group_was_applied_at_the_same_git_revision() {
     let (_server, cli) = start();
     cli.write("configs/X/a", "1");
     cli.write("configs/Y/b", "1");

@@ -46,14 +46,14 @@ fn wait_flag_covers_listeners_on_all_nodes_and_requests_fail_over() {
     assert!(!output.stderr.contains("192.0.2.1"), "{}", output.stderr);
     let waiting = cli.spawn("config apply d --wait", "");
     wait_for_content(&slow, "2");
-    waiting.exits(0);
+    waiting.assert_exits(0);
 
     cluster.nodes[0].kill();
     until("the other nodes have a leader", || cluster.publish(1, "probe", "1"));
     cli.write("d/g/a", "3");
     let silent = format!("node {} did not respond", addresses[0]);
     cli.fails(6, "config apply d --wait --wait-timeout 1", &silent);
-    assert_eq!(cli.get("a -g g"), "3");
+    assert_eq!(cli.get_config("a -g g"), "3");
     let status: Value = serde_json::from_str(&cli.exits(1, "status --json").stdout).unwrap();
     assert_eq!(status["servers"][0]["ready"], false);
     assert_eq!(status["members"].as_array().map(Vec::len), Some(3));

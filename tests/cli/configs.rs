@@ -1,6 +1,6 @@
 //! Tests of the CLI commands that operate on a single config.
 
-use crate::cli::support::{assert_contains, request, start};
+use crate::cli::support::{assert_contains, call_api, start};
 use nacre_testkit::http;
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
@@ -10,7 +10,7 @@ fn a_publish_keeps_the_metadata_and_can_be_rolled_back() {
     let (server, cli) = start();
     let fields = "type=yaml&appName=shop&configTags=a,b&desc=text&use=u&effect=e&schema=s";
     let name = "dataId=app&groupName=DEFAULT_GROUP";
-    request(&server, "POST", &format!("/v3/console/cs/config?{name}&content=v:+1&{fields}"));
+    call_api(&server, "POST", &format!("/v3/console/cs/config?{name}&content=v:+1&{fields}"));
     let metadata = || {
         let config = cli.json("config get app");
         json!(
@@ -18,8 +18,8 @@ fn a_publish_keeps_the_metadata_and_can_be_rolled_back() {
         )
     };
     let expected = json!(["yaml", "shop", "a,b", "text", "u", "e", "s"]);
-    assert_eq!(cli.put("app", "v: 2"), "update DEFAULT_GROUP/app\n");
-    assert_eq!(cli.put("app", "v: 2"), "unchanged DEFAULT_GROUP/app\n");
+    assert_eq!(cli.put_config("app", "v: 2"), "update DEFAULT_GROUP/app\n");
+    assert_eq!(cli.put_config("app", "v: 2"), "unchanged DEFAULT_GROUP/app\n");
     assert_eq!(metadata(), expected);
     cli.ok("config pull d");
     cli.write("d/DEFAULT_GROUP/app", "v: 3");
@@ -32,24 +32,24 @@ fn a_publish_keeps_the_metadata_and_can_be_rolled_back() {
     let first = history[2]["id"].as_str().unwrap();
     assert_eq!(cli.ok(&format!("config history app --id {first}")), "v: 1");
     cli.ok("config rollback app --dry-run");
-    assert_eq!(cli.get("app"), "v: 3");
+    assert_eq!(cli.get_config("app"), "v: 3");
     cli.ok("config rollback app");
-    assert_eq!(cli.get("app"), "v: 2");
+    assert_eq!(cli.get_config("app"), "v: 2");
     cli.ok(&format!("config rollback app --to {first}"));
     cli.fails(1, "config rollback app --to 999", "no history entry 999");
     cli.ok("config delete app");
     cli.fails(1, "config get app", "does not exist");
     cli.fails(1, "config delete app", "does not exist");
     cli.ok("config rollback app");
-    assert_eq!((cli.get("app"), metadata()), ("v: 1".to_owned(), expected));
-    cli.put("app --tags= --description new", "v: 1");
+    assert_eq!((cli.get_config("app"), metadata()), ("v: 1".to_owned(), expected));
+    cli.put_config("app --tags= --description new", "v: 1");
     assert_eq!(metadata(), json!(["yaml", "shop", "", "new", "u", "e", "s"]));
 }
 
 #[test]
 fn change_comments_appear_in_config_history() {
     let (_server, cli) = start();
-    let put = cli.spawn("config put app - --comment created", "1").exits(0);
+    let put = cli.spawn("config put app - --comment created", "1").assert_exits(0);
     assert_eq!(put.stderr, "");
     cli.ok("config pull d");
     cli.write("d/DEFAULT_GROUP/app", "2");
@@ -58,7 +58,7 @@ fn change_comments_appear_in_config_history() {
     cli.fails(0, "config put app d/DEFAULT_GROUP/app -m unused", "the comment is not stored");
     cli.fails(2, &format!("config rollback app -m {}", "x".repeat(513)), "1 to 512 characters");
     cli.ok("config rollback app --comment reverted");
-    cli.put("app", "3");
+    cli.put_config("app", "3");
     let history = cli.json("config history app");
     let comments: Value =
         history.as_array().unwrap().iter().map(|it| it["comment"].clone()).collect();
@@ -71,9 +71,9 @@ fn change_comments_appear_in_config_history() {
 #[test]
 fn config_changes_warn_about_active_gray_releases() {
     let (server, cli) = start();
-    cli.put("g", "1");
+    cli.put_config("g", "1");
     let gray = "dataId=g&groupName=DEFAULT_GROUP&content=x&tag=canary";
-    request(&server, "POST", &format!("/v3/console/cs/config?{gray}"));
+    call_api(&server, "POST", &format!("/v3/console/cs/config?{gray}"));
     cli.ok("config pull d");
     cli.write("d/DEFAULT_GROUP/g", "2");
     for line in ["config apply d", "config rollback g", "config delete g --dry-run"] {
@@ -89,7 +89,7 @@ fn config_changes_warn_about_active_gray_releases() {
 #[test]
 fn bad_input_and_failed_conditions_write_nothing() {
     let (_server, cli) = start();
-    cli.put("a.json", "{}");
+    cli.put_config("a.json", "{}");
     let before = cli.json("config list");
     for (content, message) in [
         (&b"{\n\"caf\xe9\": 1}"[..], "not UTF-8: invalid byte 0xe9 in line 2"),
@@ -116,26 +116,26 @@ fn bad_input_and_failed_conditions_write_nothing() {
     cli.ok("config delete a.json --dry-run");
     assert_eq!(cli.json("config list"), before);
 
-    cli.put(&format!("a.json --if-md5 {}", before[0]["md5"].as_str().unwrap()), "[]");
-    cli.put("a.json --no-validate", "{");
-    assert_eq!(cli.get("a.json"), "{");
+    cli.put_config(&format!("a.json --if-md5 {}", before[0]["md5"].as_str().unwrap()), "[]");
+    cli.put_config("a.json --no-validate", "{");
+    assert_eq!(cli.get_config("a.json"), "{");
 }
 
 #[test]
 fn pull_skips_encrypted_configs_and_put_rejects_client_encrypted_ones() {
     let (server, cli) = start();
-    cli.put("cipher-aes-db --wait", "first");
-    cli.put("cipher-aes-db --wait", "second");
+    cli.put_config("cipher-aes-db --wait", "first");
+    cli.put_config("cipher-aes-db --wait", "second");
     cli.ok("config rollback cipher-aes-db");
-    assert_eq!(cli.get("cipher-aes-db"), "first");
+    assert_eq!(cli.get_config("cipher-aes-db"), "first");
     cli.fails(0, "config pull d", "ignoring encrypted configs");
     assert!(!cli.path("d/DEFAULT_GROUP").exists());
     let config = "dataId=cipher-kms-db&groupName=G&content=x&encryptedDataKey=key";
-    request(&server, "POST", &format!("/v3/console/cs/config?{config}"));
+    call_api(&server, "POST", &format!("/v3/console/cs/config?{config}"));
     cli.write("file", "plain");
     cli.fails(2, "config put cipher-kms-db file -g G", "encrypted by a client plugin");
     let config = "dataId=cipher-aes-other&groupName=G&content=x&encryptedDataKey=key";
-    request(&server, "POST", &format!("/v3/console/cs/config?{config}"));
+    call_api(&server, "POST", &format!("/v3/console/cs/config?{config}"));
     cli.fails(2, "config put cipher-aes-other file -g G", "encrypted by a client plugin");
 }
 
@@ -144,16 +144,16 @@ fn watch_prints_each_version_and_survives_a_restart() {
     let (mut server, cli) = start();
     let watch = cli.spawn("config watch w --json --count 4", "");
     watch.wait_for_stdout("null");
-    cli.put("w", "first");
+    cli.put_config("w", "first");
     watch.wait_for_stdout("first");
     server.kill();
     until("the watch retries", || watch.output().stderr.contains("retrying"));
     server.start_again();
-    cli.put("w", "second");
+    cli.put_config("w", "second");
     watch.wait_for_stdout("second");
     cli.ok("config delete w");
     let content = |line| serde_json::from_str::<Value>(line).unwrap()["content"].take();
-    let output = watch.exits(0).stdout;
+    let output = watch.assert_exits(0).stdout;
     assert_eq!(
         output.lines().map(content).collect::<Value>(),
         json!([null, "first", "second", null])
@@ -165,12 +165,12 @@ fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
     let (server, cli) = start();
     let is_polling = || {
         let path = "/v3/console/cs/config/delivery?dataId=p&groupName=DEFAULT_GROUP";
-        request(&server, "GET", path)["longPolls"] == 1
+        call_api(&server, "GET", path)["longPolls"] == 1
     };
-    cli.put("p", "first");
+    cli.put_config("p", "first");
     let watch = cli.spawn("config watch p", "");
     until("the watch polls", is_polling);
-    let output = cli.spawn("config put p - --wait", "second").exits(0);
+    let output = cli.spawn("config put p - --wait", "second").assert_exits(0);
     assert_contains(&output.stderr, "listeners that are up to date: 1\n");
     assert_contains(&watch.output().stdout, "second");
     drop(watch);
@@ -183,11 +183,11 @@ fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
     let poll = http::request(port, "POST", &poll).header("long-pulling-timeout", "90000");
     let once = std::thread::spawn(move || poll.try_send().ok());
     until("the client polls", is_polling);
-    let output = cli.spawn("config put p - --wait --wait-timeout 1", "third").exits(6);
+    let output = cli.spawn("config put p - --wait --wait-timeout 1", "third").assert_exits(6);
     assert_contains(&output.stderr, "listener 127.0.0.1");
     once.join().unwrap().expect("a response");
     // A repeated command still waits for the client, until it polls with the new content.
-    let output = cli.spawn("config put p - --wait --wait-timeout 1", "third").exits(6);
+    let output = cli.spawn("config put p - --wait --wait-timeout 1", "third").assert_exits(6);
     assert_contains(&output.stderr, "listener 127.0.0.1 (long polling)");
     let md5 = cli.json("config get p")["md5"].as_str().unwrap().to_owned();
     http::send_ok(
@@ -195,5 +195,5 @@ fn wait_flag_waits_for_long_polling_clients_to_poll_again() {
         "POST",
         &format!("/nacos/v1/cs/configs/listener?Listening-Configs=p%02DEFAULT_GROUP%02{md5}%01"),
     );
-    cli.spawn("config put p - --wait", "third").exits(0);
+    cli.spawn("config put p - --wait", "third").assert_exits(0);
 }

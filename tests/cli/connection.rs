@@ -14,7 +14,7 @@ const AUTHENTICATION: [&str; 2] = ["-D", "nacos.core.auth.enabled=true"];
 fn run_admin_command(server: &Server, command: &str) {
     let cli = Cli::new(&server.address());
     let cli = cli.env("NACRE_DATA", server.home().join("data").to_str().unwrap());
-    cli.spawn(command, PASSWORD).exits(0);
+    cli.spawn(command, PASSWORD).assert_exits(0);
 }
 
 #[test]
@@ -33,7 +33,7 @@ fn login_works_over_tls_with_a_context_path() {
     let anonymous = Cli::new(&url).env("NACRE_CA_FILE", &certificates.path("authority"));
     let admin = anonymous.env("NACRE_USER", "nacos").env("NACRE_PASSWORD", PASSWORD);
     until("the server is ready", || admin.spawn("status", "").wait_exit_code() == Some(0));
-    admin.put("a --wait", "1");
+    admin.put_config("a --wait", "1");
     assert_eq!(admin.json("config history a")[0]["user"], "nacos");
     anonymous.fails(4, "config get a", "authentication is required");
     anonymous.fails(2, "config get a --user nacos", "NACRE_PASSWORD");
@@ -47,11 +47,11 @@ fn login_works_over_tls_with_a_context_path() {
     anonymous.write("password", format!("{PASSWORD}\r\n"));
     let token = anonymous.ok("login --user nacos --password-file password");
     anonymous.write("token", &token);
-    assert_eq!(anonymous.get("a --token-file token"), "1");
-    assert_eq!(anonymous.env("NACRE_TOKEN", token.trim()).get("a"), "1");
+    assert_eq!(anonymous.get_config("a --token-file token"), "1");
+    assert_eq!(anonymous.env("NACRE_TOKEN", token.trim()).get_config("a"), "1");
 
     let address = server.address();
-    assert_eq!(admin.get(&format!("a --server {address} --context-path /registry")), "1");
+    assert_eq!(admin.get_config(&format!("a --server {address} --context-path /registry")), "1");
     admin.fails(2, &format!("config get a --server {address}/wrong"), "context path");
     admin.fails(2, &format!("config get a --server http://{address}"), "does not use https");
     admin.fails(2, "config get a --ca-file password", "password: ");
@@ -75,7 +75,7 @@ fn errors_explain_proxy_error_pages_and_non_tls_ports() {
         let (mut stream, _) = listener.accept().unwrap();
         assert!(stream.read(&mut [0; 4096]).unwrap() > 0);
         stream.write_all(page.as_bytes()).unwrap();
-        assert_contains(&command.exits(2).stderr, message);
+        assert_contains(&command.assert_exits(2).stderr, message);
     }
 }
 
@@ -93,8 +93,8 @@ fn a_watch_logs_in_again_when_its_token_expires() {
         std::thread::sleep(std::time::Duration::from_millis(200));
         later.spawn("config get a", "").wait_exit_code() == Some(4)
     });
-    admin.put("a", "after the expiry");
-    assert_contains(&watch.exits(0).stdout, "after the expiry");
+    admin.put_config("a", "after the expiry");
+    assert_contains(&watch.assert_exits(0).stdout, "after the expiry");
 }
 
 #[test]

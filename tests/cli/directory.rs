@@ -1,6 +1,6 @@
 //! `nacre config pull`, `diff` and `apply`.
 
-use crate::cli::support::{Cli, assert_contains, request, start};
+use crate::cli::support::{Cli, assert_contains, call_api, start};
 use std::fs;
 use std::os::unix::fs::symlink;
 
@@ -30,36 +30,36 @@ fn files_round_trip_byte_for_byte() {
     cli.ok("config pull out");
     for (name, content) in files {
         assert_eq!(cli.read(&format!("out/G/{name}")), content);
-        assert_eq!(cli.get(&format!("{name} -g G")), content);
+        assert_eq!(cli.get_config(&format!("{name} -g G")), content);
     }
     assert_eq!(cli.json("config get crlf.yaml -g G")["type"], "yaml");
     assert_eq!(cli.ok("config diff out"), "");
 }
 
 #[test]
-fn apply_replaces_only_versions_that_were_pulled_or_applied() {
+fn apply_overwrites_only_server_versions_it_has_pulled_or_applied_before() {
     let (server, cli) = start();
-    cli.put("a -g G", "a1\n");
-    cli.put("b -g G", "b1\n");
+    cli.put_config("a -g G", "a1\n");
+    cli.put_config("b -g G", "b1\n");
     cli.write("fresh/G/a", "a0\n");
     cli.fails(5, "config apply fresh", "not applied or pulled");
     cli.ok("config pull d");
     cli.write("d/G/a", "a2\n");
     cli.write("d/G/b", "b2\n");
-    cli.put("b -g G", "b3\n");
+    cli.put_config("b -g G", "b3\n");
     cli.fails(5, "config apply d", "G/b: changed on the server");
-    assert_eq!(cli.get("a -g G"), "a1\n");
+    assert_eq!(cli.get_config("a -g G"), "a1\n");
     let diff = cli.exits(1, "config diff d");
     assert_contains(&diff.stdout, "--- server/G/b\n+++ local/G/b\n@@ -1 +1 @@\n-b3\n+b2\n");
     assert_contains(&diff.stderr, "G/b: changed on the server");
     cli.fails(5, "config apply d", "G/b: changed on the server");
     assert_contains(&cli.ok("config apply d --force"), "2 updated");
-    assert_eq!(cli.get("b -g G"), "b2\n");
+    assert_eq!(cli.get_config("b -g G"), "b2\n");
     cli.ok("config delete b -g G");
     cli.fails(5, "config apply d", "G/b: deleted on the server");
     cli.ok("config apply d --force");
 
-    request(&server, "POST", "/v3/console/core/namespace?customNamespaceId=prod&namespaceName=P");
+    call_api(&server, "POST", "/v3/console/core/namespace?customNamespaceId=prod&namespaceName=P");
     cli.fails(5, "config apply d -n prod", "belongs to");
     cli.fails(5, "config pull d -n prod", "belongs to");
     cli.exits(1, "config diff d -n prod");
@@ -70,24 +70,24 @@ fn apply_replaces_only_versions_that_were_pulled_or_applied() {
 fn pull_keeps_local_edits() {
     let (_server, cli) = start();
     for name in ["edited", "remote", "removed"] {
-        cli.put(&format!("{name} -g G"), "1");
+        cli.put_config(&format!("{name} -g G"), "1");
     }
-    cli.put("other -g H", "1");
+    cli.put_config("other -g H", "1");
     cli.ok("config pull d");
     cli.write("d/G/edited", "local");
-    cli.put("remote -g G", "2");
+    cli.put_config("remote -g G", "2");
     cli.ok("config delete removed -g G");
     // Running `diff` must not make the next pull treat the server's change as a local edit.
     cli.exits(1, "config diff d");
     assert_contains(&cli.ok("config pull d -g G"), "keep G/edited (edited locally)");
     let files = || ["edited", "remote"].map(|name| cli.read(&format!("d/G/{name}")));
     assert_eq!((files(), cli.read("d/G/removed")), (["local".into(), "2".into()], "1".into()));
-    cli.put("other -g H", "2");
+    cli.put_config("other -g H", "2");
     cli.ok("config pull d --prune");
     assert_eq!((cli.path("d/G/removed").exists(), cli.read("d/H/other")), (false, "2".into()));
 
-    cli.put("edited -g G", "3");
-    cli.put("remote -g G", "3");
+    cli.put_config("edited -g G", "3");
+    cli.put_config("remote -g G", "3");
     cli.fails(5, "config pull d", "G/edited: changed both locally and on the server");
     assert_eq!(files(), ["local", "2"]);
     cli.write("fresh/G/edited", "local");
@@ -117,7 +117,7 @@ fn prune_refuses_to_wipe_a_namespace() {
     cli.ok("config apply d");
     cli.ok("config apply d --prune --dry-run");
     assert_eq!(config_count(&cli), 4);
-    cli.put("new -g H", "1");
+    cli.put_config("new -g H", "1");
     cli.ok("config diff d");
     assert_contains(&cli.ok("config apply d --prune"), "delete G/a");
     fs::remove_file(cli.path("d/G/b")).unwrap();
@@ -160,7 +160,7 @@ fn one_invalid_file_prevents_all_writes() {
 fn pull_and_apply_never_escape_the_directory() {
     let (_server, cli) = start();
     for name in [".. -g ..", "config -g .git", "state.json -g .nacre", "a -g G"] {
-        cli.put(name, "1");
+        cli.put_config(name, "1");
     }
     cli.ok("config pull top/d");
     for path in ["%2E./%2E.", "%2Egit/config", "%2Enacre/state.json"] {
@@ -184,10 +184,10 @@ fn pull_and_apply_never_escape_the_directory() {
     symlink(cli.path("outside/a"), cli.path("temporary/G/.nacre-tmp")).unwrap();
     cli.ok("config pull temporary");
     assert_eq!(fs::read_dir(cli.path("outside")).unwrap().count(), 1);
-    assert_eq!((cli.read("outside/a"), cli.get("a -g G")), ("private".into(), "1".into()));
+    assert_eq!((cli.read("outside/a"), cli.get_config("a -g G")), ("private".into(), "1".into()));
 
-    cli.put("b -g g", "1");
-    cli.put(&format!("{} -g L", "x".repeat(256)), "1");
+    cli.put_config("b -g g", "1");
+    cli.put_config(&format!("{} -g L", "x".repeat(256)), "1");
     cli.fails(2, "config pull new", "G and g differ only in case");
     cli.fails(2, "config pull new -g L", "255 bytes");
     assert!(!cli.path("new").exists());

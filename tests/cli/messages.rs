@@ -27,8 +27,8 @@ fn auth_failures_have_actionable_messages() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let anonymous = Cli::new(&server.address());
     anonymous.fails(4, "config list", "no administrator yet: run `nacre user admin`");
-    local_cli(&server).spawn("user admin", PASSWORD).exits(0);
-    local_cli(&server).spawn("user add guest", PASSWORD).exits(0);
+    local_cli(&server).spawn("user admin", PASSWORD).assert_exits(0);
+    local_cli(&server).spawn("user add guest", PASSWORD).assert_exits(0);
     anonymous.fails(4, "namespace list", "authentication is required; use --user");
 
     let admin = anonymous.env("NACRE_USER", "nacos").env("NACRE_PASSWORD", PASSWORD);
@@ -50,14 +50,14 @@ fn auth_failures_have_actionable_messages() {
     guest.fails(4, "namespace create x", "user guest does not have the required permission");
 
     let token = anonymous.env("NACRE_TOKEN", guest.ok("login").trim());
-    local_cli(&server).spawn("user password guest", "another-password").exits(0);
+    local_cli(&server).spawn("user password guest", "another-password").assert_exits(0);
     token.fails(4, "config list -n id-1", "has a new password; get a new one with nacre login");
 }
 
 #[test]
 fn counts_use_correct_plural_forms() {
     let (server, cli) = start();
-    cli.put("a", "1");
+    cli.put_config("a", "1");
     let local = local_cli(&server);
     assert_contains(&local.ok("status"), "1 config, 0 listeners");
     assert_contains(&local.ok("backup copy"), "1 config, 1 history entry, ");

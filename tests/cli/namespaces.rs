@@ -1,6 +1,6 @@
 //! `nacre namespace`, and the diagnosis of a wrong `--namespace`.
 
-use crate::cli::support::{Cli, assert_contains, request, start};
+use crate::cli::support::{Cli, assert_contains, call_api, start};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
@@ -32,17 +32,17 @@ fn a_namespace_with_contents_is_deleted_only_with_force() {
     let (server, cli) = start();
     cli.ok("namespace create dev");
     let instance = "namespaceId=dev&serviceName=s&ip=127.0.0.1&port=1";
-    request(&server, "POST", &format!("/v3/client/ns/instance?{instance}"));
+    call_api(&server, "POST", &format!("/v3/client/ns/instance?{instance}"));
     cli.fails(2, "namespace delete dev", "it has 1 service.");
-    cli.put("a -n dev", "1");
-    cli.put("b -n dev", "2");
+    cli.put_config("a -n dev", "1");
+    cli.put_config("b -n dev", "2");
     cli.fails(2, "namespace delete dev", "it has 2 configs and 1 service.");
     cli.fails(0, "namespace delete dev --force", "does not delete its configs");
-    assert_eq!(cli.get("a -n dev"), "1");
+    assert_eq!(cli.get_config("a -n dev"), "1");
 }
 
 #[test]
-fn gray_only_config_blocks_namespace_deletion() {
+fn config_with_only_a_gray_release_blocks_namespace_deletion() {
     let (server, cli) = start();
     cli.ok("namespace create dev");
     let path = "/nacos/v3/admin/cs/config?namespaceId=dev&dataId=a&groupName=G&content=1";
@@ -56,9 +56,9 @@ fn gray_only_config_blocks_namespace_deletion() {
 fn the_records_of_the_ai_registry_are_not_reported_as_configs() {
     let (server, cli) = start();
     cli.ok("namespace create ai");
-    request(&server, "POST", "/v3/admin/ai/prompt/draft?namespaceId=ai&promptKey=p&template=t");
+    call_api(&server, "POST", "/v3/admin/ai/prompt/draft?namespaceId=ai&promptKey=p&template=t");
     cli.fails(2, "namespace delete ai", "it has 1 AI registry record.");
-    request(&server, "DELETE", "/v3/admin/ai/prompt?namespaceId=ai&promptKey=p");
+    call_api(&server, "DELETE", "/v3/admin/ai/prompt?namespaceId=ai&promptKey=p");
     cli.ok("namespace delete ai");
 }
 

@@ -66,7 +66,7 @@ fn apply_rejects_older_commit_but_accepts_revert() {
 }
 
 #[test]
-fn apply_rejects_skipped_or_diverged_commit() {
+fn apply_rejects_a_commit_older_than_or_diverged_from_the_last_applied_one() {
     let (_server, cli) = start();
     create_repository(&cli);
     clone_branch(&cli, "second", 1);
@@ -88,13 +88,13 @@ fn apply_rejects_skipped_or_diverged_commit() {
         clone_branch(&cli, branch, 9);
         cli.ok(APPLY);
     }
-    assert_eq!(cli.get("a -g G"), "4");
+    assert_eq!(cli.get_config("a -g G"), "4");
 }
 
 #[test]
-fn without_git_reapplying_superseded_files_is_a_conflict() {
+fn apply_without_git_history_rejects_files_that_a_later_apply_superseded() {
     let (_server, cli) = start();
-    cli.put("a -g G", "1");
+    cli.put_config("a -g G", "1");
     let pipeline = |code, names: &str, flags: &str| {
         if cli.path("ci").exists() {
             fs::remove_dir_all(cli.path("ci")).unwrap();

@@ -52,7 +52,7 @@ fn control_characters_from_the_server_are_escaped() {
     let provider = Client::connect(server.grpc_address(), Profile::default()).unwrap();
     let instance = instance("10.0.0.1", 80, &[("key", TEXT)]);
     provider.register(&ServiceName::public("orders"), &instance).unwrap();
-    cli.put(&format!("a --app {TEXT}"), TEXT);
+    cli.put_config(&format!("a --app {TEXT}"), TEXT);
     assert_eq!(cli.json("service get orders")[0]["metadata"]["key"], TEXT);
     for command in ["config list", "service get orders"] {
         let table = cli.ok(command);

@@ -8,7 +8,7 @@ use nacre_testkit::wait::until;
 fn linked_configs_reach_clients_but_are_not_pulled() {
     let (mut server, cli) = start();
     cli.ok("namespace create dev");
-    cli.put("log.txt", "common");
+    cli.put_config("log.txt", "common");
     let (dev, link) =
         (cli.env("NACRE_NAMESPACE", "dev"), "sharing link l --config * --from public");
     dev.fails(2, link, "create the export first");
@@ -21,13 +21,13 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     assert_contains(&dev.ok("config watch log.txt --count 1"), "common");
     assert_eq!(dev.json("sharing sources --config log.txt")["sources"][0]["active"], true);
     dev.exits(1, "config get log.txt");
-    dev.put("own.txt", "own");
+    dev.put_config("own.txt", "own");
     dev.ok("config pull out");
     assert!(dev.path("out/DEFAULT_GROUP/own.txt").exists());
     assert!(!dev.path("out/DEFAULT_GROUP/log.txt").exists());
 
     cli.fails(0, "config delete log.txt --dry-run", "as a source: 1");
-    dev.put("log.txt", "own");
+    dev.put_config("log.txt", "own");
     dev.fails(0, "config delete log.txt", "receive the config of namespace public");
 
     let _watcher = dev.spawn("config watch log.txt", "");

@@ -1,6 +1,6 @@
 //! Tests of server-side baselines: drift in fresh checkouts, several sources, and atomic applies.
 
-use crate::cli::support::{Cli, assert_contains, request, start};
+use crate::cli::support::{Cli, assert_contains, call_api, start};
 use nacre_shards::limits::BATCH_ITEMS_MAX;
 use nacre_testkit::http;
 use nacre_testkit::server::{Directory, Server};
@@ -30,7 +30,7 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
     let (mut server, cli) = start();
     write_checkout(&cli, "d", &[("a", "20"), ("b", "1"), ("c", "1")]);
     cli.ok("config apply d");
-    cli.put("a -g G", "200");
+    cli.put_config("a -g G", "200");
     cli.ok("config delete c -g G");
     let (data, home) = (server.home().join("data"), Directory::new("restored"));
     cli.ok(&format!("backup backup --data {}", data.display()));
@@ -50,18 +50,18 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
         let message = cli.exits(5, "config apply d").stderr;
         assert_contains(&message, "G/a: changed on the server");
         assert_contains(&message, "G/c: deleted on the server");
-        assert_eq!([cli.get("a -g G"), cli.get("b -g G")], ["200", "1"]);
+        assert_eq!([cli.get_config("a -g G"), cli.get_config("b -g G")], ["200", "1"]);
         cli.ok(&suggested_args(&message, &format!("nacre {resolution}")));
         fs::remove_dir_all(cli.path("d/.nacre")).unwrap();
         cli.ok("config apply d");
     }
     let [adopted, overwritten] = &pipelines;
-    assert_eq!([adopted.get("a -g G"), adopted.get("b -g G")], ["200", "2"]);
+    assert_eq!([adopted.get_config("a -g G"), adopted.get_config("b -g G")], ["200", "2"]);
     assert_eq!(
         (data_ids(adopted), data_ids(overwritten)),
         (json!(["a", "b"]), json!(["a", "b", "c"]))
     );
-    assert_eq!(overwritten.get("a -g G"), "20");
+    assert_eq!(overwritten.get_config("a -g G"), "20");
     write_checkout(&cli, "d", &[("a", "300"), ("b", "2")]);
     assert_contains(&adopted.ok("config apply d"), "1 updated");
 }
@@ -69,7 +69,7 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
 #[test]
 fn only_the_first_pull_records_baselines_on_the_server() {
     let (_server, cli) = start();
-    cli.put("a -g G", "1");
+    cli.put_config("a -g G", "1");
     write_checkout(&cli, "d", &[("a", "2")]);
     cli.exits(1, "config diff d");
     cli.fails(5, "config apply d", "not applied or pulled by this source");
@@ -78,8 +78,8 @@ fn only_the_first_pull_records_baselines_on_the_server() {
     write_checkout(&cli, "d", &[("a", "2")]);
     cli.ok("config apply d");
 
-    cli.put("a -g G", "hot fix");
-    cli.put("foreign -g G", "1");
+    cli.put_config("a -g G", "hot fix");
+    cli.put_config("foreign -g G", "1");
     cli.ok("config pull d");
     // A fresh checkout lacks the pulled changes, because they were not committed.
     write_checkout(&cli, "d", &[("a", "2")]);
@@ -88,7 +88,7 @@ fn only_the_first_pull_records_baselines_on_the_server() {
     assert_eq!(data_ids(&cli), json!(["a", "foreign"]));
 
     // Pulling another group, or into a missing directory, records no baseline either.
-    cli.put("x -g H", "1");
+    cli.put_config("x -g H", "1");
     cli.ok("config pull d -g H");
     write_checkout(&cli, "d", &[]);
     cli.ok("config pull d");
@@ -106,9 +106,9 @@ fn pulled_changes_conflict_with_other_checkouts_until_committed() {
     };
     let old = [("a", "1"), ("b", "1")];
     pipeline(0, &old);
-    cli.put("a -g G", "hot fix");
+    cli.put_config("a -g G", "hot fix");
     cli.ok("config delete b -g G");
-    cli.put("c -g G", "1");
+    cli.put_config("c -g G", "1");
     write_checkout(&cli, "d", &old);
     cli.ok("config pull d --source s --prune");
     for _ in 0..2 {
@@ -153,7 +153,7 @@ fn prune_deletes_only_the_configs_of_its_source() {
     clone("two", "git@host:two.git", &[("x", "1"), ("shared", "1")]);
     cli.ok("config apply one/configs");
     cli.ok("config apply two/configs --prune");
-    cli.put("com.acme.Orders -g mapping", "orders");
+    cli.put_config("com.acme.Orders -g mapping", "orders");
     let mcp = r#"{"name":"orders","protocol":"stdio","versionDetail":{"version":"1.0.0"}}"#;
     let create = http::request(&server, "POST", "/nacos/v3/admin/ai/mcp");
     create.form(&[("serverSpecification", mcp)]).send_ok();
@@ -170,7 +170,7 @@ fn prune_deletes_only_the_configs_of_its_source() {
     cli.write("job/configs/nacre-ai-record/mcp.orders.json", "{}");
     cli.exits(1, "config diff job/configs --prune");
     assert_contains(&cli.ok("config apply job/configs --prune --force"), "1 updated, 1 deleted");
-    request(&server, "GET", "/v3/admin/ai/mcp?mcpName=orders");
+    call_api(&server, "GET", "/v3/admin/ai/mcp?mcpName=orders");
     cli.ok("config pull all");
     let groups = fs::read_dir(cli.path("all")).unwrap().map(|it| it.unwrap().file_name());
     assert_eq!(groups.filter(|name| name != ".nacre").count(), 2);
@@ -178,15 +178,15 @@ fn prune_deletes_only_the_configs_of_its_source() {
 }
 
 #[test]
-fn apply_identifies_source_by_name_not_by_files() {
+fn apply_tracks_baselines_by_source_name_not_by_the_checkouts_files() {
     let (_server, cli) = start();
     write_checkout(&cli, "first", &[("a", "1"), ("b", "1"), ("c", "1")]);
     cli.ok("config apply first");
     write_checkout(&cli, "second", &[("a", "1"), ("b", "2")]);
     let message = cli.exits(5, "config apply second --prune").stderr;
-    assert_eq!((data_ids(&cli), cli.get("b -g G")), (json!(["a", "b", "c"]), "1".into()));
+    assert_eq!((data_ids(&cli), cli.get_config("b -g G")), (json!(["a", "b", "c"]), "1".into()));
     cli.ok(&format!("config apply second --prune {}", message.lines().last().unwrap().trim()));
-    assert_eq!((data_ids(&cli), cli.get("b -g G")), (json!(["a", "b"]), "2".into()));
+    assert_eq!((data_ids(&cli), cli.get_config("b -g G")), (json!(["a", "b"]), "2".into()));
     // The first checkout has not seen the second one's change to `b`.
     cli.fails(5, "config apply first", "G/b: changed on the server by another checkout");
     for (directory, content) in [("third", "1"), ("fourth", "2")] {
@@ -199,7 +199,7 @@ fn apply_identifies_source_by_name_not_by_files() {
 #[test]
 fn apply_writes_nothing_if_one_group_is_denied() {
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
-    request(&server, "POST", "/v3/auth/user/admin?password=made-up-123");
+    call_api(&server, "POST", "/v3/auth/user/admin?password=made-up-123");
     let cli = Cli::new(&server.address()).env("NACRE_PASSWORD", "made-up-123");
     let token = cli.ok("login --user nacos");
     for target in [
@@ -208,7 +208,7 @@ fn apply_writes_nothing_if_one_group_is_denied() {
         "permission?role=deploy&resource=public:*:*&action=r",
         "permission?role=deploy&resource=public:A:*&action=rw",
     ] {
-        request(&server, "POST", &format!("/v3/auth/{target}&accessToken={}", token.trim()));
+        call_api(&server, "POST", &format!("/v3/auth/{target}&accessToken={}", token.trim()));
     }
     let (admin, ci) = (cli.env("NACRE_USER", "nacos"), cli.env("NACRE_USER", "ci"));
     cli.write("d/A/a", "1");
@@ -218,7 +218,7 @@ fn apply_writes_nothing_if_one_group_is_denied() {
     }
     assert_eq!(data_ids(&ci), json!([]));
     // An unchanged file needs no write permission.
-    admin.put("b -g B", "1");
+    admin.put_config("b -g B", "1");
     ci.fails(0, "config apply d", "no baseline was recorded for 1 config:");
     assert_eq!(data_ids(&ci), json!(["a", "b"]));
 }
@@ -237,7 +237,7 @@ fn directory_larger_than_one_batch_is_validated_before_any_write() {
 }
 
 #[test]
-fn apply_warns_of_missing_guarantees_below_cluster_version_4() {
+fn apply_warns_of_no_atomicity_or_drift_check_below_cluster_version_4() {
     let mut server = Server::start_with(&["-D", "nacre.cluster.max-version=3"]);
     let cli = Cli::new(&server.address());
     write_checkout(&cli, "d", &[("a", "1"), ("b", "1")]);

@@ -126,7 +126,7 @@ fn the_actuator_needs_no_login_in_any_function_mode() {
 }
 
 /// The flags of a node that never becomes ready, because its peers do not exist.
-fn lone_member_flags(port: u16, secret: &Directory) -> String {
+fn flags_with_absent_peers(port: u16, secret: &Directory) -> String {
     let file = secret.path().join("secret");
     std::fs::write(&file, "a secret of at least 16 characters").unwrap();
     let members = [port, free_port(), free_port()].map(|port| format!("127.0.0.1:{port}"));
@@ -140,7 +140,7 @@ fn lone_member_flags(port: u16, secret: &Directory) -> String {
 #[test]
 fn starting_node_reports_down_and_reserves_its_ports() {
     let (port, secret) = (free_port(), Directory::new("secret"));
-    let flags = lone_member_flags(port, &secret);
+    let flags = flags_with_absent_peers(port, &secret);
     let _starting = Server::spawn_on(port, &flags.split(' ').collect::<Vec<_>>());
     until("the HTTP port", || request(port, "GET", "/nacos/actuator/health").try_send().is_ok());
     assert_response(port, "/nacos/actuator/health", 503, r#"{"status":"DOWN"}"#);
@@ -151,7 +151,7 @@ fn starting_node_reports_down_and_reserves_its_ports() {
     let (_cli, second) =
         start_node(&format!("--port {} -D nacos.console.port={grpc}", free_port()));
     let expected = format!("cannot listen on 127.0.0.1:{grpc} (console port)");
-    assert_contains(&second.exits(6).stderr, &expected);
+    assert_contains(&second.assert_exits(6).stderr, &expected);
 }
 
 fn assert_only_one_node_serves(mut nodes: [Server; 2]) {

@@ -70,7 +70,7 @@ impl Cli {
 
     #[track_caller]
     pub fn exits(&self, code: i32, line: &str) -> Output {
-        self.spawn(line, "").exits(code)
+        self.spawn(line, "").assert_exits(code)
     }
 
     #[track_caller]
@@ -91,12 +91,12 @@ impl Cli {
 
     /// Publishes `content` as the config `name`, which may be followed by flags.
     #[track_caller]
-    pub fn put(&self, name: &str, content: &str) -> String {
-        self.spawn(&format!("config put {name} -"), content).exits(0).stdout
+    pub fn put_config(&self, name: &str, content: &str) -> String {
+        self.spawn(&format!("config put {name} -"), content).assert_exits(0).stdout
     }
 
     #[track_caller]
-    pub fn get(&self, name: &str) -> String {
+    pub fn get_config(&self, name: &str) -> String {
         self.ok(&format!("config get {name}"))
     }
 }
@@ -117,7 +117,7 @@ impl RunningCommand {
     }
 
     #[track_caller]
-    pub fn exits(mut self, code: i32) -> Output {
+    pub fn assert_exits(mut self, code: i32) -> Output {
         let (actual, output) = (self.wait_exit_code(), self.output());
         assert_eq!(actual, Some(code), "{}\n{}{}", self.line, output.stdout, output.stderr);
         output
@@ -131,7 +131,7 @@ pub fn start() -> (Server, Cli) {
 }
 
 #[track_caller]
-pub fn request(server: &Server, method: &str, target: &str) -> Value {
+pub fn call_api(server: &Server, method: &str, target: &str) -> Value {
     send_ok(server, method, &format!("/nacos{target}")).json()["data"].take()
 }
 

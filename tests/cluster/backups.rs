@@ -9,7 +9,7 @@ const EXIT_STALE: i32 = 7;
 
 /// Runs `nacre backup`. Returns its exit code and whether the manifest is marked stale.
 fn back_up(bed: &Testbed, node: usize, name: &str) -> (Option<i32>, bool) {
-    let target = bed.path(name).display().to_string();
+    let target = bed.path_in_home(name).display().to_string();
     let output = bed[node].command(&["backup", &target, "--json"]).output().expect("run nacre");
     let manifest: Value = serde_json::from_slice(&output.stdout).expect("a manifest");
     (output.status.code(), manifest["stale"].is_string())

@@ -32,7 +32,7 @@ fn by_default_a_majority_bootstraps_and_a_late_node_joins() {
 }
 
 #[test]
-fn bootstrap_all_waits_for_every_listed_node() {
+fn bootstrap_mode_all_waits_for_every_listed_node() {
     let mut bed = Testbed::new(3, BOOTSTRAP_ALL);
     bed[1].start();
     bed[2].start();

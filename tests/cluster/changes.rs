@@ -1,6 +1,6 @@
 //! Tests a staged config rollout during which the Raft leader fails.
 
-use crate::cluster::upgrade::await_supported_version;
+use crate::cluster::upgrade::wait_for_highest_cluster_version;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::call;
@@ -14,7 +14,7 @@ const CHANGE: &str = "/nacos/v3/admin/cs/change";
 #[test]
 fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
     let mut nodes = Nodes::start(3);
-    await_supported_version(&nodes);
+    wait_for_highest_cluster_version(&nodes);
     until("a leader, which becomes node 0", || {
         let leader = nodes.nodes.iter().position(|it| metric(it, "nacre_raft_leader") == Some(1.0));
         leader.map(|leader| nodes.nodes.swap(0, leader)).is_some()

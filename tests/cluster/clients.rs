@@ -1,7 +1,7 @@
 //! Clients that run while nodes fail: compare-and-swap writers, providers and watchers. No
 //! acknowledged write may be lost, and no watcher may receive an empty list.
 
-use crate::cluster::swaps::{CasAttempt, Outcome, check_cas_chain};
+use crate::cluster::swaps::{CasAttempt, CasOutcome, check_cas_chain};
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::http::{self, get_text, send};
 use nacre_testkit::random::Random;
@@ -70,7 +70,7 @@ impl Clients {
     }
 
     /// Starts the writers and watchers. Call it once every node lists all instances.
-    pub fn start_load(&mut self) {
+    pub fn start_writers_and_watchers(&mut self) {
         self.writers = (0..WRITERS)
             .map(|number| spawn_client(&self.work, move |w| run_writer(w, number)))
             .collect();
@@ -94,12 +94,12 @@ impl Clients {
         let writers = self.writers.into_iter();
         let swaps: Vec<CasAttempt> =
             writers.flat_map(|handle| handle.join().expect("a writer")).collect();
-        let value = |node: &NodeAddresses| read_value_and_md5(node.http).map(|(value, _)| value);
+        let value = |node: &NodeAddresses| read_config_and_md5(node.http).map(|(value, _)| value);
         let last = || value(&self.work.nodes[0]);
         until("all nodes have the same value", || {
             self.work.nodes.iter().all(|node| value(node) == last())
         });
-        let done = swaps.iter().filter(|swap| swap.outcome == Outcome::Applied).count();
+        let done = swaps.iter().filter(|swap| swap.outcome == CasOutcome::Applied).count();
         println!("{done} of {} swaps; {lists} lists", swaps.len());
         assert!(done > 0 && lists > 0);
         assert_eq!(check_cas_chain("first", &last().expect("a value"), &swaps), Ok(()));
@@ -130,20 +130,20 @@ fn run_writer(work: &Workload, writer: u64) -> Vec<CasAttempt> {
     while work.is_running() {
         thread::sleep(REQUEST_INTERVAL);
         let node = work.random_node(&mut random).http;
-        let Some((replaced, md5)) = read_value_and_md5(node) else { continue };
+        let Some((replaced, md5)) = read_config_and_md5(node) else { continue };
         let written = format!("{writer}-{}", swaps.len());
         let target = format!("{CONFIG_PATH}&content={written}");
         let outcome = match http::request(node, "POST", &target).header("casMd5", &md5).try_send() {
-            Ok(response) if response.body == b"true" => Outcome::Applied,
-            Ok(response) if response.body == b"false" => Outcome::Conflict,
-            _ => Outcome::Unknown,
+            Ok(response) if response.body == b"true" => CasOutcome::Applied,
+            Ok(response) if response.body == b"false" => CasOutcome::Conflict,
+            _ => CasOutcome::Unknown,
         };
         swaps.push(CasAttempt { replaced, written, outcome });
     }
     swaps
 }
 
-fn read_value_and_md5(node: SocketAddr) -> Option<(String, String)> {
+fn read_config_and_md5(node: SocketAddr) -> Option<(String, String)> {
     let response = http::request(node, "GET", CONFIG_PATH).try_send().ok()?;
     let md5 = response.header("content-md5")?.to_owned();
     Some((response.ok_text()?, md5))

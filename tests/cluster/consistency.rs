@@ -1,6 +1,6 @@
 //! The cluster version, unknown commands, and the comparison of the members' states.
 
-use crate::cluster::upgrade::{await_supported_version, cluster_version};
+use crate::cluster::upgrade::{cluster_version, wait_for_highest_cluster_version};
 use bytes::Bytes;
 use nacre_node::cluster::hello::VERSION;
 use nacre_shards::durable::Table;
@@ -35,21 +35,21 @@ fn is_ready(node: &Server) -> bool {
     get_text(node, "/nacos/v1/console/health/readiness").is_some()
 }
 
-fn log(node: &Server) -> String {
+fn read_log(node: &Server) -> String {
     fs::read_to_string(node.home().join("log")).expect("read the log")
 }
 
-fn status(node: &Server) -> (String, bool) {
+fn run_status_command(node: &Server) -> (String, bool) {
     let output = node.run_command(&["status"]);
     (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
 }
 
-fn raft_files(node: &Server) -> StoreContext {
+fn open_raft_store_context(node: &Server) -> StoreContext {
     let directory = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
     StoreContext { files: Arc::new(directory), health: Arc::default(), counters: Arc::default() }
 }
 
-fn await_state_checks(node: &Server, count: u64) {
+fn await_digest_comparisons(node: &Server, count: u64) {
     let target = metric(node, CHECKS_METRIC).expect("the counter") + count as f64;
     until("the node compares its state", || metric(node, CHECKS_METRIC) >= Some(target));
 }
@@ -67,26 +67,26 @@ fn cluster_version_rises_only_when_all_members_are_up_and_allow_it() {
     nodes.nodes[..2].iter_mut().for_each(Server::respawn);
     let blocked = format!("[\"{}\"]", nodes.nodes[2].address());
     until("the leader reports the member that is down", || {
-        nodes.nodes[..2].iter().any(|node| log(node).contains(&blocked))
+        nodes.nodes[..2].iter().any(|node| read_log(node).contains(&blocked))
     });
     until("the version stays at 1", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
     nodes.nodes[2].start_again();
     until("the version rises", || {
         nodes.nodes.iter().all(|node| has_version(node, SUPPORTED.into()))
     });
-    let (text, _) = status(&nodes.nodes[0]);
+    let (text, _) = run_status_command(&nodes.nodes[0]);
     assert!(text.contains(&format!("{SUPPORTED} (this node supports {SUPPORTED})")), "{text}");
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn downgrade_is_possible_only_until_the_version_rises() {
+fn downgrade_is_possible_only_until_the_cluster_version_rises() {
     let Some(old) = std::env::var_os("NACRE_OLD_BIN") else {
         nacre_testkit::skip::skipped("NACRE_OLD_BIN is not set; see tests/cluster/upgrade");
         return;
     };
     let mut nodes = Nodes::start_with_binary(old.clone().into(), 3);
-    let old_version = await_supported_version(&nodes);
+    let old_version = wait_for_highest_cluster_version(&nodes);
     let restart = |node: &mut Server, binary| {
         node.kill();
         node.set_binary(binary);
@@ -127,7 +127,7 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
     nodes.nodes.iter_mut().for_each(Server::kill);
     // Append an unknown command to each log in a later term, so that any leader commits it.
     for (term, node) in (1_000..).zip(&nodes.nodes) {
-        let mut file = LogFile::new(&raft_files(node));
+        let mut file = LogFile::new(&open_raft_store_context(node));
         let last = file
             .open(UNUSED_IDENTITY, true)
             .expect("open the log")
@@ -150,13 +150,13 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
     });
     let node = &mut nodes.nodes[halted.expect("a node")];
     assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
-    let text = log(node);
+    let text = read_log(node);
     assert!(text.contains("unknown command") && text.contains("upgrade this node"), "{text}");
 }
 
 /// Changes a config in the checkpoint of a stopped node, with valid checksums.
-fn tamper_with_config(node: &Server, from: &str, to: &str) {
-    let mut file = StateFile::new(&raft_files(node));
+fn tamper_with_stored_config(node: &Server, from: &str, to: &str) {
+    let mut file = StateFile::new(&open_raft_store_context(node));
     let (_, head) = file.open(UNUSED_IDENTITY, false, None).expect("open the state");
     let (mut records, ..) = file.load_batch(None, Default::default()).expect("read the state");
     records.retain(|record| record.table == Table::Config);
@@ -172,14 +172,14 @@ fn tamper_with_config(node: &Server, from: &str, to: &str) {
 fn diverged_node_stops_serving_until_its_data_is_replaced() {
     let mut nodes = Nodes::start_with(3, &[FREQUENT_CHECKS]);
     until("the cluster accepts writes", || nodes.publish(2, "kept", "right"));
-    await_state_checks(&nodes.nodes[2], 1);
+    await_digest_comparisons(&nodes.nodes[2], 1);
     assert!(nodes.nodes[2].terminate().success());
-    tamper_with_config(&nodes.nodes[2], "right", "wrong");
+    tamper_with_stored_config(&nodes.nodes[2], "right", "wrong");
     nodes.nodes[2].respawn();
     let has_diverged = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
     until("the node detects its divergence", || has_diverged(&nodes.nodes[2]));
     assert_eq!(metric(&nodes.nodes[2], MISMATCH_METRIC), Some(2.0));
-    assert!(!is_ready(&nodes.nodes[2]) && log(&nodes.nodes[2]).contains("tables=[Config]"));
+    assert!(!is_ready(&nodes.nodes[2]) && read_log(&nodes.nodes[2]).contains("tables=[Config]"));
     assert_eq!(nodes.content(2, "kept"), None, "a diverged node serves no configs");
     let mut backup = Command::new(binary());
     let backup = backup.args(["backup", "backup"]).current_dir(nodes.nodes[2].home()).output();
@@ -187,21 +187,21 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     assert!(report.contains("may be stale") && report.contains("diverged"), "{report}");
     for node in &nodes.nodes[..2] {
         until("the other nodes alert", || metric(node, MISMATCH_METRIC) == Some(1.0));
-        let (text, is_healthy) = status(node);
+        let (text, is_healthy) = run_status_command(node);
         assert!(!is_healthy && text.contains("differs from this node's"), "{text}");
         assert!(!has_diverged(node));
         until("the other nodes stay ready", || is_ready(node));
     }
     // Even with the content corrected, the divergence marker keeps the node out of service.
     assert!(nodes.nodes[2].terminate().success());
-    tamper_with_config(&nodes.nodes[2], "wrong", "right");
+    tamper_with_stored_config(&nodes.nodes[2], "wrong", "right");
     nodes.nodes[2].respawn();
     until("the node is still marked as diverged", || has_diverged(&nodes.nodes[2]));
     assert!(!is_ready(&nodes.nodes[2]));
     nodes.nodes[2].kill();
     fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");
     nodes.nodes[2].start_again();
-    await_state_checks(&nodes.nodes[2], 1);
+    await_digest_comparisons(&nodes.nodes[2], 1);
     assert_eq!(nodes.content(2, "kept").as_deref(), Some("right"));
     until("the alerts clear", || {
         nodes.nodes.iter().all(|node| metric(node, MISMATCH_METRIC) == Some(0.0))
@@ -233,7 +233,7 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     };
     let writers: Vec<_> = ports.into_iter().map(write).collect();
     for node in &mut nodes.nodes {
-        await_state_checks(node, 2);
+        await_digest_comparisons(node, 2);
         node.kill();
         node.start_again();
     }
@@ -249,11 +249,11 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     nodes.nodes[2].kill();
     fs::remove_dir_all(nodes.nodes[2].home().join("data")).expect("remove the data");
     nodes.nodes[2].start_again();
-    nodes.nodes.iter().for_each(|node| await_state_checks(node, 3));
+    nodes.nodes.iter().for_each(|node| await_digest_comparisons(node, 3));
     is_done.store(true, Ordering::Relaxed);
     writers.into_iter().for_each(|writer| writer.join().expect("a writer"));
     for node in &nodes.nodes {
-        assert!(!log(node).contains("state mismatch"), "{}", node.log_tail());
+        assert!(!read_log(node).contains("state mismatch"), "{}", node.log_tail());
     }
 }
 

@@ -9,7 +9,7 @@ use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::wait::until;
 use serde_json::{Map, Value, json};
 
-fn console_data(node: &Server, path: &str) -> Value {
+fn get_console_data(node: &Server, path: &str) -> Value {
     get_json(node, &format!("/v3/console/nacre/{path}"))["data"].take()
 }
 
@@ -22,23 +22,23 @@ fn console_aggregates_all_nodes_and_lists_unreachable_ones() {
     let subscriber = nodes.client(1);
     subscriber.subscribe(&ServiceName::public("absent"), "").expect("subscribe");
     until("another node reports the health source", || {
-        console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0]["livesBy"]
+        get_console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0]["livesBy"]
             == "connection"
     });
-    let health = console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0].clone();
+    let health = get_console_data(&nodes.nodes[2], "health?serviceName=orders")["rows"][0].clone();
     assert_eq!(health["node"], nodes.nodes[0].address());
     let id = health["clientId"].as_str().expect("a client ID");
     until("a third node finds the client", || {
-        let one = console_data(&nodes.nodes[1], &format!("clients/one?clientId={id}"));
+        let one = get_console_data(&nodes.nodes[1], &format!("clients/one?clientId={id}"));
         (&one["node"], &one["ip"]) == (&health["node"], &"127.0.0.1".into())
     });
 
     let clients = |node: &Server| {
-        let page = console_data(node, "clients");
+        let page = get_console_data(node, "clients");
         (page["rows"].as_array().map_or(0, Vec::len), page["silent"].clone())
     };
     until("the subscriber on another node is counted", || {
-        let page = console_data(&nodes.nodes[2], "troubles");
+        let page = get_console_data(&nodes.nodes[2], "troubles");
         let row = &page["rows"][0];
         (&row["serviceName"], &row["trouble"], &row["subscribers"])
             == (&"absent".into(), &"missing".into(), &1.into())
@@ -113,14 +113,14 @@ fn subscriber_and_listener_lists_cover_all_nodes() {
 
 /// Rule files are per node. A node that is down is reported as unreachable and keeps its old rule.
 #[test]
-fn rule_update_reaches_every_reachable_node() {
+fn rate_limit_rule_update_reaches_every_reachable_node() {
     let mut nodes = Nodes::start_with(3, &["nacos.plugin.control.manager.type=nacos"]);
     let put = |node: &Server, max: u32| -> Value {
         let target = format!("/nacos/v3/console/nacre/limits?pointName=ConfigQuery&maxCount={max}");
         send(node, "PUT", &target).json()["data"].take()
     };
     let rules = |node: &Server| -> Vec<Value> {
-        let limits = console_data(node, "limits");
+        let limits = get_console_data(node, "limits");
         let nodes = limits["nodes"].as_array().expect("nodes");
         nodes.iter().map(|node| node["rules"][0]["maxCount"].clone()).collect()
     };

@@ -28,7 +28,7 @@ fn metric_sum(node: &Server, name: &str, labels: &[&str]) -> usize {
     selected.map(|(_, value)| value.parse::<usize>().expect("a number")).sum()
 }
 
-fn received_bytes(node: &Server, path: &str) -> usize {
+fn distro_bytes_received(node: &Server, path: &str) -> usize {
     metric_sum(node, "nacre_distro_bytes_total", &[path, "\"received\""])
 }
 
@@ -41,7 +41,7 @@ fn link_counts(node: &Server, cores: usize) -> [Vec<usize>; 2] {
     })
 }
 
-fn register_all(client: &Client, ip: &str) {
+fn register_in_all_services(client: &Client, ip: &str) {
     let payload = "x".repeat(PAYLOAD_BYTES);
     for number in 0..SERVICES {
         client.register(&service(number), &instance(ip, 80, &[("p", &payload)])).expect("register");
@@ -55,24 +55,24 @@ fn all_services_have_ips(client: &Client, ips: &[&str]) -> bool {
     })
 }
 
-fn await_lists(nodes: &Nodes, ips: &[&str]) {
+fn await_instance_lists(nodes: &Nodes, ips: &[&str]) {
     for node in 0..nodes.nodes.len() {
         let client = nodes.client(node);
         until("a node lists the instances of all nodes", || all_services_have_ips(&client, ips));
     }
 }
 
-fn restart_with(node: &mut Server, setting: &str) {
+fn restart_with_setting(node: &mut Server, setting: &str) {
     node.kill();
     node.add_arguments(&["-D", setting]);
     node.respawn();
 }
 
 #[test]
-fn nodes_with_different_core_counts_converge_on_core_links() {
+fn nodes_with_different_core_counts_converge_over_per_core_links() {
     let mut nodes = Nodes::spawn(3);
     for (shards, node) in (1..).zip(&mut nodes.nodes) {
-        restart_with(node, &format!("nacre.shards={shards}"));
+        restart_with_setting(node, &format!("nacre.shards={shards}"));
     }
     nodes.nodes.iter_mut().for_each(Server::wait_ready);
     // On the three-core node, the middle core shares slots with both cores of the two-core node.
@@ -83,15 +83,15 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
     }
     let ips = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
     let providers = [0, 1, 2].map(|node| nodes.client(node));
-    providers.iter().zip(ips).for_each(|(provider, ip)| register_all(provider, ip));
-    await_lists(&nodes, &ips);
+    providers.iter().zip(ips).for_each(|(provider, ip)| register_in_all_services(provider, ip));
+    await_instance_lists(&nodes, &ips);
     for node in &nodes.nodes {
-        assert!(received_bytes(node, "core_link") > 2 * SERVICES * PAYLOAD_BYTES);
+        assert!(distro_bytes_received(node, "core_link") > 2 * SERVICES * PAYLOAD_BYTES);
     }
 
     nodes.nodes[1].kill();
     let moved = nodes.client(2);
-    register_all(&moved, ips[1]);
+    register_in_all_services(&moved, ips[1]);
     nodes.nodes[1].remove_setting("nacre.shards");
     nodes.nodes[1].add_arguments(&["-D", "nacre.shards=5"]);
     nodes.nodes[1].start_again();
@@ -102,28 +102,28 @@ fn nodes_with_different_core_counts_converge_on_core_links() {
     let [first, ..] = providers;
     first.kill();
     let returned = nodes.client(1);
-    register_all(&returned, "10.0.0.4");
-    await_lists(&nodes, &[ips[1], ips[2], "10.0.0.4"]);
-    let control_bytes = received_bytes(&nodes.nodes[0], "control");
-    let before = received_bytes(&nodes.nodes[0], "core_link");
-    register_all(&returned, "10.0.0.5");
-    await_lists(&nodes, &[ips[1], ips[2], "10.0.0.5"]);
+    register_in_all_services(&returned, "10.0.0.4");
+    await_instance_lists(&nodes, &[ips[1], ips[2], "10.0.0.4"]);
+    let control_bytes = distro_bytes_received(&nodes.nodes[0], "control");
+    let before = distro_bytes_received(&nodes.nodes[0], "core_link");
+    register_in_all_services(&returned, "10.0.0.5");
+    await_instance_lists(&nodes, &[ips[1], ips[2], "10.0.0.5"]);
     let payload_bytes = SERVICES * PAYLOAD_BYTES;
-    assert!(received_bytes(&nodes.nodes[0], "core_link") - before > payload_bytes);
-    assert!(received_bytes(&nodes.nodes[0], "control") - control_bytes < payload_bytes / 4);
+    assert!(distro_bytes_received(&nodes.nodes[0], "core_link") - before > payload_bytes);
+    assert!(distro_bytes_received(&nodes.nodes[0], "control") - control_bytes < payload_bytes / 4);
 }
 
 #[test]
-fn switching_to_core_links_pushes_no_empty_list() {
+fn upgrade_to_per_core_replication_links_pushes_no_empty_instance_list() {
     const LIMIT: &str = "nacre.cluster.max-version";
     let mut nodes = Nodes::spawn_with(3, vec!["nacre.shards=2".to_owned()]);
-    restart_with(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
+    restart_with_setting(&mut nodes.nodes[2], &format!("{LIMIT}=2"));
     nodes.nodes.iter_mut().for_each(Server::wait_ready);
     let (provider, watcher) = (nodes.client(0), nodes.client(1));
-    register_all(&provider, "10.0.0.1");
-    await_lists(&nodes, &["10.0.0.1"]);
-    assert!(received_bytes(&nodes.nodes[1], "control") > SERVICES * PAYLOAD_BYTES);
-    assert_eq!(received_bytes(&nodes.nodes[1], "core_link"), 0);
+    register_in_all_services(&provider, "10.0.0.1");
+    await_instance_lists(&nodes, &["10.0.0.1"]);
+    assert!(distro_bytes_received(&nodes.nodes[1], "control") > SERVICES * PAYLOAD_BYTES);
+    assert_eq!(distro_bytes_received(&nodes.nodes[1], "core_link"), 0);
     for number in 0..SERVICES {
         watcher.subscribe(&service(number), "").expect("subscribe");
     }
@@ -142,9 +142,9 @@ fn switching_to_core_links_pushes_no_empty_list() {
         link_counts(&nodes.nodes[1], 2) == [[2, 2], [2, 2]]
     });
     nodes.nodes[2].wait_ready();
-    register_all(&provider, "10.0.0.2");
-    await_lists(&nodes, &["10.0.0.2"]);
-    assert!(received_bytes(&nodes.nodes[1], "core_link") > SERVICES * PAYLOAD_BYTES);
+    register_in_all_services(&provider, "10.0.0.2");
+    await_instance_lists(&nodes, &["10.0.0.2"]);
+    assert!(distro_bytes_received(&nodes.nodes[1], "core_link") > SERVICES * PAYLOAD_BYTES);
     let mut current = std::collections::BTreeSet::new();
     while current.len() < SERVICES {
         let (_, info) = watcher.wait_service(WAIT, |_| true).expect("a push");
@@ -158,13 +158,13 @@ fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     let mut bed = Testbed::new(3, &[STABLE_LEADER, "nacre.shards=2"]);
     // The per-core replication links open only once node 2 restarts without this version limit.
     bed[2].settings.push("nacre.cluster.max-version=2".to_owned());
-    bed.start_three();
+    bed.start_three_nodes();
     let [provider, reader] = [0, 1].map(|node| {
         let mut client = Client::connect(bed[node].endpoint().grpc(), Profile::default()).unwrap();
         client.set_call_timeout(DEADLINE);
         client
     });
-    register_all(&provider, "10.0.0.1");
+    register_in_all_services(&provider, "10.0.0.1");
     wait_until("the control connection", || all_services_have_ips(&reader, &["10.0.0.1"]));
     bed.network.block_new_connections(0, 1);
     bed[2].kill();
@@ -185,7 +185,7 @@ fn blocked_core_links_raise_an_alert_until_they_reconnect() {
         assert!(list.contains("\"10.0.0.1\""), "{name}: {list}");
     }
 
-    register_all(&provider, "10.0.0.2");
+    register_in_all_services(&provider, "10.0.0.2");
     bed.network.heal();
     bed.wait_healthy(&[0, 1, 2]);
     wait_until("readiness", || bed[1].endpoint().is_ready());

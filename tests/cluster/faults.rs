@@ -85,7 +85,7 @@ fn random_faults_cause_no_lost_write_or_empty_list() {
             |node: &Server| fs::read(node.home().join("data/instances")).unwrap_or_default();
         nodes.nodes.iter().all(|node| saved(node).windows(8).any(|part| part == b"10.0.0.1"))
     });
-    clients.start_load();
+    clients.start_writers_and_watchers();
 
     let mut longest = Duration::ZERO;
     for round in 1..=faults {

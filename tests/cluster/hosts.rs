@@ -64,7 +64,7 @@ impl Hosts {
         Ipv4Addr::new(10, 199, self.number, host)
     }
 
-    pub fn http(&self, host: u8) -> SocketAddr {
+    pub fn http_address(&self, host: u8) -> SocketAddr {
         (self.address(host), PORT).into()
     }
 
@@ -75,7 +75,8 @@ impl Hosts {
     pub fn start_nodes(&mut self, count: u8) {
         let secret = self.home.path().join("secret");
         std::fs::write(&secret, "a secret that all of them know\n").expect("write the secret");
-        let members: Vec<String> = (1..=count).map(|host| self.http(host).to_string()).collect();
+        let members: Vec<String> =
+            (1..=count).map(|host| self.http_address(host).to_string()).collect();
         for host in 1..=count {
             let log = File::create(self.home.path().join(format!("log-{host}"))).expect("a log");
             let node = Command::new("ip")

@@ -80,12 +80,13 @@ fn a_node_does_not_start_after_an_interrupted_restore() {
 }
 
 #[test]
-fn a_member_keeps_the_writes_that_a_rolled_back_majority_has_lost() {
+fn member_keeps_writes_that_a_majority_lost_in_a_disk_rollback() {
     // The long election timeout prevents an election during the copy: the lost entries and the new
     // ones must have different terms.
     let (mut bed, [intact, second, third]) =
         Testbed::start_cluster(&["nacre.raft.election-timeout-ms=5000"]);
-    let snapshots = [second, third].map(|node| (node, bed.path(&format!("snapshot-{node}"))));
+    let snapshots =
+        [second, third].map(|node| (node, bed.path_in_home(&format!("snapshot-{node}"))));
     bed.publish(intact, "common", "v1");
     for (node, snapshot) in &snapshots {
         bed[*node].signal(Signal::STOP);
@@ -105,7 +106,7 @@ fn a_member_keeps_the_writes_that_a_rolled_back_majority_has_lost() {
     bed[intact].start();
     wait_until("the alert", || bed[intact].endpoint().metric("nacre_raft_forked") == Some(1.0));
     assert!(!bed[intact].endpoint().is_ready());
-    let backup = bed[intact].run(&["backup", &bed.path("backup").display().to_string()]);
+    let backup = bed[intact].run(&["backup", &bed.path_in_home("backup").display().to_string()]);
     assert!(backup.expect_err("the backup is stale").contains("the node has forked"));
     bed[intact].terminate();
     let configs = bed[intact].run(&["inspect", "configs"]).expect("the stored configs");
@@ -117,7 +118,7 @@ fn a_follower_that_is_rolled_back_catches_up_before_it_is_ready() {
     let (mut bed, [leader, follower, _]) = Testbed::start_cluster(&[]);
     bed.publish(leader, "app", "v1");
     bed[follower].terminate();
-    let snapshot = bed.path("snapshot");
+    let snapshot = bed.path_in_home("snapshot");
     copy_directory(&bed[follower].data, &snapshot);
     bed[follower].start();
     (0..20).for_each(|round| bed.publish(leader, "filler", &round.to_string()));
@@ -146,7 +147,7 @@ fn a_cloned_directory_does_not_replace_the_live_member() {
     bed[clone].start();
     // Wait longer than a starting node waits for a quorum.
     assert_throughout(Duration::from_secs(14), || assert!(!bed[clone].endpoint().is_ready()));
-    assert_eq!(bed[leader].status().members(true), bed.addresses(&ALL));
+    assert_eq!(bed[leader].status().sorted_voters_or_learners(true), bed.addresses(&ALL));
     bed.publish(original, "app", "v1");
     bed.wait_content(&ALL, "app", "v1");
     bed[clone].kill();
@@ -156,7 +157,7 @@ fn a_cloned_directory_does_not_replace_the_live_member() {
 #[test]
 fn a_member_that_is_restored_from_a_backup_exits_and_keeps_its_data() {
     let (mut bed, [leader, restored, other]) = Testbed::start_cluster(&[]);
-    let backup = bed.path("backup").display().to_string();
+    let backup = bed.path_in_home("backup").display().to_string();
     bed.publish(leader, "app", "v1");
     bed[leader].run(&["backup", &backup]).expect("a backup");
     bed.publish(leader, "app", "v2");
@@ -191,7 +192,7 @@ fn replaced_member_stays_until_its_replacement_has_caught_up() {
         assert_eq!(bed[old].try_wait(), None, "the old member exited");
         assert!(!bed[new].endpoint().is_ready(), "the unreachable node is ready");
     });
-    assert_eq!(bed[leader].status().members(true), bed.addresses(&ALL));
+    assert_eq!(bed[leader].status().sorted_voters_or_learners(true), bed.addresses(&ALL));
 
     bed.network.heal();
     bed[old].wait_exit();

@@ -126,13 +126,13 @@ fn a_leader_below_its_disk_reserve_steps_down() {
     let mut bed = Testbed::new(3, &[]);
     let mut disks = Vec::new();
     for node in ALL {
-        let Some(disk) = SmallDisk::mount(bed.path(&format!("disk-{node}"))) else {
+        let Some(disk) = SmallDisk::mount(bed.path_in_home(&format!("disk-{node}"))) else {
             return skipped("no permission to mount a tmpfs");
         };
         bed[node].data = disk.0.join("data");
         disks.push(disk);
     }
-    let [leader, followers @ ..] = bed.start_three();
+    let [leader, followers @ ..] = bed.start_three_nodes();
     let filler = disks[leader].0.join("filler");
     let file = File::create(&filler).expect("create the filler");
     rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, 50 << 20).expect("fill");

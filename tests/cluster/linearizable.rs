@@ -26,19 +26,19 @@ const HTTP_PATHS: [&str; 5] = [
 /// The number of read APIs: the HTTP paths, Nacos' gRPC and the typed API.
 const API_COUNT: usize = HTTP_PATHS.len() + 2;
 
-fn read_http(node: &Server, path: &str) -> ReadResult {
+fn read_via_http(node: &Server, path: &str) -> ReadResult {
     let response = send(node, "GET", &format!("/nacos/{path}"));
     (response.status != 503).then(|| response.text().to_owned())
 }
 
-fn read_grpc(nodes: &Nodes, node: usize) -> ReadResult {
+fn read_via_nacos_grpc(nodes: &Nodes, node: usize) -> ReadResult {
     let query = json!({"dataId": "d", "group": "g", "tenant": ""}).to_string();
     let response = nodes.client(node).call_raw("ConfigQueryRequest", query.as_bytes(), &[]);
     let response = response.expect("a response").json().expect("JSON");
     (response["errorCode"] != 503).then(|| response.to_string())
 }
 
-fn read_typed(node: &Server) -> ReadResult {
+fn read_via_typed_api(node: &Server) -> ReadResult {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "d".to_owned() };
     let request = GetConfigRequest { key: Some(key) }.encode_to_vec();
     let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
@@ -53,9 +53,9 @@ fn read_typed(node: &Server) -> ReadResult {
 
 fn read_through_api(nodes: &Nodes, node: usize, api: usize) -> ReadResult {
     match HTTP_PATHS.get(api) {
-        Some(path) => read_http(&nodes.nodes[node], path),
-        None if api == HTTP_PATHS.len() => read_grpc(nodes, node),
-        None => read_typed(&nodes.nodes[node]),
+        Some(path) => read_via_http(&nodes.nodes[node], path),
+        None if api == HTTP_PATHS.len() => read_via_nacos_grpc(nodes, node),
+        None => read_via_typed_api(&nodes.nodes[node]),
     }
 }
 

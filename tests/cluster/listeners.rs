@@ -14,7 +14,7 @@ use serde_json::json;
 const UNSEEN_MD5: &str = "0123456789abcdef0123456789abcdef";
 
 /// Opens a config watch with an unseen MD5, as `nacre agent` would, and returns its gRPC status.
-fn watch_status(node: &Server) -> Option<String> {
+fn config_watch_grpc_status(node: &Server) -> Option<String> {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "app".to_owned() };
     let request =
         WatchConfigRequest { key: Some(key), cached_md5: UNSEEN_MD5.into(), ..Default::default() };
@@ -48,7 +48,7 @@ fn listener_with_unknown_md5_is_not_notified_without_quorum() {
     let response = client.call_raw("ConfigBatchListenRequest", listen.as_bytes(), &[]);
     assert_eq!(response.expect("a response").json().expect("JSON")["changedConfigs"], json!([]));
     assert_eq!(long_poll(&nodes.nodes[0], UNSEEN_MD5, false), "");
-    assert_eq!(watch_status(&nodes.nodes[0]).as_deref(), Some("14"));
+    assert_eq!(config_watch_grpc_status(&nodes.nodes[0]).as_deref(), Some("14"));
     assert!(long_poll(&nodes.nodes[0], "", true).starts_with("app"), "an application can start");
     until("four notifications are withheld", || {
         let series = r#"nacre_config_notifications_total{outcome="withheld"}"#;

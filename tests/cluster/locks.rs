@@ -34,7 +34,9 @@ fn create_admin_clients(bed: &Testbed) -> [TypedClient; 3] {
     }
     let token = login(bed, "nacos");
     let nodes = [0, 1, 2].map(|node| TypedClient::new(bed[node].endpoint().grpc(), &token));
-    wait_until("all nodes accept the token", || nodes.iter().all(|node| node.get("a").is_ok()));
+    wait_until("all nodes accept the token", || {
+        nodes.iter().all(|node| node.get_lock("a").is_ok())
+    });
     wait_until("the cluster version allows locks", || {
         nodes.iter().all(|node| node.try_acquire("version", "a", 1).is_ok())
     });
@@ -75,7 +77,7 @@ fn nacos_waiters_are_notified_in_order(nodes: &[TypedClient; 3]) {
     assert_eq!(holder.hold_count("RELEASE", "fifo"), Some(0));
     assert_eq!(holder.hold_count("ACQUIRE", "fifo"), None, "waiters take precedence");
     for waiter in &waiters {
-        waiter.expect_offer("fifo");
+        waiter.expect_lock_available_push("fifo");
         assert_eq!(waiter.acquire_or_queue("fifo", true), None);
         assert_eq!(waiter.hold_count("RELEASE", "fifo"), Some(0));
     }
@@ -94,9 +96,9 @@ fn disconnect_releases_locks_and_queue_positions(nodes: &[TypedClient; 3]) {
         [Some(0), Some(1)]
     );
     closing.client.close().expect("close");
-    wait_until("the waiter leaves the queue", || nodes[2].waiters("crash") == ["2"]);
+    wait_until("the waiter leaves the queue", || nodes[2].lock_waiters("crash") == ["2"]);
     holder.client.kill();
-    next.expect_offer("crash");
+    next.expect_lock_available_push("crash");
     assert_eq!(next.acquire_or_queue("crash", true), None);
 }
 
@@ -104,10 +106,10 @@ fn a_waiter_that_never_retries_is_skipped(nodes: &[TypedClient; 3]) {
     let token = nodes[0].acquire("idle", "holder", LONG_MS, 0).expect("a free lock");
     let idle = NacosClient::connect(&nodes[1], "idle");
     assert_eq!(idle.acquire_or_queue("idle", false), Some(0));
-    let mut next = nodes[2].enqueue("idle", "next");
+    let mut next = nodes[2].join_wait_queue("idle", "next");
     assert!(nodes[0].release("idle", "holder", token));
-    idle.expect_offer("idle");
-    idle.expect_offer("idle");
+    idle.expect_lock_available_push("idle");
+    idle.expect_lock_available_push("idle");
     assert!(next.next(WAIT).expect("a grant").fencing_token > token);
 }
 
@@ -119,9 +121,9 @@ fn typed_waiters_are_granted_in_order(nodes: &[TypedClient; 3]) {
     assert_eq!(nodes[2].renew("typed", "holder", token), Ok(token));
     assert!(nodes[2].renew("typed", "other", 0).unwrap_err().starts_with("5 "));
     assert!(!nodes[2].release("typed", "holder", token + 1));
-    drop(nodes[1].enqueue("typed", "cancelled"));
-    let calls = [0, 1, 2].map(|node| nodes[node].enqueue("typed", &node.to_string()));
-    wait_until("the queue is in order", || nodes[2].waiters("typed") == ["0", "1", "2"]);
+    drop(nodes[1].join_wait_queue("typed", "cancelled"));
+    let calls = [0, 1, 2].map(|node| nodes[node].join_wait_queue("typed", &node.to_string()));
+    wait_until("the queue is in order", || nodes[2].lock_waiters("typed") == ["0", "1", "2"]);
     let mut owner = "holder".to_owned();
     for (node, mut call) in calls.into_iter().enumerate() {
         assert!(nodes[(node + 1) % 3].release("typed", &owner, token));
@@ -143,7 +145,7 @@ fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &TypedCl
         (TypedClient::new(admin.address, &login(bed, "app")), TypedClient::new(admin.address, ""));
     for (client, status) in [(&app, "7 "), (&anonymous, "16 ")] {
         assert!(client.try_acquire("other", "a", 1).unwrap_err().starts_with(status));
-        assert!(client.get("other").unwrap_err().starts_with(status));
+        assert!(client.get_lock("other").unwrap_err().starts_with(status));
         let response = NacosClient::connect(client, "a").call("ACQUIRE", "other", &json!({}));
         assert_eq!(response["errorCode"], 403, "{response}");
     }
@@ -169,7 +171,7 @@ fn permissions_apply_to_both_apis_and_the_listing(bed: &Testbed, admin: &TypedCl
 fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     let mut bed = Testbed::new(3, &[AUTHENTICATION]);
     bed.nodes.iter().for_each(|node| node.clock.enable());
-    let [first, second, _] = bed.start_three();
+    let [first, second, _] = bed.start_three_nodes();
     let nodes = create_admin_clients(&bed);
     let token = nodes[first].acquire("typed", "a", LONG_MS, 0).expect("a free lock");
     let (owned, legacy) =
@@ -184,7 +186,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
             assert_eq!(nodes[node].acquire(name, "other", LONG_MS, 0), None, "{name}");
         }
     };
-    bed.nodes.iter().for_each(|node| node.clock.shift(3_600));
+    bed.nodes.iter().for_each(|node| node.clock.set_offset(3_600));
     assert_throughout(Duration::from_secs(1), || assert_held(second));
 
     // The clients close their connections when redirected, as the Java client does.
@@ -208,7 +210,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     let crashed = NacosClient::connect(&nodes[leader], "a");
     assert_eq!(crashed.hold_count("RENEW", "owned"), Some(1));
     nodes[leader].acquire("short", "a", 3_000, 0).expect("a free lock");
-    let _gone = nodes[leader].enqueue("typed", "gone");
+    let _gone = nodes[leader].join_wait_queue("typed", "gone");
     // Renewing makes sure that the lease is still running when the leader is killed.
     let renewed = Instant::now();
     let short = nodes[leader].acquire("short", "a", 3_000, 0).expect("the lock");
@@ -218,7 +220,7 @@ fn locks_survive_clock_jumps_restarts_and_elections_and_need_a_quorum() {
     assert_held(survivor);
     assert_eq!(NacosClient::connect(&nodes[last], "a").hold_count("RELEASE", "owned"), Some(0));
     assert_eq!(NacosClient::connect(&nodes[last], "").hold_count("RELEASE", "legacy"), Some(0));
-    wait_until("the dead node's waiter expires", || nodes[last].waiters("typed").is_empty());
+    wait_until("the dead node's waiter expires", || nodes[last].lock_waiters("typed").is_empty());
     assert_eq!(nodes[last].renew("typed", "a", token), Ok(token));
 
     let client = NacosClient::connect(&nodes[survivor], "a");

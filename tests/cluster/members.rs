@@ -99,7 +99,7 @@ fn removal_that_would_lose_the_quorum_is_rejected() {
 }
 
 #[test]
-fn invitations_are_validated_shown_cancelled_and_limited() {
+fn member_invitations_are_validated_listed_cancellable_and_limited() {
     let nodes = Nodes::start(2);
     let (output, succeeded) = cluster_command(&nodes, 0, &["add", "no-port"]);
     assert!(!succeeded && output.contains("expected HOST:PORT"), "{output}");

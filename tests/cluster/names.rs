@@ -11,7 +11,7 @@ fn members_fall_back_to_the_second_address_of_a_host_name() {
     let entries = [0, 1].map(|node| {
         format!("::1 nacre-{node}\n{} nacre-{node}\n", advertised_ip(bed[node].endpoint().ip()))
     });
-    let Some(wrapper) = binary_with_hosts(&bed.path(""), &entries.concat()) else { return };
+    let Some(wrapper) = binary_with_hosts(&bed.path_in_home(""), &entries.concat()) else { return };
     for (index, node) in bed.nodes.iter_mut().enumerate() {
         node.binary = wrapper.clone();
         node.member_list = [0, 1].map(|member| format!("nacre-{member}:{HTTP_PORT}")).into();

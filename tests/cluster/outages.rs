@@ -34,7 +34,7 @@ fn a_restart_pushes_no_empty_list() {
     let mut clients = Clients::start_providers(addresses.clone());
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
     until("all instances are listed", || all_healthy(0));
-    clients.start_load();
+    clients.start_writers_and_watchers();
     for (round, node) in (1..).zip(&mut nodes.nodes) {
         node.terminate();
         node.start_again();

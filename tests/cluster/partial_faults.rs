@@ -16,7 +16,13 @@ use std::time::Duration;
 
 const INSTANCE_PATH: &str = "/nacos/v1/ns/instance";
 
-fn send(bed: &Testbed, node: usize, method: &str, path: &str, query: &[(&str, &str)]) -> Response {
+fn send_v1(
+    bed: &Testbed,
+    node: usize,
+    method: &str,
+    path: &str,
+    query: &[(&str, &str)],
+) -> Response {
     let client = HttpClient::new(bed[node].endpoint().http_address(), DEADLINE);
     client
         .request(method, path)
@@ -49,12 +55,12 @@ fn create_mcp_server(bed: &Testbed, node: usize) {
         "data":{"namespaceId":"public","groupName":"DEFAULT_GROUP","serviceName":"orders"}}"#;
     let query =
         [("mcpName", "m"), ("serverSpecification", server), ("endpointSpecification", endpoint)];
-    let response = send(bed, node, "POST", "/nacos/v3/admin/ai/mcp", &query);
+    let response = send_v1(bed, node, "POST", "/nacos/v3/admin/ai/mcp", &query);
     assert_eq!(response.status, 200, "{response:?}");
 }
 
 /// The checks run concurrently, because the unready node delays each rejection by a second.
-fn assert_only_operators_see_lists(bed: &Testbed, node: usize) {
+fn assert_lists_are_served_only_to_operators(bed: &Testbed, node: usize) {
     let endpoint = &bed[node].endpoint();
     std::thread::scope(|scope| {
         for (path, expected) in [
@@ -123,13 +129,13 @@ fn mutually_unreachable_followers_shed_subscribers_and_keep_overrides() {
     wait_listed(&bed, &[leader], "orders", 1);
     let disable =
         [("serviceName", "orders"), ("ip", "192.0.2.1"), ("port", "80"), ("enabled", "false")];
-    assert_eq!(send(&bed, leader, "PUT", INSTANCE_PATH, &disable).status, 200);
+    assert_eq!(send_v1(&bed, leader, "PUT", INSTANCE_PATH, &disable).status, 200);
 
     wait_until("unready followers", || {
         [first, second].iter().all(|follower| !bed[*follower].endpoint().is_ready())
     });
     assert!(bed[first].status().json["alerts"]["incomplete-view"].is_string());
-    assert_only_operators_see_lists(&bed, first);
+    assert_lists_are_served_only_to_operators(&bed, first);
     assert_cli_skips_unready_node(&bed, first, leader);
     assert_new_subscriber_raises_revision(&bed, leader);
     let [querier, newcomer] = [first; 2].map(|node| connect(&bed, node));
@@ -172,14 +178,16 @@ fn isolated_member_keeps_live_providers_while_dead_instances_expire() {
     for port in 1..=20 {
         let port = port.to_string();
         let query = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", &port)];
-        wait_until("a registration", || send(&bed, 0, "POST", INSTANCE_PATH, &query).status == 200);
+        wait_until("a registration", || {
+            send_v1(&bed, 0, "POST", INSTANCE_PATH, &query).status == 200
+        });
     }
     [Rule::REJECT.to(2), Rule::REJECT.from(2)]
         .into_iter()
         .for_each(|rule| bed.network.add_rule(rule));
     wait_redirected(&provider);
     let heartbeat = [("serviceName", "dead"), ("ip", "192.0.2.2"), ("port", "1")];
-    let response = send(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &heartbeat);
+    let response = send_v1(&bed, 2, "PUT", "/nacos/v1/ns/instance/beat", &heartbeat);
     assert!(response.status == 503 && response.text().contains("no quorum"), "{response:?}");
     let poll = HttpClient::new(bed[2].endpoint().http_address(), DEADLINE);
     let poll = std::thread::spawn(move || {
@@ -236,11 +244,11 @@ fn assert_lists_converge_in_ring(rule: Rule) {
 }
 
 #[test]
-fn lists_converge_with_one_way_cuts_in_a_ring() {
+fn instance_lists_converge_despite_one_way_link_failures_in_a_ring() {
     assert_lists_converge_in_ring(Rule::DROP);
 }
 
 #[test]
-fn lists_converge_with_failing_core_links_in_a_ring() {
-    assert_lists_converge_in_ring(Rule::DROP.kind(ConnectionKind::CoreLink));
+fn instance_lists_converge_when_core_links_fail_in_a_ring_of_nodes() {
+    assert_lists_converge_in_ring(Rule::DROP.with_kind(ConnectionKind::CoreLink));
 }

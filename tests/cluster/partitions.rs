@@ -45,14 +45,17 @@ fn majority_keeps_serving_and_all_nodes_converge() {
     let Some(mut hosts) = Hosts::create(NODES) else { return };
     hosts.start_nodes(NODES);
     let addresses: Vec<NodeAddresses> = (1..=NODES)
-        .map(|host| NodeAddresses { http: hosts.http(host), grpc: hosts.grpc_address(host) })
+        .map(|host| NodeAddresses {
+            http: hosts.http_address(host),
+            grpc: hosts.grpc_address(host),
+        })
         .collect();
     let ready = "/nacos/v3/console/health/readiness";
     until("all nodes serve", || addresses.iter().all(|node| get_text(node.http, ready).is_some()));
     let mut clients = Clients::start_providers(addresses.clone());
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
     until("all instances are listed", || all_healthy(0));
-    clients.start_load();
+    clients.start_writers_and_watchers();
 
     let mut round = 0;
     let times =

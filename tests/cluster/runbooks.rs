@@ -60,7 +60,7 @@ fn execute_line(bed: &mut Testbed, node: usize, line: &str) {
 }
 
 fn backup_directory(bed: &Testbed, node: usize) -> String {
-    let path = bed.path(&format!("backups-{node}"));
+    let path = bed.path_in_home(&format!("backups-{node}"));
     fs::create_dir_all(&path).expect("create the directory for backups");
     path.display().to_string()
 }

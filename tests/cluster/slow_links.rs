@@ -10,13 +10,13 @@ const ALL: [usize; 3] = [0, 1, 2];
 const CONFIG_BYTES_MAX: usize = 10 << 20;
 
 /// Generates config content that compression cannot shrink by more than a quarter.
-fn content(seed: u64, bytes: usize) -> String {
+fn noise(seed: u64, bytes: usize) -> String {
     const DIGITS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let mut random = Random::new(seed);
     (0..bytes).map(|_| char::from(DIGITS[random.below(64) as usize])).collect()
 }
 
-fn assert_sent_once(bed: &Testbed, node: usize, before: u64, payload: usize) {
+fn assert_payload_sent_once(bed: &Testbed, node: usize, before: u64, payload: usize) {
     let sent = bed.network.bytes_sent_to(node) - before;
     let ratio = sent as f64 / payload as f64;
     println!("node {node} was sent {sent} bytes, {ratio:.2} times the payload");
@@ -25,7 +25,7 @@ fn assert_sent_once(bed: &Testbed, node: usize, before: u64, payload: usize) {
 
 fn replicate_large_config(link: Link, bytes: usize) {
     let (bed, [leader, followers @ ..]) = Testbed::start_cluster(&[STABLE_LEADER]);
-    let large = content(1, bytes);
+    let large = noise(1, bytes);
     bed.network.set_links(&ALL, &ALL, link);
     bed.publish(leader, "small", "v1");
     let before = followers.map(|node| bed.network.bytes_sent_to(node));
@@ -37,7 +37,7 @@ fn replicate_large_config(link: Link, bytes: usize) {
     bed.wait_content(&ALL, "small", "v2");
     bed.wait_content(&ALL, "large", &large);
     for (node, before) in followers.into_iter().zip(before) {
-        assert_sent_once(&bed, node, before, bytes);
+        assert_payload_sent_once(&bed, node, before, bytes);
     }
 }
 
@@ -54,7 +54,7 @@ fn the_largest_config_is_sent_once_at_10_mbit_with_a_300_ms_round_trip() {
 #[test]
 fn a_follower_forwards_the_largest_config_on_a_slow_link() {
     let (bed, [_, follower, _]) = Testbed::start_cluster(&[STABLE_LEADER]);
-    let large = content(1, CONFIG_BYTES_MAX);
+    let large = noise(1, CONFIG_BYTES_MAX);
     bed.network.set_links(&ALL, &ALL, Link::SLOW);
     let endpoint = bed[follower].endpoint().with_timeout(DEADLINE);
     endpoint.publish("large", &large).expect("the large config is acknowledged");
@@ -76,7 +76,7 @@ fn every_node_accepts_writes_with_a_long_round_trip() {
     bed.wait_healthy(&ALL);
 }
 
-fn log_index(bed: &Testbed, node: usize, field: &str) -> u64 {
+fn read_log_index(bed: &Testbed, node: usize, field: &str) -> u64 {
     bed[node].status().json["store"][field].as_u64().unwrap_or(0)
 }
 
@@ -85,23 +85,23 @@ fn a_lagging_follower_catches_up_from_the_log_on_a_slow_link() {
     const CONFIGS: usize = 24;
     const CONTENT_BYTES: usize = 256 << 10;
     let (mut bed, [leader, lagging, _]) = Testbed::start_cluster(&[]);
-    let applied = log_index(&bed, lagging, "applied");
+    let applied = read_log_index(&bed, lagging, "applied");
     bed[lagging].kill();
-    let last_before = log_index(&bed, leader, "log_last");
+    let last_before = read_log_index(&bed, leader, "log_last");
     for config in 0..CONFIGS {
-        bed.publish(leader, &format!("config-{config}"), &content(config as u64, CONTENT_BYTES));
+        bed.publish(leader, &format!("config-{config}"), &noise(config as u64, CONTENT_BYTES));
     }
-    assert!(log_index(&bed, leader, "log_purged") <= applied, "the log is still complete");
+    assert!(read_log_index(&bed, leader, "log_purged") <= applied, "the log is still complete");
     // Count the entries: a write with an unknown outcome is retried, and may be logged twice.
-    let entries = (log_index(&bed, leader, "log_last") - last_before) as usize;
+    let entries = (read_log_index(&bed, leader, "log_last") - last_before) as usize;
 
     bed.network.set_links(&[lagging], &ALL, Link::SLOW);
     let before = bed.network.bytes_sent_to(lagging);
     bed[lagging].start();
     bed.publish(leader, "last", "v1");
     bed.wait_content(&[lagging], "last", "v1");
-    bed.wait_content(&[lagging], "config-0", &content(0, CONTENT_BYTES));
-    assert_sent_once(&bed, lagging, before, entries * CONTENT_BYTES);
+    bed.wait_content(&[lagging], "config-0", &noise(0, CONTENT_BYTES));
+    assert_payload_sent_once(&bed, lagging, before, entries * CONTENT_BYTES);
     bed.wait_healthy(&ALL);
 }
 
@@ -113,8 +113,8 @@ fn a_lagging_follower_catches_up_from_a_snapshot_on_a_slow_link() {
         Testbed::start_cluster(&["nacre.config.history.max-bytes=1048576"]);
     bed[lagging].kill();
     bed.publish(leader, "first", "v1");
-    let missed = log_index(&bed, leader, "log_last");
-    let large = content(1, CONTENT_BYTES);
+    let missed = read_log_index(&bed, leader, "log_last");
+    let large = noise(1, CONTENT_BYTES);
     let mut writes = 0;
     wait_for("the log to be purged", || {
         // Write 40 MiB, which is more than the log retains for followers.
@@ -123,7 +123,7 @@ fn a_lagging_follower_catches_up_from_a_snapshot_on_a_slow_link() {
             bed.publish(leader, "large", &format!("{writes}{large}"));
         }
         bed.publish(leader, "filler", "v1");
-        let purged = [leader, other].map(|node| log_index(&bed, node, "log_purged"));
+        let purged = [leader, other].map(|node| read_log_index(&bed, node, "log_purged"));
         purged.iter().all(|&index| index >= missed).then_some(()).ok_or(format!("{purged:?}"))
     });
 

@@ -8,7 +8,7 @@ use std::net::TcpStream;
 const PEER_PORT_OFFSET: u16 = 1_001;
 
 #[test]
-fn plaintext_and_idle_connections_are_closed() {
+fn peer_port_closes_plaintext_and_idle_connections() {
     let nodes = Nodes::start(2);
     let port = nodes.nodes[0].http_port() + PEER_PORT_OFFSET;
     for payload in [&b"GET / HTTP/1.1\r\n\r\n"[..], &[0; 4_096], &[0x16, 3, 1, 0xff, 0xff], b""] {
@@ -27,7 +27,7 @@ fn plaintext_and_idle_connections_are_closed() {
 
 /// At each step of the rotation, every node must accept the secret that the other nodes present.
 #[test]
-fn secret_is_rotated_without_downtime() {
+fn cluster_secret_is_rotated_without_downtime() {
     let mut nodes = Nodes::start(2);
     let (old, new) = ("a secret that all of them know", "another one, which is the new secret");
     let steps = [format!("{old}\n{new}"), format!("{new}\n{old}"), new.to_owned()];

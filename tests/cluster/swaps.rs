@@ -4,7 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum CasOutcome {
     Applied,
     Conflict,
     /// There was no response, or the response does not say whether the write was applied.
@@ -16,7 +16,7 @@ pub enum Outcome {
 pub struct CasAttempt {
     pub replaced: String,
     pub written: String,
-    pub outcome: Outcome,
+    pub outcome: CasOutcome,
 }
 
 /// Follows the chain from the last value back to the first. Fails if an acknowledged write is
@@ -35,9 +35,9 @@ pub fn check_cas_chain(first: &str, last: &str, swaps: &[CasAttempt]) -> Result<
         return Err(format!("the chain begins with {current}, not with {first}"));
     }
     let is_wrong = |swap: &&CasAttempt| match swap.outcome {
-        Outcome::Applied => !chain.contains(swap.written.as_str()),
-        Outcome::Conflict => chain.contains(swap.written.as_str()),
-        Outcome::Unknown => false,
+        CasOutcome::Applied => !chain.contains(swap.written.as_str()),
+        CasOutcome::Conflict => chain.contains(swap.written.as_str()),
+        CasOutcome::Unknown => false,
     };
     swaps.iter().find(is_wrong).map_or(Ok(()), |swap| Err(format!("{swap:?} against {last}")))
 }
@@ -49,17 +49,17 @@ fn lost_writes_and_wrong_responses_are_detected() {
         written: written.to_owned(),
         outcome,
     };
-    let chain = || vec![swap("a", "b", Outcome::Applied), swap("b", "c", Outcome::Unknown)];
+    let chain = || vec![swap("a", "b", CasOutcome::Applied), swap("b", "c", CasOutcome::Unknown)];
     assert_eq!(check_cas_chain("a", "c", &chain()), Ok(()));
     assert_eq!(check_cas_chain("a", "b", &chain()), Ok(()));
     assert!(check_cas_chain("a", "a", &chain()).unwrap_err().contains("Applied"), "b is lost");
     let mut two = chain();
-    two.push(swap("a", "d", Outcome::Applied));
+    two.push(swap("a", "d", CasOutcome::Applied));
     assert!(
         check_cas_chain("a", "c", &two).unwrap_err().contains("\"d\""),
         "two writes replaced the same value"
     );
-    two[2].outcome = Outcome::Conflict;
+    two[2].outcome = CasOutcome::Conflict;
     assert_eq!(check_cas_chain("a", "c", &two), Ok(()));
     assert!(check_cas_chain("a", "d", &two).is_err(), "d was rejected");
 }

@@ -19,7 +19,7 @@ pub fn cluster_version(node: &Server) -> u16 {
 }
 
 /// Waits until the cluster version is the highest that the binary supports, and returns it.
-pub fn await_supported_version(nodes: &Nodes) -> u16 {
+pub fn wait_for_highest_cluster_version(nodes: &Nodes) -> u16 {
     let supported =
         metric(&nodes.nodes[0], "nacre_cluster_version_supported").unwrap_or(1.0) as u16;
     until("the old cluster has its highest version", || {
@@ -43,8 +43,8 @@ fn rolling_upgrade_loses_no_write_and_pushes_no_empty_list() {
     let mut clients = Clients::start_providers(addresses.clone());
     let all_healthy = |round| addresses.iter().all(|node| is_healthy(*node, round));
     until("all instances are listed", || all_healthy(0));
-    clients.start_load();
-    let initial = await_supported_version(&nodes);
+    clients.start_writers_and_watchers();
+    let initial = wait_for_highest_cluster_version(&nodes);
     let mut written = Vec::new();
     for (round, index) in (1..).zip(0..addresses.len()) {
         // Every node, old or new, accepts a write that must survive the rest of the upgrade.

@@ -1,7 +1,7 @@
 //! Tests with a wrong system clock: revisions never decrease, and timestamps and tokens follow the
 //! clock once it is corrected.
 
-use crate::crash::configs::{Outcome, connect, publish_sized, until};
+use crate::crash::configs::{WriteResult, connect, publish_sized, until};
 use crate::crash::shim;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_testkit::http;
@@ -43,7 +43,7 @@ impl SkewedServer {
     }
 
     /// Registers an instance, and returns the `lastRefTime` that a subscriber then receives.
-    fn next_revision(&self) -> i64 {
+    fn bump_revision(&self) -> i64 {
         let client = Client::connect(self.server.grpc_address(), Profile::default());
         let client = client.expect("connect");
         let service = ServiceName::public("timed");
@@ -52,9 +52,9 @@ impl SkewedServer {
     }
 
     /// Publishes a config, and returns its `lastModified` in Unix milliseconds.
-    fn publish_time_ms(&self, number: u64) -> i64 {
+    fn publish_and_get_timestamp(&self, number: u64) -> i64 {
         let client = connect(self.server.grpc_address()).expect("connect");
-        assert_eq!(publish_sized(&client, "timed", number, 100), Outcome::Done);
+        assert_eq!(publish_sized(&client, "timed", number, 100), WriteResult::Done);
         let body = json!({"dataId": "timed", "group": "CRASH", "tenant": ""}).to_string();
         let response = client.call_raw("ConfigQueryRequest", body.as_bytes(), &[]).expect("query");
         response.json().expect("JSON")["lastModified"].as_i64().expect("a number")
@@ -65,7 +65,7 @@ impl SkewedServer {
         until("time follows the clock", || {
             let now_ms = system_time_ms();
             number += 1;
-            (now_ms..now_ms + 60_000).contains(&self.publish_time_ms(number))
+            (now_ms..now_ms + 60_000).contains(&self.publish_and_get_timestamp(number))
         });
     }
 }
@@ -78,7 +78,8 @@ fn system_time_ms() -> i64 {
 #[test]
 fn revisions_and_timestamps_survive_restart_with_earlier_clock() {
     let Some(mut shifted) = SkewedServer::start(0) else { return };
-    let (mut revision, mut published_ms) = (shifted.next_revision(), shifted.publish_time_ms(0));
+    let (mut revision, mut published_ms) =
+        (shifted.bump_revision(), shifted.publish_and_get_timestamp(0));
     for (number, seconds) in [(1, -10), (2, -DAY_S / 2), (3, -400 * DAY_S)] {
         if number == 2 {
             assert!(shifted.server.terminate().success());
@@ -87,24 +88,25 @@ fn revisions_and_timestamps_survive_restart_with_earlier_clock() {
         }
         shifted.set_shift(seconds);
         shifted.server.start_again();
-        let (later, later_ms) = (shifted.next_revision(), shifted.publish_time_ms(number));
+        let (later, later_ms) =
+            (shifted.bump_revision(), shifted.publish_and_get_timestamp(number));
         assert!(later > revision, "{seconds} s: revision {later} after {revision}");
         assert!(later_ms >= published_ms, "{seconds} s: {later_ms} after {published_ms}");
         (revision, published_ms) = (later, later_ms);
     }
     shifted.set_shift(0);
     shifted.wait_for_correct_time();
-    assert!(shifted.next_revision() > revision);
+    assert!(shifted.bump_revision() > revision);
 }
 
 #[test]
 fn time_follows_a_clock_corrected_after_startup() {
     let Some(shifted) = SkewedServer::start(-20_000 * DAY_S) else { return };
-    assert!(shifted.publish_time_ms(0) < system_time_ms() - 19_999 * DAY_S * 1_000);
-    let revision = shifted.next_revision();
+    assert!(shifted.publish_and_get_timestamp(0) < system_time_ms() - 19_999 * DAY_S * 1_000);
+    let revision = shifted.bump_revision();
     shifted.set_shift(0);
     shifted.wait_for_correct_time();
-    assert!(shifted.next_revision() > revision + 19_999 * DAY_S * 1_000);
+    assert!(shifted.bump_revision() > revision + 19_999 * DAY_S * 1_000);
 }
 
 #[test]
@@ -139,11 +141,11 @@ fn revisions_track_the_clock_and_do_not_decrease_after_a_restore() {
         shifted.server.kill();
         shifted.server.start_again();
     }
-    assert!(shifted.next_revision() < system_time_ms() + 10_000);
+    assert!(shifted.bump_revision() < system_time_ms() + 10_000);
 
     shifted.set_shift(DAY_S / 3);
-    until("revisions are ahead", || shifted.next_revision() > system_time_ms() + DAY_S * 250);
-    let before = shifted.next_revision();
+    until("revisions are ahead", || shifted.bump_revision() > system_time_ms() + DAY_S * 250);
+    let before = shifted.bump_revision();
     shifted.server.kill();
     shifted.set_shift(0);
     let (data, backup) = (shifted.server.home().join("data"), Directory::new("clock-backup"));
@@ -157,5 +159,5 @@ fn revisions_track_the_clock_and_do_not_decrease_after_a_restore() {
     fs::remove_dir_all(&data).expect("lose the data directory");
     run("restore");
     shifted.server.start_again();
-    assert!(shifted.next_revision() > before);
+    assert!(shifted.bump_revision() > before);
 }

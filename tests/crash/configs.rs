@@ -25,7 +25,7 @@ const CAS_FAILED: &str = "Cas publish fail, server md5 may have changed.";
 pub const UNKNOWN: &str = "The write was interrupted, its outcome is unknown.";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Outcome {
+pub enum WriteResult {
     Done,
     CasFailed,
     /// The server rejected the write with this reason, and wrote nothing.
@@ -73,11 +73,11 @@ fn data_key(number: u64) -> String {
 }
 
 /// Publishes write `number` of `key`. A `condition` is the expected MD5 for compare-and-swap.
-pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>) -> Outcome {
+pub fn publish(client: &Client, key: &str, number: u64, condition: Option<&str>) -> WriteResult {
     publish_content(client, key, number, &generate_content(key, number), condition)
 }
 
-pub fn publish_sized(client: &Client, key: &str, number: u64, bytes: usize) -> Outcome {
+pub fn publish_sized(client: &Client, key: &str, number: u64, bytes: usize) -> WriteResult {
     publish_content(client, key, number, &sized_content(key, number, bytes), None)
 }
 
@@ -87,7 +87,7 @@ fn publish_content(
     number: u64,
     content: &str,
     condition: Option<&str>,
-) -> Outcome {
+) -> WriteResult {
     let more = json!({"type": config_type(number), "encryptedDataKey": data_key(number)});
     let mut body = json!({"dataId": key, "group": GROUP, "tenant": "", "content": content,
         "additionMap": more});
@@ -97,24 +97,24 @@ fn publish_content(
     send_write(client, "ConfigPublishRequest", &body)
 }
 
-pub fn remove(client: &Client, key: &str) -> Outcome {
+pub fn remove(client: &Client, key: &str) -> WriteResult {
     let body = json!({"dataId": key, "group": GROUP, "tenant": "", "tag": null});
     send_write(client, "ConfigRemoveRequest", &body)
 }
 
-fn send_write(client: &Client, kind: &str, body: &Value) -> Outcome {
+fn send_write(client: &Client, kind: &str, body: &Value) -> WriteResult {
     let response = match client.call_raw(kind, body.to_string().as_bytes(), &[]) {
         Ok(response) => response.json().expect("a JSON response"),
-        Err(error) => return Outcome::Unknown(error.to_string()),
+        Err(error) => return WriteResult::Unknown(error.to_string()),
     };
     let message = response["message"].as_str().unwrap_or_default();
     match (response["resultCode"].as_i64(), message) {
-        (Some(200), _) => Outcome::Done,
-        (_, CAS_FAILED) => Outcome::CasFailed,
-        (_, UNKNOWN) => Outcome::Unknown(message.to_owned()),
+        (Some(200), _) => WriteResult::Done,
+        (_, CAS_FAILED) => WriteResult::CasFailed,
+        (_, UNKNOWN) => WriteResult::Unknown(message.to_owned()),
         (_, FULL | FAILED | STOPPING) => {
             assert_eq!(response["errorCode"], 503, "{response}");
-            Outcome::Rejected(message.to_owned())
+            WriteResult::Rejected(message.to_owned())
         }
         _ => panic!("unexpected write response: {response}"),
     }

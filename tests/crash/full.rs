@@ -1,6 +1,6 @@
 //! A full disk rejects writes with a message until there is space; everything else keeps working.
 
-use crate::crash::configs::{FULL, Outcome, connect, metric, until};
+use crate::crash::configs::{FULL, WriteResult, connect, metric, until};
 use crate::crash::mount::Mount;
 use crate::crash::store::{PublishedConfigs, assert_still_serves};
 use nacre_client::{Client, Profile, ServiceName, instance};
@@ -27,7 +27,7 @@ fn remove_ballast(mount: &Mount) {
 
 fn start_with_reserve(mount: &Mount, reserve_bytes: u64) -> Server {
     let reserve = format!("nacre.store.reserve-bytes={reserve_bytes}");
-    Server::start_in(mount.home(), &["-D", &reserve], &[])
+    Server::start_in(mount.home_dir(), &["-D", &reserve], &[])
 }
 
 /// Writes resume once `resume_bytes` are free. The ballast (filler) file leaves less than that, so
@@ -42,9 +42,9 @@ fn assert_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
     until("the gauge", || metric(&server, "nacre_store_read_only") == 1.0);
     assert_eq!(metric(&server, "nacre_store_latched"), 0.0);
     assert_still_serves(&server, &published);
-    assert_eq!(published.publish_next(&client), Outcome::Rejected(FULL.to_owned()));
+    assert_eq!(published.publish_next(&client), WriteResult::Rejected(FULL.to_owned()));
     remove_ballast(&mount);
-    until("writes come back", || published.publish_next(&client) == Outcome::Done);
+    until("writes come back", || published.publish_next(&client) == WriteResult::Done);
     until("the gauge", || metric(&server, "nacre_store_read_only") == 0.0);
     assert_still_serves(&server, &published);
     server.kill();
@@ -58,7 +58,7 @@ fn full_disk_rejects_writes_until_space_is_freed() {
 }
 
 #[test]
-fn writes_are_rejected_below_the_reserve_until_space_is_freed() {
+fn writes_are_rejected_while_free_disk_space_is_below_the_reserve() {
     assert_rejects_until_space_is_freed(24 << 20, 30 << 20);
 }
 
@@ -77,7 +77,7 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
     assert_still_serves(&server, &published);
     remove_ballast(&mount);
     let client = connect(server.grpc_address()).expect("connect");
-    until("writes come back", || published.publish_next(&client) == Outcome::Done);
+    until("writes come back", || published.publish_next(&client) == WriteResult::Done);
     assert_still_serves(&server, &published);
 }
 

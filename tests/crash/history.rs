@@ -187,16 +187,16 @@ mod tests {
         Operation { key: 0, kind, begin, end: end.into() }
     }
 
-    fn read(number: u64, begin: Timestamp, end: Timestamp) -> Operation {
+    fn get_op(number: u64, begin: Timestamp, end: Timestamp) -> Operation {
         operation(OperationKind::Read(number), begin, end)
     }
 
-    fn put(number: u64, begin: Timestamp, end: Option<Timestamp>) -> Operation {
+    fn put_op(number: u64, begin: Timestamp, end: Option<Timestamp>) -> Operation {
         let outcome = if end.is_some() { WriteOutcome::Done } else { WriteOutcome::Unknown };
         operation(OperationKind::Write { number, replaces: None, outcome }, begin, end)
     }
 
-    fn cas(
+    fn cas_op(
         before: u64,
         number: u64,
         outcome: WriteOutcome,
@@ -209,41 +209,42 @@ mod tests {
 
     #[test]
     fn checker_accepts_only_linearizable_single_writer_histories() {
-        let writes = [put(1, 10, Some(20)), put(2, 30, Some(40)), put(3, 50, None)];
+        let writes = [put_op(1, 10, Some(20)), put_op(2, 30, Some(40)), put_op(3, 50, None)];
         let with = |reads: &[Operation]| check_linearizable(0, &[&writes[..], reads].concat());
         assert_eq!(with(&[]), Ok(2));
-        assert_eq!(with(&[read(0, 5, 15), read(1, 12, 18), read(1, 25, 35)]), Ok(2));
-        assert_eq!(with(&[read(2, 60, 70)]), Ok(2), "an unacknowledged write may be lost");
-        assert_eq!(with(&[read(2, 60, 70), read(3, 80, 90)]), Ok(3), "or may apply late");
-        assert!(with(&[read(1, 60, 70)]).is_err(), "an acknowledged write is lost");
-        assert!(with(&[read(3, 60, 70), read(2, 80, 90)]).is_err(), "a read goes backwards");
-        assert!(with(&[read(2, 21, 25)]).is_err(), "read before the write began");
-        assert!(with(&[read(9, 60, 70)]).is_err(), "never written");
+        assert_eq!(with(&[get_op(0, 5, 15), get_op(1, 12, 18), get_op(1, 25, 35)]), Ok(2));
+        assert_eq!(with(&[get_op(2, 60, 70)]), Ok(2), "an unacknowledged write may be lost");
+        assert_eq!(with(&[get_op(2, 60, 70), get_op(3, 80, 90)]), Ok(3), "or may apply late");
+        assert!(with(&[get_op(1, 60, 70)]).is_err(), "an acknowledged write is lost");
+        assert!(with(&[get_op(3, 60, 70), get_op(2, 80, 90)]).is_err(), "a read goes backwards");
+        assert!(with(&[get_op(2, 21, 25)]).is_err(), "read before the write began");
+        assert!(with(&[get_op(9, 60, 70)]).is_err(), "never written");
         let rejected =
             OperationKind::Write { number: 4, replaces: None, outcome: WriteOutcome::Rejected };
         let rejected = operation(rejected, 60, 70);
         assert_eq!(with(std::slice::from_ref(&rejected)), Ok(2));
-        assert!(with(&[rejected, read(4, 80, 90)]).is_err(), "a rejected write is read");
+        assert!(with(&[rejected, get_op(4, 80, 90)]).is_err(), "a rejected write is read");
     }
 
     #[test]
     fn checker_accepts_only_linearizable_cas_histories() {
-        let chain = [cas(0, 7, WriteOutcome::Done, 10, 20), cas(7, 3, WriteOutcome::Done, 15, 40)];
+        let chain =
+            [cas_op(0, 7, WriteOutcome::Done, 10, 20), cas_op(7, 3, WriteOutcome::Done, 15, 40)];
         let with = |more: &[Operation]| check_linearizable(0, &[&chain[..], more].concat());
-        assert_eq!(with(&[read(0, 12, 18), read(7, 12, 30), read(3, 41, 50)]), Ok(3));
-        assert!(with(&[read(7, 41, 50)]).is_err(), "an acknowledged write is lost");
-        assert!(with(&[cas(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two CAS writes won");
-        assert_eq!(with(&[cas(7, 5, WriteOutcome::Unknown, 15, 0)]), Ok(3));
-        assert!(with(&[cas(7, 5, WriteOutcome::Unknown, 15, 0), read(5, 60, 70)]).is_err());
-        assert_eq!(with(&[cas(3, 5, WriteOutcome::Unknown, 45, 0), read(5, 60, 70)]), Ok(5));
-        assert!(with(&[cas(8, 5, WriteOutcome::Done, 45, 50)]).is_err(), "8 was never written");
-        assert_eq!(with(&[cas(7, 5, WriteOutcome::CasFailed, 30, 45)]), Ok(3), "3 came between");
+        assert_eq!(with(&[get_op(0, 12, 18), get_op(7, 12, 30), get_op(3, 41, 50)]), Ok(3));
+        assert!(with(&[get_op(7, 41, 50)]).is_err(), "an acknowledged write is lost");
+        assert!(with(&[cas_op(7, 5, WriteOutcome::Done, 15, 40)]).is_err(), "two CAS writes won");
+        assert_eq!(with(&[cas_op(7, 5, WriteOutcome::Unknown, 15, 0)]), Ok(3));
+        assert!(with(&[cas_op(7, 5, WriteOutcome::Unknown, 15, 0), get_op(5, 60, 70)]).is_err());
+        assert_eq!(with(&[cas_op(3, 5, WriteOutcome::Unknown, 45, 0), get_op(5, 60, 70)]), Ok(5));
+        assert!(with(&[cas_op(8, 5, WriteOutcome::Done, 45, 50)]).is_err(), "8 was never written");
+        assert_eq!(with(&[cas_op(7, 5, WriteOutcome::CasFailed, 30, 45)]), Ok(3), "3 came between");
         assert_eq!(
-            with(&[cas(3, 5, WriteOutcome::CasFailed, 45, 50)]),
+            with(&[cas_op(3, 5, WriteOutcome::CasFailed, 45, 50)]),
             Ok(3),
             "allowed without a later read"
         );
-        let alone = [cas(3, 5, WriteOutcome::CasFailed, 45, 50), read(3, 60, 70)];
+        let alone = [cas_op(3, 5, WriteOutcome::CasFailed, 45, 50), get_op(3, 60, 70)];
         assert!(with(&alone).is_err(), "the CAS failed without a competing write");
     }
 }

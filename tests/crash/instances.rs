@@ -1,7 +1,7 @@
 //! Uses persistent instances as a key-value store for the crash tests. A key is a service name, and
 //! its value is a number in the (registered or administrator-set) metadata of its only instance.
 
-use crate::crash::configs::{FAILED, FULL, Outcome, STOPPING, UNKNOWN};
+use crate::crash::configs::{FAILED, FULL, STOPPING, UNKNOWN, WriteResult};
 use nacre_client::{Client, ClientError};
 use nacre_testkit::http;
 use serde_json::json;
@@ -17,7 +17,7 @@ const IP: &str = "10.0.0.1";
 
 const GRPC_PORT_OFFSET: u16 = 1000;
 
-pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
+pub fn register(client: &Client, key: &str, number: u64) -> WriteResult {
     let body = json!({
         "namespace": "public", "serviceName": key, "groupName": GROUP, "type": "registerInstance",
         "instance": {"ip": IP, "port": 80, "weight": 1.0, "healthy": true, "enabled": true,
@@ -28,29 +28,29 @@ pub fn register(client: &Client, key: &str, number: u64) -> Outcome {
         Ok(response) => {
             let response = response.json().expect("a JSON response");
             let message = response["message"].as_str().unwrap_or_default();
-            write_outcome(response["resultCode"] == 200, message)
+            classify_write_response(response["resultCode"] == 200, message)
         }
-        Err(error) => Outcome::Unknown(error.to_string()),
+        Err(error) => WriteResult::Unknown(error.to_string()),
     }
 }
 
-pub fn set_metadata(address: SocketAddr, key: &str, number: u64) -> Outcome {
+pub fn set_metadata(address: SocketAddr, key: &str, number: u64) -> WriteResult {
     let http = SocketAddr::new(address.ip(), address.port() - GRPC_PORT_OFFSET);
     let target = format!(
         "/nacos/v1/ns/instance?serviceName={key}&groupName={GROUP}&ip={IP}&port=80&ephemeral=false\
          &metadata=laid={number}"
     );
     match http::request(http, "PUT", &target).try_send() {
-        Ok(response) => write_outcome(response.status == 200, response.text().trim()),
-        Err(error) => Outcome::Unknown(error.to_string()),
+        Ok(response) => classify_write_response(response.status == 200, response.text().trim()),
+        Err(error) => WriteResult::Unknown(error.to_string()),
     }
 }
 
-fn write_outcome(done: bool, message: &str) -> Outcome {
+fn classify_write_response(done: bool, message: &str) -> WriteResult {
     match message {
-        _ if done => Outcome::Done,
-        UNKNOWN => Outcome::Unknown(message.to_owned()),
-        FULL | FAILED | STOPPING => Outcome::Rejected(message.to_owned()),
+        _ if done => WriteResult::Done,
+        UNKNOWN => WriteResult::Unknown(message.to_owned()),
+        FULL | FAILED | STOPPING => WriteResult::Rejected(message.to_owned()),
         _ => panic!("unexpected write response: {message}"),
     }
 }
@@ -59,7 +59,7 @@ fn write_outcome(done: bool, message: &str) -> Outcome {
 ///
 /// # Panics
 /// If there is more than one instance, or one without a number.
-pub fn query(client: &Client, key: &str) -> Result<Option<u64>, ClientError> {
+pub fn read_stored_number(client: &Client, key: &str) -> Result<Option<u64>, ClientError> {
     let body = json!({"namespace": "public", "serviceName": key, "groupName": GROUP,
         "cluster": "", "healthyOnly": false, "udpPort": 0});
     let body = body.to_string();

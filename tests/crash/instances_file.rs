@@ -14,7 +14,7 @@ fn connect(server: &Server) -> Client {
     Client::connect(server.grpc_address(), Profile::default()).expect("connect")
 }
 
-fn register_and_save(server: &Server, provider: &Client, service: &str) {
+fn register_and_wait_until_saved(server: &Server, provider: &Client, service: &str) {
     let own = instance("127.0.0.2", 80, &[]);
     provider.register(&ServiceName::public(service), &own).expect("register");
     let is_saved = |bytes: Vec<u8>| bytes.windows(service.len()).any(|it| it == service.as_bytes());
@@ -30,8 +30,8 @@ fn is_listed(server: &Server, service: &str) -> bool {
 fn damaged_chunk_is_reported_and_earlier_chunks_are_loaded() {
     let mut server = Server::start();
     let provider = connect(&server);
-    register_and_save(&server, &provider, "first-service");
-    register_and_save(&server, &provider, "second-service");
+    register_and_wait_until_saved(&server, &provider, "first-service");
+    register_and_wait_until_saved(&server, &provider, "second-service");
     server.kill();
     let mut bytes = fs::read(instances_path(&server)).expect("read the file");
     let name_at = bytes.windows(6).position(|it| it == b"second").expect("the second service");
@@ -46,9 +46,9 @@ fn damaged_chunk_is_reported_and_earlier_chunks_are_loaded() {
 fn a_file_that_is_emptied_while_the_node_runs_is_rewritten() {
     let mut server = Server::start();
     let provider = connect(&server);
-    register_and_save(&server, &provider, "first-service");
+    register_and_wait_until_saved(&server, &provider, "first-service");
     fs::write(instances_path(&server), "").expect("empty the file");
-    register_and_save(&server, &provider, "second-service");
+    register_and_wait_until_saved(&server, &provider, "second-service");
     assert_eq!(metric(&server, "nacre_instances_file_errors_total"), 1.0);
     server.kill();
     server.start_again();
@@ -59,7 +59,7 @@ fn a_file_that_is_emptied_while_the_node_runs_is_rewritten() {
 fn changes_just_before_a_shutdown_are_saved() {
     let mut server = Server::start();
     let provider = connect(&server);
-    register_and_save(&server, &provider, "first-service");
+    register_and_wait_until_saved(&server, &provider, "first-service");
     let own = instance("127.0.0.2", 80, &[]);
     provider.deregister(&ServiceName::public("first-service"), &own).expect("deregister");
     drop(provider);

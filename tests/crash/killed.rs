@@ -1,11 +1,11 @@
 //! `kill -9` at random moments: no acknowledged write is lost, no write is visible in part, and no
 //! client sees an older value after a newer one.
 
-use crate::crash::configs::{Outcome, connect, metric, query, until};
+use crate::crash::configs::{WriteResult, connect, metric, query, until};
 use crate::crash::history::{self, Operation, OperationKind};
 use crate::crash::instances::{self, METADATA};
 use crate::crash::round::{
-    ClientRound, Context, KEYS, NewKey, Observations, key_name, timed_read, write_value,
+    ClientRound, Context, CreatedKey, KEYS, Observations, key_name, timed_read, write_value,
 };
 use nacre_client::Client;
 use nacre_testkit::random::{Random, env_number};
@@ -42,12 +42,12 @@ const SETTINGS: [&str; 6] = [
     "nacre.store.reserve-bytes=1000000",
 ];
 
-struct ReplayHint {
+struct ReplayHintOnPanic {
     seed: u64,
     kills: u64,
 }
 
-impl Drop for ReplayHint {
+impl Drop for ReplayHintOnPanic {
     fn drop(&mut self) {
         if std::thread::panicking() {
             let Self { seed, kills } = self;
@@ -65,7 +65,7 @@ fn acknowledged_writes_survive_sigkill() {
     let seed_from_clock =
         || SystemTime::now().duration_since(UNIX_EPOCH).map_or(7, |now| now.as_nanos());
     let seed = env_number("NACRE_SEED").unwrap_or_else(|| seed_from_clock() as u64);
-    let _repeat = ReplayHint { seed, kills };
+    let _repeat = ReplayHintOnPanic { seed, kills };
     let mut random = Random::new(seed);
     let mut left = kills;
     for directories in (1..=(kills / KILLS_PER_DIRECTORY).max(1)).rev() {
@@ -91,11 +91,11 @@ struct KillTest {
     last_values: Vec<u64>,
     /// The keys that earlier rounds created, and their final values.
     final_values: Vec<(String, Option<u64>)>,
-    stats: Stats,
+    stats: KillStats,
 }
 
 #[derive(Default, Debug)]
-struct Stats {
+struct KillStats {
     operations: usize,
     acknowledged: usize,
     unknown: usize,
@@ -113,16 +113,16 @@ impl KillTest {
         let context: &'static Context = Box::leak(Box::new(Context::new(server.grpc_address())));
         let client = connect(context.address).expect("connect");
         let last_values = (0..KEYS).map(|key| {
-            let number = context.next_number();
+            let number = context.next_value_number();
             let name = key_name(key);
             if name.starts_with(METADATA) {
-                assert_eq!(instances::register(&client, &name, 0), Outcome::Done);
+                assert_eq!(instances::register(&client, &name, 0), WriteResult::Done);
             }
-            assert_eq!(write_value(context, &client, &name, number), Outcome::Done);
+            assert_eq!(write_value(context, &client, &name, number), WriteResult::Done);
             number
         });
         let last_values = last_values.collect();
-        let stats = Stats::default();
+        let stats = KillStats::default();
         Self { random, server, context, last_values, final_values: Vec::new(), stats }
     }
 
@@ -155,7 +155,7 @@ impl KillTest {
         self.stats.start_ms_max = self.stats.start_ms_max.max(started_at.elapsed().as_millis());
         let client = connect(self.context.address).expect("connect");
         self.verify_round(number, &client, observations);
-        self.spot_check(&client, SPOT_CHECKS);
+        self.check_random_earlier_keys(&client, SPOT_CHECKS);
     }
 
     fn verify_round(&mut self, round: u64, client: &Client, observations: Observations) {
@@ -175,7 +175,7 @@ impl KillTest {
             self.stats.record(&key_operations);
         }
         for new_key in observations.new_keys {
-            let found = read_number(client, &new_key.key);
+            let found = query_stored_number(client, &new_key.key);
             assert!(new_key.allows(found), "round {round}: {new_key:?} was read as {found:?}");
             self.stats.record_new_key(&new_key, found);
             self.final_values.push((new_key.key, found));
@@ -189,18 +189,18 @@ impl KillTest {
         }
     }
 
-    fn spot_check(&mut self, client: &Client, keys: u64) {
+    fn check_random_earlier_keys(&mut self, client: &Client, keys: u64) {
         for _ in 0..keys.min(self.final_values.len() as u64) {
             let at = self.random.below(self.final_values.len() as u64) as usize;
             let (key, expected) = &self.final_values[at];
-            assert_eq!(read_number(client, key), *expected, "{key}, settled long ago");
+            assert_eq!(query_stored_number(client, key), *expected, "{key}, settled long ago");
         }
     }
 
     fn verify_final_state(&mut self, kills: u64) {
         let client = connect(self.context.address).expect("connect");
         for (key, expected) in &self.final_values {
-            assert_eq!(read_number(&client, key), *expected, "{key}, settled long ago");
+            assert_eq!(query_stored_number(&client, key), *expected, "{key}, settled long ago");
         }
         self.server.kill();
         let verified = self.server.run_command(&["verify"]);
@@ -211,12 +211,12 @@ impl KillTest {
     }
 }
 
-fn read_number(client: &Client, key: &str) -> Option<u64> {
+fn query_stored_number(client: &Client, key: &str) -> Option<u64> {
     let found = query(client, key).expect("a server that serves answers");
     found.map(|found| found.number)
 }
 
-impl Stats {
+impl KillStats {
     fn record(&mut self, operations: &[Operation]) {
         let reads = operations.iter().filter_map(|operation| match operation.kind {
             OperationKind::Read(number) => Some(number),
@@ -240,9 +240,9 @@ impl Stats {
         }
     }
 
-    fn record_new_key(&mut self, new_key: &NewKey, found: Option<u64>) {
+    fn record_new_key(&mut self, new_key: &CreatedKey, found: Option<u64>) {
         self.operations += 1 + usize::from(new_key.removed.is_some());
-        if new_key.published == Outcome::Done {
+        if new_key.published == WriteResult::Done {
             self.acknowledged += 1;
         } else {
             self.unknown += 1;

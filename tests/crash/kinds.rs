@@ -19,7 +19,7 @@ use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
 
-struct Node {
+struct SingleNodeGroup {
     replica: Rc<ReplicaHandle>,
     group: Group<Replica>,
 }
@@ -32,7 +32,7 @@ fn create_dir(path: &Path) -> Arc<Directory> {
     Arc::new(Directory::new(path).unwrap())
 }
 
-impl Node {
+impl SingleNodeGroup {
     async fn open(path: &Path) -> Self {
         let replica =
             ReplicaHandle::new(Arc::new(CoreWaker::new(event_fd().unwrap())), Arc::default());
@@ -56,7 +56,7 @@ impl Node {
         replies
     }
 
-    async fn backup(&self) -> (RestoreMeta, Vec<Bytes>) {
+    async fn take_backup(&self) -> (RestoreMeta, Vec<Bytes>) {
         let mut copy = self.group.copy_state().await.unwrap();
         let mut chunks = Vec::new();
         while let Some(chunk) = copy.chunks.next().await.unwrap() {
@@ -83,9 +83,9 @@ impl Node {
     }
 }
 
-async fn check_recovery(kind: &KindDescriptor, root: &Path) {
+async fn check_kind_survives_recovery(kind: &KindDescriptor, root: &Path) {
     let name = kind.name;
-    let node = Node::open(&root.join("original")).await;
+    let node = SingleNodeGroup::open(&root.join("original")).await;
     let empty = node.dump();
     let replies = node.put_examples(kind).await;
     let is_applied =
@@ -93,26 +93,26 @@ async fn check_recovery(kind: &KindDescriptor, root: &Path) {
     assert!(replies.iter().all(is_applied), "{name}: {replies:?}");
     let expected = node.dump();
     assert_ne!(expected.0, empty.0, "{name}");
-    let (meta, chunks) = node.backup().await;
+    let (meta, chunks) = node.take_backup().await;
     // This node is never interrupted, so its results are the reference for the recovered nodes.
-    let next = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
+    let next = (node.put_examples(kind).await, node.dump(), node.take_backup().await.0.totals);
     node.group.stop().await;
 
-    let node = Node::open(&root.join("original")).await;
+    let node = SingleNodeGroup::open(&root.join("original")).await;
     assert_eq!(node.dump(), next.1, "{name} after a restart");
     node.group.stop().await;
 
     let restored = root.join("restored");
     from_backup::create_store(create_dir(&restored), meta.clone(), chunks.iter().cloned().map(Ok))
         .unwrap();
-    let node = Node::open(&restored).await;
+    let node = SingleNodeGroup::open(&restored).await;
     assert_eq!(node.dump(), expected, "{name} after a restore");
-    let again = (node.put_examples(kind).await, node.dump(), node.backup().await.0.totals);
+    let again = (node.put_examples(kind).await, node.dump(), node.take_backup().await.0.totals);
     assert_eq!(again, next, "{name}: commands after a restore");
     node.group.stop().await;
 
     // The snapshot must replace the follower's existing data of every kind.
-    let node = Node::open(&root.join("follower")).await;
+    let node = SingleNodeGroup::open(&root.join("follower")).await;
     for other in ALL {
         node.put_examples(other).await;
     }
@@ -125,7 +125,7 @@ async fn check_recovery(kind: &KindDescriptor, root: &Path) {
 /// rejected commands are accepted once the cluster version can be raised.
 async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     let name = kind.name;
-    let node = Node::open(&root.join(format!("version-{oldest}"))).await;
+    let node = SingleNodeGroup::open(&root.join(format!("version-{oldest}"))).await;
     node.group.set_max_supported_version(oldest);
     let mut rejected = Vec::new();
     for command in (kind.examples)().into_iter().filter(|it| !Command::is_raise_version(it)) {
@@ -139,7 +139,7 @@ async fn check_mixed_versions(kind: &KindDescriptor, root: &Path, oldest: u16) {
     assert!(node.replica.cluster_version() <= oldest, "{name}");
     let older = ALL.iter().filter(|kind| kind.min_version <= oldest);
     let tables: Vec<u8> = older.flat_map(|kind| kind.tables).map(|table| *table as u8).collect();
-    let (meta, _) = node.backup().await;
+    let (meta, _) = node.take_backup().await;
     assert!(meta.totals.0.keys().all(|table| tables.contains(table)), "{name}");
     node.group.set_max_supported_version(version::SUPPORTED);
     for command in rejected {
@@ -154,7 +154,7 @@ fn every_resource_kind_survives_restart_snapshot_backup_and_mixed_versions() {
     executor::run(async {
         for kind in ALL {
             let root = root.join(kind.name);
-            check_recovery(kind, &root).await;
+            check_kind_survives_recovery(kind, &root).await;
             for oldest in version::INITIAL..version::SUPPORTED {
                 check_mixed_versions(kind, &root, oldest).await;
             }

@@ -38,7 +38,7 @@ impl Mount {
     }
 
     /// Mounts an ext4 image on a barely larger tmpfs, so that its blocks can be made to fail.
-    pub fn thin(bytes: u64) -> Option<Self> {
+    pub fn ext4_with_failing_blocks(bytes: u64) -> Option<Self> {
         Self::new(|data| {
             let below = backing_dir(data);
             fs::create_dir(&below).expect("make a mount point");
@@ -68,7 +68,7 @@ impl Mount {
         result.inspect_err(|reason| skipped(reason)).ok().map(|()| mount)
     }
 
-    pub fn home(&self) -> Directory {
+    pub fn home_dir(&self) -> Directory {
         self.home.clone()
     }
 
@@ -87,7 +87,7 @@ impl Mount {
     }
 
     /// Makes writes to the zero-filled tail of a file fail until [`Mount::restore_blocks`], by
-    /// punching its blocks out of the disk image. Requires a [`Mount::thin`].
+    /// punching its blocks out of the disk image. Requires a [`Mount::ext4_with_failing_blocks`].
     pub fn fail_blocks_after(&self, name: &str) {
         let path = self.data_dir().join(name);
         let bytes = fs::read(&path).expect("read a file");
@@ -161,7 +161,7 @@ fn image_path(data: &Path) -> PathBuf {
     data.with_file_name("image")
 }
 
-/// The mount point of the tmpfs that holds the image of a [`Mount::thin`].
+/// The mount point of the tmpfs that holds the image of a [`Mount::ext4_with_failing_blocks`].
 fn backing_dir(data: &Path) -> PathBuf {
     data.with_file_name("below")
 }

@@ -67,7 +67,7 @@ fn assert_fixture_data(server: &Server) {
 }
 
 #[test]
-fn store_of_0_1_0_is_loaded() {
+fn store_written_by_release_0_1_0_is_loaded() {
     let home = unpack_store("0.1.0");
     assert!(run_nacre(&home, &["verify"]).contains("15 entries with 13 commands"));
     let settings = ["-D", "nacre.store.reserve-bytes=0"];
@@ -94,7 +94,7 @@ fn a_store_of_cluster_version_2_is_loaded() {
 
 /// In the fixture, one config comment is in the checkpoint and one only in the log.
 #[test]
-fn a_store_with_comments_is_loaded() {
+fn released_store_with_config_comments_is_loaded() {
     let home = unpack_store("cluster-version-3");
     run_nacre(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
@@ -106,7 +106,7 @@ fn a_store_with_comments_is_loaded() {
 
 /// In the fixture, one config batch is in the checkpoint and another only in the log.
 #[test]
-fn a_store_with_baselines_is_loaded() {
+fn released_store_with_config_baselines_is_loaded() {
     let home = unpack_store("cluster-version-4");
     run_nacre(&home, &["verify"]);
     let server = Server::start_in(home, &["-D", "nacre.store.reserve-bytes=0"], &[]);
@@ -121,7 +121,7 @@ fn a_store_with_baselines_is_loaded() {
 
 /// A client that subscribes before the providers have re-registered gets their saved instances.
 #[test]
-fn saved_instances_are_listed_after_a_restart() {
+fn instances_saved_by_release_0_1_0_are_listed_after_a_restart() {
     let home = Directory::new("released-instances");
     let data = home.path().join("data");
     fs::create_dir_all(&data).expect("make a data directory");

@@ -3,7 +3,7 @@
 //! values of shared keys (CAS), and create and remove new keys. Readers read all keys except the
 //! new ones.
 
-use crate::crash::configs::{LARGE_PREFIX, Outcome, connect, publish, query, remove};
+use crate::crash::configs::{LARGE_PREFIX, WriteResult, connect, publish, query, remove};
 use crate::crash::history::{Operation, OperationKind, Timestamp, WriteOutcome};
 use crate::crash::instances::{self, INSTANCE, METADATA};
 use nacre_client::Client;
@@ -31,7 +31,7 @@ pub fn key_name(key: usize) -> String {
     }
 }
 
-pub fn write_value(context: &Context, client: &Client, key: &str, number: u64) -> Outcome {
+pub fn write_value(context: &Context, client: &Client, key: &str, number: u64) -> WriteResult {
     if key.starts_with(INSTANCE) {
         instances::register(client, key, number)
     } else if key.starts_with(METADATA) {
@@ -43,22 +43,23 @@ pub fn write_value(context: &Context, client: &Client, key: &str, number: u64) -
 
 /// A key that a writer created in one round, and may have removed in that round.
 #[derive(Debug, Clone)]
-pub struct NewKey {
+pub struct CreatedKey {
     pub key: String,
     pub number: u64,
-    pub published: Outcome,
-    pub removed: Option<Outcome>,
+    pub published: WriteResult,
+    pub removed: Option<WriteResult>,
 }
 
-impl NewKey {
+impl CreatedKey {
     pub fn allows(&self, found: Option<u64>) -> bool {
-        let may_be_removed = matches!(self.removed, Some(Outcome::Done | Outcome::Unknown(_)));
+        let may_be_removed =
+            matches!(self.removed, Some(WriteResult::Done | WriteResult::Unknown(_)));
         match found {
-            None => self.published != Outcome::Done || may_be_removed,
+            None => self.published != WriteResult::Done || may_be_removed,
             Some(number) => {
                 number == self.number
-                    && matches!(self.published, Outcome::Done | Outcome::Unknown(_))
-                    && self.removed != Some(Outcome::Done)
+                    && matches!(self.published, WriteResult::Done | WriteResult::Unknown(_))
+                    && self.removed != Some(WriteResult::Done)
             }
         }
     }
@@ -82,7 +83,7 @@ impl Context {
         self.started.elapsed().as_nanos() as Timestamp
     }
 
-    pub fn next_number(&self) -> u64 {
+    pub fn next_value_number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed) + 1
     }
 }
@@ -90,7 +91,7 @@ impl Context {
 #[derive(Default)]
 pub struct Observations {
     pub operations: Vec<Operation>,
-    pub new_keys: Vec<NewKey>,
+    pub new_keys: Vec<CreatedKey>,
 }
 
 /// The clients of one round; they run until the server stops responding.
@@ -136,7 +137,7 @@ pub fn timed_read(context: &Context, client: &Client, key: usize) -> Option<(Ope
     let name = key_name(key);
     let begin = context.now();
     if key >= CONFIGS {
-        let found = instances::query(client, &name).ok()?;
+        let found = instances::read_stored_number(client, &name).ok()?;
         let end = Some(context.now());
         let number = found.unwrap_or_else(|| panic!("{name} is gone"));
         return Some((
@@ -188,7 +189,7 @@ impl Writer {
 
     /// Writes a new value to `key` and records the operation. Returns false if the server is gone.
     fn write(&self, seen: &mut Observations, key: usize, condition: Option<(u64, &str)>) -> bool {
-        let number = self.context.next_number();
+        let number = self.context.next_value_number();
         let begin = self.context.now();
         let outcome = match condition {
             Some((_, md5)) => publish(&self.client, &key_name(key), number, Some(md5)),
@@ -196,15 +197,15 @@ impl Writer {
         };
         let responded_at = self.context.now();
         let (write_outcome, end) = match &outcome {
-            Outcome::Done => (WriteOutcome::Done, Some(responded_at)),
-            Outcome::CasFailed => (WriteOutcome::CasFailed, Some(responded_at)),
-            Outcome::Rejected(_) => (WriteOutcome::Rejected, Some(responded_at)),
-            Outcome::Unknown(_) => (WriteOutcome::Unknown, None),
+            WriteResult::Done => (WriteOutcome::Done, Some(responded_at)),
+            WriteResult::CasFailed => (WriteOutcome::CasFailed, Some(responded_at)),
+            WriteResult::Rejected(_) => (WriteOutcome::Rejected, Some(responded_at)),
+            WriteResult::Unknown(_) => (WriteOutcome::Unknown, None),
         };
         let replaces = condition.map(|(number, _)| number);
         let operation_kind = OperationKind::Write { number, replaces, outcome: write_outcome };
         seen.operations.push(Operation { key, kind: operation_kind, begin, end });
-        matches!(outcome, Outcome::Done | Outcome::CasFailed)
+        matches!(outcome, WriteResult::Done | WriteResult::CasFailed)
     }
 
     fn compare_and_swap(&mut self, seen: &mut Observations) -> bool {
@@ -219,16 +220,16 @@ impl Writer {
 
     fn create_key(&mut self, seen: &mut Observations) -> bool {
         let key = format!("{}-{}", self.prefix, seen.new_keys.len());
-        let number = self.context.next_number();
+        let number = self.context.next_value_number();
         let published = publish(&self.client, &key, number, None);
-        let mut is_responding = published == Outcome::Done;
+        let mut is_responding = published == WriteResult::Done;
         let mut removed = None;
         if is_responding && self.random.below(2) == 0 {
             let outcome = remove(&self.client, &key);
-            is_responding = outcome == Outcome::Done;
+            is_responding = outcome == WriteResult::Done;
             removed = Some(outcome);
         }
-        seen.new_keys.push(NewKey { key, number, published, removed });
+        seen.new_keys.push(CreatedKey { key, number, published, removed });
         is_responding
     }
 }

@@ -1,6 +1,6 @@
 //! Helpers for disk failure tests: tracks acknowledged configs, and checks what must keep working.
 
-use crate::crash::configs::{Outcome, WAIT, connect, publish_sized, query};
+use crate::crash::configs::{WAIT, WriteResult, connect, publish_sized, query};
 use nacre_client::{Client, Profile, ServiceName, addresses, instance};
 use nacre_testkit::server::Server;
 
@@ -25,20 +25,20 @@ impl PublishedConfigs {
         Self { content_bytes, acknowledged: Vec::new(), unknown: Vec::new() }
     }
 
-    pub fn publish_next(&mut self, client: &Client) -> Outcome {
+    pub fn publish_next(&mut self, client: &Client) -> WriteResult {
         let number = (self.acknowledged.len() + self.unknown.len()) as u64;
-        let outcome = publish_sized(client, &data_id(number), number, self.content_bytes);
+        let outcome = publish_sized(client, &numbered_data_id(number), number, self.content_bytes);
         match &outcome {
-            Outcome::Done => self.acknowledged.push(number),
-            Outcome::Unknown(_) => self.unknown.push(number),
-            Outcome::Rejected(_) | Outcome::CasFailed => {}
+            WriteResult::Done => self.acknowledged.push(number),
+            WriteResult::Unknown(_) => self.unknown.push(number),
+            WriteResult::Rejected(_) | WriteResult::CasFailed => {}
         }
         outcome
     }
 
     pub fn publish_until_rejected(&mut self, client: &Client, max_writes: usize) -> String {
         for _ in 0..max_writes {
-            if let Outcome::Rejected(message) = self.publish_next(client) {
+            if let WriteResult::Rejected(message) = self.publish_next(client) {
                 return message;
             }
         }
@@ -53,22 +53,22 @@ impl PublishedConfigs {
     /// complete or absent, and that rejected ones are absent.
     pub fn assert_stored(&self, client: &Client) {
         for number in &self.acknowledged {
-            assert_eq!(read_number(client, *number), Some(*number), "acknowledged");
+            assert_eq!(read_config_number(client, *number), Some(*number), "acknowledged");
         }
         for number in &self.unknown {
-            assert!(read_number(client, *number).is_none_or(|found| found == *number));
+            assert!(read_config_number(client, *number).is_none_or(|found| found == *number));
         }
         let next = (self.acknowledged.len() + self.unknown.len()) as u64;
-        assert_eq!(read_number(client, next), None, "rejected or never sent");
+        assert_eq!(read_config_number(client, next), None, "rejected or never sent");
     }
 }
 
-fn data_id(number: u64) -> String {
+fn numbered_data_id(number: u64) -> String {
     format!("stored-{number}")
 }
 
-fn read_number(client: &Client, number: u64) -> Option<u64> {
-    let found = query(client, &data_id(number)).expect("reads still work");
+fn read_config_number(client: &Client, number: u64) -> Option<u64> {
+    let found = query(client, &numbered_data_id(number)).expect("reads still work");
     found.map(|found| found.number)
 }
 

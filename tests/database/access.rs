@@ -1,8 +1,10 @@
 //! Tests token revocation, group isolation and well-known passwords for users stored in a database.
 
 use crate::database::support::until;
-use nacre_testkit::auth_checks::revocation::{self, Sessions, is_accepted, is_revoked, metric};
-use nacre_testkit::auth_checks::{AuthNode, PASSWORD, matrix, unbound_token};
+use nacre_testkit::auth_checks::revocation::{
+    self, LongLivedSessions, is_token_accepted, is_token_revoked, metric_value,
+};
+use nacre_testkit::auth_checks::{AuthNode, PASSWORD, legacy_token, matrix};
 use nacre_testkit::database::DatabaseServer;
 
 /// The bcrypt hash of the default password `nacos`, as published in Nacos' SQL schema.
@@ -15,23 +17,23 @@ pub fn tokens_and_streams_are_revoked(engine: &mut DatabaseServer) {
     revocation::check_well_known_passwords_are_reported(&mut node);
 }
 
-pub fn a_reader_of_one_group_sees_no_other(engine: &mut DatabaseServer) {
+pub fn a_reader_of_one_group_cannot_see_other_groups(engine: &mut DatabaseServer) {
     matrix::check_group_isolation(&AuthNode::start(&engine.settings()));
 }
 
-pub fn sql_changes_revoke_tokens(engine: &mut DatabaseServer) {
+pub fn changing_users_by_sql_revokes_tokens(engine: &mut DatabaseServer) {
     let mut node = AuthNode::start(&engine.settings());
     let names = ["reset", "offline", "deleted"];
-    let tokens = names.map(|name| [node.create_user(name, "dev:*:*", "rw"), unbound_token(name)]);
+    let tokens = names.map(|name| [node.create_user(name, "dev:*:*", "rw"), legacy_token(name)]);
     let reset = |name: &str| {
         engine.sql(&format!(
             "UPDATE users SET password = '{PUBLISHED_HASH}' WHERE username = '{name}'"
         ));
     };
-    let sessions = Sessions::open(&node, &tokens[0][0]);
+    let sessions = LongLivedSessions::open(&node, &tokens[0][0]);
     reset("reset");
     sessions.assert_ended(&node);
-    until("the published hash is reported", || metric(&node, "nacre_known_passwords") == 1.0);
+    until("the published hash is reported", || metric_value(&node, "nacre_known_passwords") == 1.0);
 
     // Nacos leaves the roles of a deleted user in their table.
     node.server.kill();
@@ -41,7 +43,7 @@ pub fn sql_changes_revoke_tokens(engine: &mut DatabaseServer) {
     node.admin_ok("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
     assert_eq!(engine.sql("SELECT role FROM roles WHERE username = 'deleted'"), [""; 0]);
     for (name, tokens) in names.iter().zip(&tokens) {
-        assert!(tokens.iter().all(|token| is_revoked(&node, name, token)), "{name}");
+        assert!(tokens.iter().all(|token| is_token_revoked(&node, name, token)), "{name}");
     }
-    assert!(is_accepted(&node, &node.login("offline", "nacos")));
+    assert!(is_token_accepted(&node, &node.login("offline", "nacos")));
 }

@@ -51,10 +51,10 @@ pub fn external_changes_arrive_within_a_second(engine: &mut DatabaseServer) {
         let (name, text) = (format!("new-{round}"), format!("content-{round}"));
         nacos::insert_config(engine, "public", &name, &text);
         waits.push(wait_for_content(&node, &name, Some(&text)));
-        let poll = start_long_poll(&node, &name, &text);
+        let poll = start_config_long_poll(&node, &name, &text);
         nacos::update_config(engine, "public", &name, "changed");
         waits.push(wait_for_content(&node, &name, Some("changed")));
-        assert!(poll_response(poll).contains(&name), "the listener is notified");
+        assert!(read_long_poll_response(poll).contains(&name), "the listener is notified");
         nacos::delete_config(engine, "public", &name);
         waits.push(wait_for_content(&node, &name, None));
     }
@@ -68,7 +68,7 @@ pub fn external_changes_arrive_within_a_second(engine: &mut DatabaseServer) {
     assert!(waits[waits.len() / 2] < MAX_PROPAGATION, "{waits:?}");
 }
 
-pub fn start_long_poll(node: &Server, data_id: &str, content: &str) -> RawConnection {
+pub fn start_config_long_poll(node: &Server, data_id: &str, content: &str) -> RawConnection {
     let md5 = nacos::md5(content);
     let body = format!("Listening-Configs={data_id}%02g%02{md5}%01");
     let lines =
@@ -78,7 +78,7 @@ pub fn start_long_poll(node: &Server, data_id: &str, content: &str) -> RawConnec
     http
 }
 
-pub fn poll_response(mut poll: RawConnection) -> String {
+pub fn read_long_poll_response(mut poll: RawConnection) -> String {
     poll.response().expect("a poll response").text().to_owned()
 }
 

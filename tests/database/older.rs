@@ -5,7 +5,7 @@ use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::http::send_with;
 use nacre_testkit::server::Server;
 
-fn downgrade_schema(engine: &DatabaseServer) {
+fn downgrade_schema_to_nacos_1_4(engine: &DatabaseServer) {
     let big = if engine.kind() == Kind::MariaDb { "longtext" } else { "text" };
     let serial = match engine.kind() {
         Kind::MariaDb => "bigint NOT NULL AUTO_INCREMENT PRIMARY KEY",
@@ -31,7 +31,7 @@ fn downgrade_schema(engine: &DatabaseServer) {
 }
 
 pub fn older_nacos_schema_works_before_and_after_migration(engine: &mut DatabaseServer) {
-    downgrade_schema(engine);
+    downgrade_schema_to_nacos_1_4(engine);
     engine.sql(
         "INSERT INTO config_info (data_id, group_id, tenant_id, content, md5) \
          VALUES ('old', 'g', '', 'from 1.4', 'x'), ('beta', 'g', '', 'formal', 'x'), \

@@ -52,7 +52,7 @@ pub fn starting_and_reading_leave_the_tables_unchanged(engine: &mut DatabaseServ
     let rows = || tables.map(|table| engine.sql(&format!("SELECT * FROM {table}")));
     let before = rows();
     node.start_again();
-    wait_for_poll(engine, &node);
+    wait_for_database_poll(engine, &node);
     assert_eq!(rows(), before);
 }
 
@@ -97,14 +97,14 @@ pub fn a_restored_row_survives_a_restart(engine: &mut DatabaseServer) {
     // Removing a duplicate row must not delete the config, even if history has an old deletion.
     nacos::delete_config(engine, "", "c");
     for _ in 0..2 {
-        wait_for_poll(engine, &node);
-        wait_for_poll(engine, &other);
+        wait_for_database_poll(engine, &node);
+        wait_for_database_poll(engine, &other);
     }
     insert_row(engine, "'public'", "c", "'again'");
     insert_row(engine, "''", "c", "'again'");
-    wait_for_poll(engine, &node);
+    wait_for_database_poll(engine, &node);
     engine.sql("DELETE FROM config_info WHERE tenant_id = ''");
-    wait_for_poll(engine, &node);
+    wait_for_database_poll(engine, &node);
     assert_eq!(engine.sql("SELECT content FROM config_info"), ["again"]);
     assert_eq!(read_config(&node, "c").as_deref(), Some("again"));
 }
@@ -156,7 +156,7 @@ pub fn sql_edits_are_served_and_do_not_block_publishes(engine: &mut DatabaseServ
     assert_eq!(engine.sql(kept), ["in-", "in-public"]);
 }
 
-pub fn invalid_rows_are_reported_and_affect_no_others(engine: &mut DatabaseServer) {
+pub fn invalid_rows_are_reported_and_do_not_affect_valid_rows(engine: &mut DatabaseServer) {
     if engine.kind() == Kind::PostgreSql {
         let unchecked = "DROP DATABASE nacos; \
                          CREATE DATABASE nacos OWNER nacos ENCODING 'SQL_ASCII' TEMPLATE template0";

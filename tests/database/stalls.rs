@@ -1,7 +1,7 @@
 //! Row and table locks, and a database that responds late or not at all.
 
 use crate::database::accounts::login;
-use crate::database::configs::{poll_response, start_long_poll};
+use crate::database::configs::{read_long_poll_response, start_config_long_poll};
 use crate::database::nacos;
 use crate::database::relay::Relay;
 use crate::database::support::*;
@@ -13,8 +13,8 @@ const LOCK_ROW: &str = "BEGIN; UPDATE config_info SET app_name = 'x' \
     WHERE data_id = 'locked' AND group_id = 'g' AND tenant_id = 'public'";
 
 pub fn a_locked_row_blocks_only_its_own_config(engine: &mut DatabaseServer) {
-    let long_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout(600))]);
-    let short_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout(3))]);
+    let long_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout_param(600))]);
+    let short_timeout = start_node(engine, &[&engine.url(&engine.socket_timeout_param(3))]);
     publish_ok(&long_timeout, "locked", "before");
     thread::scope(|scope| {
         let lock = engine.open_session(LOCK_ROW);
@@ -37,7 +37,7 @@ pub fn a_locked_row_blocks_only_its_own_config(engine: &mut DatabaseServer) {
 }
 
 pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut DatabaseServer) {
-    let node = start_node(engine, &[&engine.url(&engine.socket_timeout(3))]);
+    let node = start_node(engine, &[&engine.url(&engine.socket_timeout_param(3))]);
     publish_ok(&node, "c", "one");
     let lock = |table: &str| match engine.kind() {
         Kind::MariaDb => engine.open_session(&format!("LOCK TABLES {table} WRITE")),
@@ -47,12 +47,12 @@ pub fn changes_arrive_during_and_after_a_table_lock(engine: &mut DatabaseServer)
     engine.sql("UPDATE config_info SET content = 'during'");
     wait_for_content(&node, "c", Some("during"));
     assert!(
-        poll_response(start_long_poll(&node, "c", "one")).starts_with('c'),
+        read_long_poll_response(start_config_long_poll(&node, "c", "one")).starts_with('c'),
         "an outdated listener is notified"
     );
     drop(history);
     let permissions = lock("permissions");
-    assert!(poll_response(start_long_poll(&node, "c", "one")).starts_with('c'));
+    assert!(read_long_poll_response(start_config_long_poll(&node, "c", "one")).starts_with('c'));
     drop(permissions);
     let configs = lock("config_info");
     until("the lock is reported", || status(&node).contains("is locked"));
@@ -94,7 +94,7 @@ pub fn sql_edit_never_sends_listeners_older_content(engine: &mut DatabaseServer)
 
 pub fn a_stalled_database_times_out_and_recovers(engine: &mut DatabaseServer) {
     let relay = Relay::start(engine, None);
-    let node = start_node(engine, &[&relay.url(engine, &engine.socket_timeout(2))]);
+    let node = start_node(engine, &[&relay.url(engine, &engine.socket_timeout_param(2))]);
     until("a write is accepted", || publish(&node, "c", "one", "").text() == "true");
     relay.set_stalled(true);
     assert_eq!(publish(&node, "c", "never", "").status, 503);
@@ -125,8 +125,8 @@ pub fn logins_work_after_a_slow_database_start(engine: &mut DatabaseServer) {
 
 /// Since MariaDB 12, `read_only` is an enum instead of a number.
 #[test]
-fn read_only_variable_is_understood_as_an_enum() {
-    crate::database::with_tables(Kind::MariaDb, |engine| {
+fn read_only_database_is_detected_from_mariadb_12_enum_values() {
+    crate::database::with_nacos_tables(Kind::MariaDb, |engine| {
         for (word, status) in [("'OFF'             ", 200), ("'NO_LOCK_NO_ADMIN'", 503)] {
             let relay = Relay::start(engine, Some(("@@global.read_only", word)));
             let node = start_node(engine, &[&relay.url(engine, "useSSL=false")]);

@@ -73,7 +73,7 @@ pub fn status_exit_code(node: &Server) -> Option<i32> {
 }
 
 /// Waits until the node has polled all database tables again. No config is changed.
-pub fn wait_for_poll(engine: &DatabaseServer, node: &Server) {
+pub fn wait_for_database_poll(engine: &DatabaseServer, node: &Server) {
     let is_listed =
         || call(node, "GET", "/nacos/v1/console/namespaces", "").text().contains("probe");
     engine.sql(

@@ -38,7 +38,7 @@ pub enum Fault {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Victim {
+pub enum Target {
     Node(usize),
     Leader,
     All,
@@ -83,7 +83,7 @@ pub enum Action {
     /// Injects network faults, checks what each node serves while they last, and heals them.
     Observe(Vec<Fault>),
     /// Stops running nodes and starts them again with the same settings.
-    Interrupt(Victim, Stop),
+    Interrupt(Target, Stop),
     /// Offsets a node's wall clock by this many seconds, whether or not the node is running.
     ShiftClock(usize, i64),
     SleepMs(u64),

@@ -38,16 +38,16 @@ pub struct History {
 }
 
 impl History {
-    pub fn committed(&self) -> &str {
+    pub fn committed_content(&self) -> &str {
         &self.longest
     }
 
-    pub fn served_by(&self, node: usize) -> String {
+    pub fn content_served_by(&self, node: usize) -> String {
         self.served.get(&node).cloned().unwrap_or_default()
     }
 
     /// Resets the history to the content `base`, since a recovery or restore may lose writes.
-    pub fn truncate(&mut self, base: String) {
+    pub fn truncate_to(&mut self, base: String) {
         self.longest = base;
         self.served.clear();
         for node in self.nodes.values_mut() {
@@ -63,11 +63,11 @@ impl History {
         expectation
     }
 
-    pub fn set_outsider(&mut self, node: usize, is_outsider: bool) {
+    pub fn set_outside_cluster(&mut self, node: usize, is_outsider: bool) {
         self.new_incarnation(node).is_outsider = is_outsider;
     }
 
-    pub fn require_current(&mut self, node: usize) {
+    pub fn require_latest_content(&mut self, node: usize) {
         self.new_incarnation(node).required_len = self.longest.len();
     }
 
@@ -79,7 +79,7 @@ impl History {
             let fork = content[..common.count()].rfind('.').map_or(0, |dot| dot + 1);
             let (own, other) = (&content[fork..], &self.longest[fork..]);
             let detail = format!("node {node} has the writes {own:.60}, but {other:.60} exist");
-            return Err(Invariant::OneHistory.violated(detail));
+            return Err(Invariant::OneHistory.violation(detail));
         }
         let served = self.served.entry(node).or_default();
         if content.len() > served.len() {
@@ -91,12 +91,12 @@ impl History {
     fn check_read(&mut self, node: usize, is_ready: bool, content: &str) -> Result<(), Violation> {
         let NodeExpectation { is_outsider, required_len: required, .. } = self.nodes[&node];
         if is_ready && is_outsider {
-            return Err(Invariant::OneHistory.violated(format!("outsider {node} is ready")));
+            return Err(Invariant::OneHistory.violation(format!("outsider {node} is ready")));
         }
         if is_ready && content.len() < required {
             let length = content.len();
             let detail = format!("node {node} is ready with {length} of {required} history bytes");
-            return Err(Invariant::HealthSignals.violated(detail));
+            return Err(Invariant::HealthSignals.violation(detail));
         }
         if is_outsider { Ok(()) } else { self.record_content(node, content) }
     }
@@ -104,7 +104,7 @@ impl History {
     fn check_write(&mut self, node: usize, content: &str) -> Result<(), Violation> {
         if self.nodes[&node].is_outsider {
             let detail = format!("outsider {node} acknowledged a write");
-            return Err(Invariant::OneHistory.violated(detail));
+            return Err(Invariant::OneHistory.violation(detail));
         }
         self.acknowledged += 1;
         self.record_content(node, content)
@@ -124,8 +124,8 @@ impl Writers {
     }
 
     /// Starts a writer for a newly started node, replacing the node's previous writer.
-    pub fn start(&mut self, node: usize, endpoint: Endpoint) {
-        self.stop(node);
+    pub fn start_writer(&mut self, node: usize, endpoint: Endpoint) {
+        self.stop_writer(node);
         self.history().new_incarnation(node);
         let (history, stop) = (self.history.clone(), Arc::<AtomicBool>::default());
         self.stop_flags.insert(node, stop.clone());
@@ -137,7 +137,7 @@ impl Writers {
         });
     }
 
-    pub fn stop(&mut self, node: usize) {
+    pub fn stop_writer(&mut self, node: usize) {
         if let Some(stop) = self.stop_flags.remove(&node) {
             stop.store(true, Ordering::Relaxed);
         }

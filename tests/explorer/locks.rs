@@ -49,7 +49,7 @@ pub struct LockHistory {
 
 impl LockHistory {
     /// Discards all recorded lock grants, since a recovery or restore may lose them.
-    pub fn reset(&mut self) {
+    pub fn discard_grants(&mut self) {
         self.grants.clear();
         self.cluster += 1;
     }
@@ -74,17 +74,18 @@ fn check_grants_are_exclusive(a: &Grant, b: &Grant) -> Result<(), Violation> {
         format!("the second was granted {:.0?} early", low.held_until - high.received_at)
     };
     let [low, high] = [low, high].map(|grant| format!("{} has token {}", grant.owner, grant.token));
-    Err(Invariant::MutualExclusion.violated(format!("{low} and {high}, but {problem}")))
+    Err(Invariant::MutualExclusion.violation(format!("{low} and {high}, but {problem}")))
 }
 
 /// Handle to the lock clients, which run until it is dropped.
 #[derive(Default)]
-pub struct Contenders(Arc<Mutex<LockHistory>>);
+pub struct LockContenders(Arc<Mutex<LockHistory>>);
 
-impl Contenders {
+impl LockContenders {
     pub fn start(&self) {
         for index in 0..CONTENDERS {
-            let mut contender = Contender { history: self.0.clone(), random: Random::new(index) };
+            let mut contender =
+                LockContender { history: self.0.clone(), random: Random::new(index) };
             thread::spawn(move || {
                 for round in 0.. {
                     if contender.run_lock_cycle(format!("client-{index}-{round}")).is_none() {
@@ -100,18 +101,18 @@ impl Contenders {
     }
 }
 
-impl Drop for Contenders {
+impl Drop for LockContenders {
     fn drop(&mut self) {
         self.history().is_stopped = true;
     }
 }
 
-struct Contender {
+struct LockContender {
     history: Arc<Mutex<LockHistory>>,
     random: Random,
 }
 
-impl Contender {
+impl LockContender {
     fn history(&self) -> MutexGuard<'_, LockHistory> {
         self.history.lock().expect("no client has panicked")
     }
@@ -181,7 +182,7 @@ impl Contender {
 }
 
 #[test]
-fn overlaps_and_repeated_or_decreasing_tokens_are_detected() {
+fn overlapping_lock_grants_and_non_increasing_tokens_are_detected() {
     let start = Instant::now();
     let check = |grants: &[(u64, u64, u64)]| {
         let (mut history, at) = (LockHistory::default(), |ms| start + Duration::from_millis(ms));

@@ -44,20 +44,20 @@ struct NodeView {
 }
 
 impl NodeView {
-    fn list(&self, service: Service) -> &BTreeSet<u16> {
+    fn listed_ports(&self, service: Service) -> &BTreeSet<u16> {
         &self.lists[service as usize]
     }
 
     /// Whether this node's list shows that every provider has changed its port at least once.
-    fn has_first_move(&self, providers: &[usize]) -> bool {
-        let lists = |port| self.list(Service::Moved).contains(&port);
+    fn shows_first_port_change(&self, providers: &[usize]) -> bool {
+        let lists = |port| self.listed_ports(Service::Moved).contains(&port);
         providers
             .iter()
             .all(|&at| (lists(moved_port(at)) || lists(final_port(at))) && !lists(port(at)))
     }
 
-    fn is_complete(&self, providers: &[usize]) -> bool {
-        let lists = |port| self.list(Service::Moved).contains(&port);
+    fn lists_all_changes(&self, providers: &[usize]) -> bool {
+        let lists = |port| self.listed_ports(Service::Moved).contains(&port);
         providers
             .iter()
             .all(|&at| lists(final_port(at)) && !lists(moved_port(at)) && !lists(port(at)))
@@ -93,8 +93,8 @@ impl Observer {
     }
 
     /// Succeeds once every node serves the state from before the fault.
-    pub fn prepare(&self) -> Result<(), String> {
-        self.workload.prepare()
+    pub fn prepare_workload(&self) -> Result<(), String> {
+        self.workload.prepare_for_fault()
     }
 
     /// Starts the workload's changes during the fault. Call it right after the fault has begun.
@@ -104,31 +104,31 @@ impl Observer {
 
     /// Runs all checks once. `has_majority` is true if a majority of members can reach each other.
     pub fn run_checks(&mut self, has_majority: bool) {
-        if let Err(error) = self.workload.move_again_if_due() {
-            self.report_once(Invariant::Availability, &error);
+        if let Err(error) = self.workload.move_providers_again_if_due() {
+            self.report_first_violation(Invariant::Availability, &error);
         }
         let views: Vec<NodeView> =
             (0..self.nodes.len()).filter_map(|at| self.read_view(at)).collect();
         // Read the connected providers last: a node that became unready has disconnected its own.
         let providers = self.workload.connected_providers();
         for view in &views {
-            self.check_instances(view, &providers);
-            self.check_listener(view.member);
+            self.check_listed_providers(view, &providers);
+            self.check_no_config_rollback(view.member);
         }
         let views: Vec<NodeView> = views.into_iter().filter(|view| view.has_quorum).collect();
-        self.check_readiness(&views, &providers);
-        views.iter().for_each(|view| self.check_heartbeats(view));
+        self.check_stale_nodes_turn_unready(&views, &providers);
+        views.iter().for_each(|view| self.check_heartbeat_expiry(view));
         if has_majority {
-            self.check_writes();
+            self.check_write_outage();
         }
     }
 
     /// Succeeds once every node is ready, lists all changes, and has kept all overrides.
-    pub fn check_repaired(&self) -> Result<(), String> {
+    pub fn check_nodes_recovered(&self) -> Result<(), String> {
         for (member, node) in self.nodes.iter().enumerate() {
             let view = self.read_view(member).ok_or(format!("node {node} is not ready"))?;
             let providers = self.workload.connected_providers();
-            if !view.is_complete(&providers) || !view.list(Service::Dead).is_empty() {
+            if !view.lists_all_changes(&providers) || !view.listed_ports(Service::Dead).is_empty() {
                 return Err(format!("node {node} has outdated lists: {:?}", view.lists));
             }
             if let Some(at) = providers.iter().find(|&&at| self.has_lost_override(&view, at)) {
@@ -153,15 +153,15 @@ impl Observer {
         server.is_ready().then_some(view)
     }
 
-    fn report(&mut self, invariant: Invariant, member: usize, problem: &str) {
+    fn report_violation(&mut self, invariant: Invariant, member: usize, problem: &str) {
         let node = self.nodes[member];
-        self.report_once(invariant, &format!("node {node} is ready and {problem}"));
+        self.report_first_violation(invariant, &format!("node {node} is ready and {problem}"));
     }
 
-    fn report_once(&mut self, invariant: Invariant, detail: &str) {
+    fn report_first_violation(&mut self, invariant: Invariant, detail: &str) {
         if self.violations.iter().all(|violation| violation.invariant != invariant) {
             let elapsed = self.workload.fault_at.elapsed();
-            self.violations.push(invariant.violated(format!("after {elapsed:.0?}, {detail}")));
+            self.violations.push(invariant.violation(format!("after {elapsed:.0?}, {detail}")));
         }
     }
 
@@ -170,33 +170,33 @@ impl Observer {
         let disabled_at = self.workload.requests.progress().disabled_at[provider];
         let is_applied =
             view.member == provider && disabled_at.is_some_and(|at| at.elapsed() > SLACK);
-        view.list(Service::Disabled).contains(&port(provider))
-            || is_applied && view.list(Service::DisabledLater).contains(&port(provider))
+        view.listed_ports(Service::Disabled).contains(&port(provider))
+            || is_applied && view.listed_ports(Service::DisabledLater).contains(&port(provider))
     }
 
-    fn check_instances(&mut self, view: &NodeView, providers: &[usize]) {
+    fn check_listed_providers(&mut self, view: &NodeView, providers: &[usize]) {
         for &provider in providers {
             let node = self.nodes[provider];
-            if !view.list(Service::Live).contains(&port(provider)) {
+            if !view.listed_ports(Service::Live).contains(&port(provider)) {
                 let problem = format!("has removed a provider that is connected to node {node}");
-                self.report(Invariant::LiveProviders, view.member, &problem);
+                self.report_violation(Invariant::LiveProviders, view.member, &problem);
             }
             if self.has_lost_override(view, provider) {
                 let problem = format!("lists a disabled provider that is connected to node {node}");
-                self.report(Invariant::Overrides, view.member, &problem);
+                self.report_violation(Invariant::Overrides, view.member, &problem);
             }
         }
     }
 
-    fn check_readiness(&mut self, views: &[NodeView], providers: &[usize]) {
-        if !views.iter().any(|view| view.has_first_move(providers)) {
+    fn check_stale_nodes_turn_unready(&mut self, views: &[NodeView], providers: &[usize]) {
+        if !views.iter().any(|view| view.shows_first_port_change(providers)) {
             return;
         }
         // Only the final port change proves a complete view: the first may precede the fault.
-        let complete = views.iter().find(|view| view.is_complete(providers));
+        let complete = views.iter().find(|view| view.lists_all_changes(providers));
         let is_behind = |view: &NodeView| match complete {
-            Some(_) => !view.is_complete(providers),
-            None => !view.has_first_move(providers),
+            Some(_) => !view.lists_all_changes(providers),
+            None => !view.shows_first_port_change(providers),
         };
         for view in views {
             if !is_behind(view) {
@@ -205,16 +205,16 @@ impl Observer {
             }
             let since = self.incomplete_since[view.member].get_or_insert_with(Instant::now);
             if let Some(complete) = complete.filter(|_| since.elapsed() > INCOMPLETE_MAX + SLACK) {
-                let [own, all] = [view, complete].map(|view| view.list(Service::Moved));
+                let [own, all] = [view, complete].map(|view| view.listed_ports(Service::Moved));
                 let node = self.nodes[complete.member];
                 let problem = format!("lists the ports {own:?}, but node {node} lists {all:?}");
-                self.report(Invariant::ReadyMeansCorrect, view.member, &problem);
+                self.report_violation(Invariant::ReadyMeansCorrect, view.member, &problem);
             }
         }
     }
 
-    fn check_heartbeats(&mut self, view: &NodeView) {
-        let dead = view.list(Service::Dead);
+    fn check_heartbeat_expiry(&mut self, view: &NodeView) {
+        let dead = view.listed_ports(Service::Dead);
         let mut bound = DEAD_TIMEOUT + EXPIRY_DELAY_MAX + SLACK;
         if self.reconnecting.contains(&self.nodes[view.member]) {
             bound += RECONNECT_DELAY_MAX;
@@ -222,16 +222,16 @@ impl Observer {
         let is_due = self.workload.fault_at.elapsed() > bound;
         if is_due && !dead.is_empty() {
             let problem = format!("lists the dead HTTP providers {dead:?} as healthy");
-            self.report(Invariant::DeadProviders, view.member, &problem);
+            self.report_violation(Invariant::DeadProviders, view.member, &problem);
         }
-        let beating = view.list(Service::Heartbeating);
+        let beating = view.listed_ports(Service::Heartbeating);
         if beating.len() < self.nodes.len() {
             let problem = format!("lists only {beating:?} of the live HTTP providers as healthy");
-            self.report(Invariant::LiveProviders, view.member, &problem);
+            self.report_violation(Invariant::LiveProviders, view.member, &problem);
         }
     }
 
-    fn check_writes(&mut self) {
+    fn check_write_outage(&mut self) {
         let times = self.workload.requests.progress().acknowledged_at.clone();
         let outage = |at: &Option<Instant>| at.unwrap_or(self.workload.fault_at).elapsed();
         let outages: Vec<Duration> = times.iter().map(outage).collect();
@@ -240,12 +240,12 @@ impl Observer {
         self.write_outage = self.write_outage.max(sorted[sorted.len() / 2]);
         if self.write_outage > WRITE_OUTAGE_MAX + SLACK {
             let detail = format!("nodes {:?} have accepted no write for {outages:.0?}", self.nodes);
-            self.report_once(Invariant::MajorityWrites, &detail);
+            self.report_first_violation(Invariant::MajorityWrites, &detail);
         }
     }
 
     /// Checks that `member` does not roll an up-to-date config listener back to older content.
-    fn check_listener(&mut self, member: usize) {
+    fn check_no_config_rollback(&mut self, member: usize) {
         let update = self.workload.requests.progress().update.clone();
         let Some((_, md5)) = update.filter(|(at, _)| at.elapsed() > LISTEN_DELAY) else { return };
         let connect = || {
@@ -260,7 +260,7 @@ impl Observer {
             let response = client.call_raw(kind, body.to_string().as_bytes(), &[]);
             response.and_then(|response| response.json()).unwrap_or_default()
         };
-        let contexts = self.workload.requests.data_ids();
+        let contexts = self.workload.requests.config_data_ids();
         let contexts = contexts.map(|id| json!({"dataId": id, "group": "g", "md5": md5}));
         let listen = json!({"listen": true, "configListenContexts": contexts});
         let mut changes = call("ConfigBatchListenRequest", listen)["changedConfigs"].take();
@@ -272,7 +272,7 @@ impl Observer {
             if config["content"] == OLD_CONTENT || config["errorCode"] == CONFIG_NOT_FOUND {
                 let problem =
                     format!("moves a listener of {data_id} back to {}", config["content"]);
-                self.report(Invariant::NoRollback, member, &problem);
+                self.report_violation(Invariant::NoRollback, member, &problem);
             }
         }
         self.listeners[member] = Some(client);

@@ -7,7 +7,7 @@
 mod partial;
 
 use crate::explorer::action::Action::{self, *};
-use crate::explorer::action::{Fault, MembershipChange, Stop, Victim};
+use crate::explorer::action::{Fault, MembershipChange, Stop, Target};
 use nacre_testkit::random::Random;
 use nacre_testkit::testbed::disk::DiskFault;
 
@@ -67,21 +67,21 @@ struct PlanGenerator {
 }
 
 impl PlanGenerator {
-    fn below(&mut self, end: usize) -> usize {
+    fn random_below(&mut self, end: usize) -> usize {
         self.random.below(end as u64) as usize
     }
 
     fn one_in(&mut self, count: usize) -> bool {
-        self.below(count) == 0
+        self.random_below(count) == 0
     }
 
     fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.below(choices.len())]
+        choices[self.random_below(choices.len())]
     }
 
     fn shuffled_members(&mut self) -> Vec<usize> {
         let mut rest = self.members.clone();
-        (1..=rest.len()).rev().map(|left| rest.swap_remove(self.below(left))).collect()
+        (1..=rest.len()).rev().map(|left| rest.swap_remove(self.random_below(left))).collect()
     }
 
     /// Picks a random member. Also returns the other members, shuffled.
@@ -90,12 +90,12 @@ impl PlanGenerator {
         (others.remove(0), others)
     }
 
-    fn stop_mode(&mut self) -> Stop {
+    fn pick_stop_mode(&mut self) -> Stop {
         self.pick(&[Stop::Terminate, Stop::Kill])
     }
 
     fn stop(&mut self, node: usize) -> Action {
-        Action::Stop(node, self.stop_mode())
+        Action::Stop(node, self.pick_stop_mode())
     }
 
     fn random_sleep(&mut self, max_ms: u64) -> Action {
@@ -105,12 +105,12 @@ impl PlanGenerator {
     /// Picks random faults for one of `nodes`. Only the `bystanders`, the nodes that the current
     /// operation neither starts nor stops, may be taken down or paused.
     fn pick_faults(&mut self, nodes: &[usize], bystanders: &[usize]) -> Vec<Fault> {
-        let at = self.below(nodes.len());
+        let at = self.random_below(nodes.len());
         let (node, peer) = (nodes[at], nodes[(at + 1) % nodes.len()]);
         if self.has_partial_faults && self.one_in(2) {
-            return self.partial_fault(node, peer);
+            return self.pick_partial_fault(node, peer);
         }
-        let fault = match self.below(if bystanders.is_empty() { 8 } else { 11 }) {
+        let fault = match self.random_below(if bystanders.is_empty() { 8 } else { 11 }) {
             0 => Fault::SlowNetwork,
             1 => Fault::SlowLinks(node),
             2 => Fault::Isolated(node),
@@ -135,13 +135,13 @@ impl PlanGenerator {
         Start(node, self.members.clone())
     }
 
-    fn provision(&mut self) -> usize {
+    fn provision_node(&mut self) -> usize {
         self.push([Provision]);
         self.nodes += 1;
         self.nodes - 1
     }
 
-    fn converge(&mut self) {
+    fn await_convergence(&mut self) {
         self.push([Converge(self.members.clone())]);
     }
 
@@ -153,19 +153,20 @@ impl PlanGenerator {
             members.iter().copied().filter(|node| !bystanders.contains(node)).collect();
         let (has_fault, interruptions) = (!self.one_in(3), self.pick(&[0, 1, 1, 2]));
         if has_fault {
-            let (at, faults) = (self.below(steps.len()), self.pick_faults(&members, bystanders));
+            let (at, faults) =
+                (self.random_below(steps.len()), self.pick_faults(&members, bystanders));
             steps.splice(at..at, faults.into_iter().map(Inject));
         }
         for _ in 0..interruptions {
-            let victim = match self.below(6) {
-                0 => Victim::All,
-                1 => Victim::Leader,
-                2..5 if !subjects.is_empty() => Victim::Node(self.pick(&subjects)),
-                _ => Victim::Node(self.pick(&members)),
+            let victim = match self.random_below(6) {
+                0 => Target::All,
+                1 => Target::Leader,
+                2..5 if !subjects.is_empty() => Target::Node(self.pick(&subjects)),
+                _ => Target::Node(self.pick(&members)),
             };
             // Favour restarts after the last step, when an operation does most of its work.
-            let at = if self.one_in(2) { steps.len() } else { 1 + self.below(steps.len()) };
-            let interruption = [self.random_sleep(900), Interrupt(victim, self.stop_mode())];
+            let at = if self.one_in(2) { steps.len() } else { 1 + self.random_below(steps.len()) };
+            let interruption = [self.random_sleep(900), Interrupt(victim, self.pick_stop_mode())];
             steps.splice(at..at, interruption);
         }
         if has_fault {
@@ -181,7 +182,7 @@ impl PlanGenerator {
         for action in std::mem::take(&mut self.actions) {
             nodes += usize::from(action == Provision);
             if matches!(action, SleepMs(_) | AwaitWrites(_) | Converge(_)) && self.one_in(2) {
-                let shift = ShiftClock(self.below(nodes), self.pick(&CLOCK_SHIFTS_S));
+                let shift = ShiftClock(self.random_below(nodes), self.pick(&CLOCK_SHIFTS_S));
                 self.push([shift]);
             }
             self.push([action]);
@@ -205,7 +206,7 @@ impl PlanGenerator {
         let via = bystanders[0];
         let mut steps = vec![Request(via, change)];
         if let Some(start) = start {
-            let at = self.below(2);
+            let at = self.random_below(2);
             steps.insert(at, start);
         }
         self.emit_with_faults(steps, bystanders);
@@ -219,23 +220,23 @@ type Operation = (&'static str, fn(&mut PlanGenerator));
 /// Each cluster operation below starts from a healthy cluster and must leave it healthy.
 impl PlanGenerator {
     const OPERATIONS: &[Operation] = &[
-        ("restart", Self::restart),
+        ("restart", Self::restart_member),
         ("rolling restart", Self::rolling_restart),
-        ("wipe", Self::wipe),
-        ("wipe", Self::wipe),
+        ("wipe", Self::wipe_member),
+        ("wipe", Self::wipe_member),
         ("restore a member", Self::restore_member),
         ("roll back", Self::roll_back_member),
         ("clone", Self::clone_member),
-        ("move one", Self::move_one_member),
-        ("move all", Self::move_all_members),
-        ("resize", Self::resize),
-        ("resize", Self::resize),
-        ("replace", Self::replace),
-        ("recover", Self::recover),
+        ("move one", Self::change_one_address),
+        ("move all", Self::change_all_addresses),
+        ("resize", Self::add_or_remove_member),
+        ("resize", Self::add_or_remove_member),
+        ("replace", Self::replace_member),
+        ("recover", Self::recover_from_quorum_loss),
         ("restore the cluster", Self::restore_cluster),
-        ("redirect and transfer", Self::redirect_and_transfer),
-        ("slow network", Self::slow_network),
-        ("faulty member", Self::faulty_member),
+        ("redirect and transfer", Self::redirect_and_move_leader),
+        ("slow network", Self::restart_on_slow_network),
+        ("faulty member", Self::inject_member_fault),
     ];
 
     fn emit_operation(&mut self, index: usize) {
@@ -246,7 +247,7 @@ impl PlanGenerator {
         };
         self.push([Begin(name)]);
         emit(self);
-        self.converge();
+        self.await_convergence();
     }
 
     fn bootstrap(&mut self, is_old: bool) {
@@ -257,7 +258,7 @@ impl PlanGenerator {
         } else {
             self.emit_with_faults(starts, &[]);
         }
-        self.converge();
+        self.await_convergence();
     }
 
     /// Emits a rolling upgrade. It injects no faults, because the old binary does not survive them.
@@ -272,16 +273,16 @@ impl PlanGenerator {
             self.push([stop, Upgrade(node), self.start(node)]);
             if self.one_in(2) {
                 let interruption =
-                    [self.random_sleep(900), Interrupt(Victim::Node(node), self.stop_mode())];
+                    [self.random_sleep(900), Interrupt(Target::Node(node), self.pick_stop_mode())];
                 self.push(interruption);
             }
             self.push([AwaitReady(node), AwaitWrites(self.members.clone())]);
         }
         self.push(order.into_iter().map(AwaitNewVersion));
-        self.converge();
+        self.await_convergence();
     }
 
-    fn restart(&mut self) {
+    fn restart_member(&mut self) {
         let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), self.random_sleep(2_000), self.start(node)];
         self.emit_with_faults(steps, &others);
@@ -294,7 +295,7 @@ impl PlanGenerator {
         }
     }
 
-    fn wipe(&mut self) {
+    fn wipe_member(&mut self) {
         let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), Wipe(node), RequireCurrent(node), self.start(node)];
         self.emit_with_faults(steps, &others);
@@ -327,7 +328,7 @@ impl PlanGenerator {
     /// reachable, or the cluster would treat the clone as that member at a new address.
     fn clone_member(&mut self) {
         let (node, mut list) = self.pick_member();
-        let (clone, stop) = (self.provision(), self.stop(node));
+        let (clone, stop) = (self.provision_node(), self.stop(node));
         self.push([stop, TakeSnapshot(node), self.start(node), Converge(self.members.clone())]);
         list.push(clone);
         if self.one_in(2) {
@@ -338,29 +339,29 @@ impl PlanGenerator {
         }
         self.push([ApplySnapshot(clone), Outsider(clone), MayExit(clone), Start(clone, list)]);
         let interruption =
-            [self.random_sleep(2_000), Interrupt(Victim::Node(clone), self.stop_mode())];
+            [self.random_sleep(2_000), Interrupt(Target::Node(clone), self.pick_stop_mode())];
         self.push(interruption);
         self.push([SleepMs(3_000), AwaitWrites(self.members.clone())]);
         self.push([Action::Stop(clone, Stop::Kill), Heal]);
     }
 
-    fn move_one_member(&mut self) {
+    fn change_one_address(&mut self) {
         let (node, others) = self.pick_member();
         let steps = vec![self.stop(node), ChangeAddress(node), self.start(node)];
         self.emit_with_faults(steps, &others);
     }
 
-    fn move_all_members(&mut self) {
+    fn change_all_addresses(&mut self) {
         self.stop_all();
         self.push(self.members.clone().into_iter().map(ChangeAddress));
         let starts = self.staggered_starts();
         self.emit_with_faults(starts, &[]);
     }
 
-    fn resize(&mut self) {
+    fn add_or_remove_member(&mut self) {
         let size = self.members.len();
         if size == MEMBERS_MIN || (size < MEMBERS_MAX && self.one_in(3)) {
-            let (old, new) = (self.shuffled_members(), self.provision());
+            let (old, new) = (self.shuffled_members(), self.provision_node());
             self.members.push(new);
             self.push([RequireCurrent(new)]);
             self.change(MembershipChange::Add(new), Some(self.start(new)), &old);
@@ -373,8 +374,8 @@ impl PlanGenerator {
         }
     }
 
-    fn replace(&mut self) {
-        let ((old, others), new) = (self.pick_member(), self.provision());
+    fn replace_member(&mut self) {
+        let ((old, others), new) = (self.pick_member(), self.provision_node());
         self.members.push(new);
         let is_dead = self.one_in(3);
         self.push([MayExit(old), RequireCurrent(new)]);
@@ -391,7 +392,7 @@ impl PlanGenerator {
         self.push([AwaitExit(old)]);
     }
 
-    fn recover(&mut self) {
+    fn recover_from_quorum_loss(&mut self) {
         let (survivor, lost) = self.pick_member();
         let returns = self.one_in(3).then_some(lost[0]);
         self.push(lost.iter().map(|&node| Action::Stop(node, Stop::Kill)));
@@ -410,7 +411,7 @@ impl PlanGenerator {
         self.start_new_cluster();
         if let Some(node) = returns {
             // A member of the old cluster returns with its data.
-            self.converge();
+            self.await_convergence();
             self.push([Action::Stop(node, Stop::Kill), ApplySnapshot(node), Outsider(node)]);
             self.push([self.start(node), SleepMs(2_000), AwaitAlert(node)]);
             self.push([Action::Stop(node, Stop::Kill), Wipe(node), self.start(node)]);
@@ -433,21 +434,21 @@ impl PlanGenerator {
         self.emit_with_faults(starts, &[]);
     }
 
-    fn redirect_and_transfer(&mut self) {
+    fn redirect_and_move_leader(&mut self) {
         let (node, others) = self.pick_member();
         self.push([Redirect(node), TransferLeader(others[0])]);
     }
 
-    fn slow_network(&mut self) {
+    fn restart_on_slow_network(&mut self) {
         let (node, others) = self.pick_member();
         let stop = self.stop(node);
         self.push([Inject(Fault::SlowNetwork), stop, PublishLarge(others[0]), self.start(node)]);
         self.push([AwaitWrites(self.members.clone()), Heal]);
     }
 
-    fn faulty_member(&mut self) {
+    fn inject_member_fault(&mut self) {
         let (node, others) = self.pick_member();
-        let (fault, signal) = match self.below(6) {
+        let (fault, signal) = match self.random_below(6) {
             0 | 1 => (Fault::Disk(node, DiskFault::Hung), AwaitUnready(node)),
             2 => (Fault::Disk(node, DiskFault::SyncError), AwaitAlert(node)),
             3 => (Fault::Isolated(node), AwaitAlert(node)),
@@ -469,7 +470,7 @@ fn two_hundred_seeds_are_reproducible_and_cover_every_operation() {
 }
 
 #[test]
-fn two_hundred_seeds_with_partial_faults_cover_each_kind() {
+fn two_hundred_seeds_cover_every_kind_of_partial_network_fault() {
     let plans = (FIRST_PARTIAL_SEED..).take(200).map(|seed| Plan::generate(seed, 3));
     let plans: Vec<String> = plans.map(|plan| format!("{:?}", plan.actions)).collect();
     let rules = ["Drop", "Reject", "Control", "CoreLink", "Established", "Some(New)", "BothWays"];

@@ -23,7 +23,7 @@ const REDO_DELAY: Duration = Duration::from_secs(3);
 const GRACE_PERIOD: Duration = Duration::from_secs(12);
 const INTERVAL: Duration = Duration::from_millis(100);
 
-pub fn service(provider: usize) -> String {
+pub fn provider_service(provider: usize) -> String {
     format!("service-{provider}")
 }
 
@@ -42,8 +42,8 @@ pub struct RegistryState {
 }
 
 impl RegistryState {
-    fn check_list(&mut self, server: Ipv4Addr, name: &str, instances: usize) {
-        let provider = (0..PROVIDERS).find(|&provider| service(provider) == name);
+    fn check_list_not_empty(&mut self, server: Ipv4Addr, name: &str, instances: usize) {
+        let provider = (0..PROVIDERS).find(|&provider| provider_service(provider) == name);
         let registered_at = self.registered_at[provider.expect("a subscribed service")];
         let Some(age) = registered_at.map(|at| at.elapsed()) else { return };
         if !self.is_checked || age > GRACE_PERIOD {
@@ -53,7 +53,7 @@ impl RegistryState {
         if instances == 0 {
             let server = advertised_ip(server);
             let detail = format!("{server} sent {name} empty; it was registered {age:.1?} ago");
-            self.violation.get_or_insert(Invariant::LiveProviders.violated(detail));
+            self.violation.get_or_insert(Invariant::LiveProviders.violation(detail));
         }
     }
 }
@@ -124,7 +124,7 @@ impl SharedRegistry {
     }
 
     fn run_provider(&self, index: usize) {
-        let name = ServiceName::public(service(index));
+        let name = ServiceName::public(provider_service(index));
         let provider_instance = instance("127.0.0.1", 8_000 + index as u16, &[]);
         let mut redo_delay = Duration::ZERO;
         self.run_sessions(index, |client, _| {
@@ -154,17 +154,17 @@ impl SharedRegistry {
             // So check a service only once this session knows that it has had an instance.
             let mut existing = HashSet::new();
             if self.lock().is_checked {
-                existing.extend((0..PROVIDERS).map(service));
+                existing.extend((0..PROVIDERS).map(provider_service));
             }
             let mut check = |name: &str, instances: usize| {
                 if instances > 0 {
                     existing.insert(name.to_owned());
                 }
                 if existing.contains(name) {
-                    self.lock().check_list(server, name, instances);
+                    self.lock().check_list_not_empty(server, name, instances);
                 }
             };
-            for name in (0..PROVIDERS).map(service) {
+            for name in (0..PROVIDERS).map(provider_service) {
                 check(&name, client.subscribe(&ServiceName::public(&name), "").ok()?.hosts.len());
             }
             while !self.lock().is_stopped && !client.is_closed() {

@@ -6,7 +6,7 @@ mod partial;
 
 use crate::explorer::action::{Action, Fault, MembershipChange, Stop};
 use crate::explorer::history::Writers;
-use crate::explorer::locks::Contenders;
+use crate::explorer::locks::LockContenders;
 use crate::explorer::observer;
 use crate::explorer::plan::Plan;
 use crate::explorer::registry::NamingClients;
@@ -33,7 +33,7 @@ pub struct ExplorerRun {
     pub journal: String,
     writers: Writers,
     clients: NamingClients,
-    contenders: Contenders,
+    contenders: LockContenders,
     pub bed: Testbed,
     /// The ID of the current cluster; `None` until it has converged for the first time.
     cluster_id: Option<String>,
@@ -71,7 +71,7 @@ impl ExplorerRun {
             journal: String::new(),
             writers: Writers::default(),
             clients: NamingClients::default(),
-            contenders: Contenders::default(),
+            contenders: LockContenders::default(),
             bed,
             cluster_id: None,
             earlier_cluster_ids: Vec::new(),
@@ -100,11 +100,11 @@ impl ExplorerRun {
             if let Action::Begin(name) = action {
                 operations.push(*name);
             }
-            self.apply(action)
+            self.apply_action(action)
                 .and_then(|()| self.check_violations())
                 .inspect_err(|_| self.record_journal("failed"))?;
         }
-        let grants = self.await_grant(grants)?;
+        let grants = self.await_lock_grant(grants)?;
         let (writes, lists) =
             (self.writers.history().acknowledged, self.clients.registry().checked_lists);
         Ok(format!("{}; {writes} writes, {lists} lists, {grants} grants", operations.join(", ")))
@@ -117,19 +117,19 @@ impl ExplorerRun {
         let _ = writeln!(self.journal, "{h:02}:{m:02}:{s:02}.{ms:03} {}", text.trim_end());
     }
 
-    fn apply(&mut self, action: &Action) -> Outcome {
+    fn apply_action(&mut self, action: &Action) -> Outcome {
         match *action {
             Action::Begin(_) => {}
             Action::Provision => drop(self.bed.add_node()),
             Action::Start(node, ref list) => {
                 self.bed.set_member_list(node, list);
-                self.start(node);
+                self.start_node(node);
             }
             Action::Stop(node, mode) => {
-                self.stop(&[node], mode)?;
+                self.stop_nodes(&[node], mode)?;
                 self.stopped_by_fault.remove(&node);
             }
-            Action::Wipe(node) => self.wipe(node),
+            Action::Wipe(node) => self.wipe_node(node),
             Action::ChangeAddress(node) => {
                 self.bed[node].change_address();
                 self.update_server_lists();
@@ -137,57 +137,57 @@ impl ExplorerRun {
             Action::TakeSnapshot(node) => {
                 copy_directory(&self.bed[node].data, &self.snapshot_path())
             }
-            Action::ApplySnapshot(node) => self.apply_snapshot(node),
+            Action::ApplySnapshot(node) => self.restore_disk_snapshot(node),
             Action::Backup(node) => self.backup(node)?,
-            Action::Restore(node) => self.command(node, &["restore", &self.backup_path()])?,
+            Action::Restore(node) => self.run_command(node, &["restore", &self.backup_path()])?,
             Action::Recover(node) => {
-                self.saved_history = self.writers.history().served_by(node);
-                self.command(node, &["cluster", "recover"])?;
+                self.saved_history = self.writers.history().content_served_by(node);
+                self.run_command(node, &["cluster", "recover"])?;
             }
             Action::Upgrade(node) => {
                 self.bed[node].binary = binary();
                 self.old_nodes.remove(&node);
             }
             Action::SetShards(node, shards) => self.set_shards(node, shards),
-            Action::Request(via, change) => self.request_change(via, change),
-            Action::Ensure(via, change) => self.ensure_change(via, change)?,
+            Action::Request(via, change) => self.start_membership_change(via, change),
+            Action::Ensure(via, change) => self.ensure_membership_change(via, change)?,
             Action::TransferLeader(node) => self.transfer_leader(node)?,
-            Action::Redirect(node) => self.redirect(node)?,
-            Action::PublishLarge(node) => self.publish_large(node)?,
+            Action::Redirect(node) => self.redirect_clients(node)?,
+            Action::PublishLarge(node) => self.publish_large_config(node)?,
             Action::Inject(fault) => self.inject(fault)?,
             Action::Heal => self.heal()?,
             Action::Observe(ref faults) => self.observe_under_faults(faults)?,
-            Action::Interrupt(victim, mode) => self.interrupt(victim, mode)?,
+            Action::Interrupt(victim, mode) => self.restart_nodes(victim, mode)?,
             Action::ShiftClock(node, seconds) => {
                 self.was_clock_ahead |= seconds > 0;
-                self.bed[node].clock.shift(seconds);
+                self.bed[node].clock.set_offset(seconds);
             }
             Action::SleepMs(ms) => self.sleep(Duration::from_millis(ms))?,
-            Action::Outsider(node) => self.writers.history().set_outsider(node, true),
+            Action::Outsider(node) => self.writers.history().set_outside_cluster(node, true),
             Action::MayExit(node) => drop(self.may_exit.insert(node)),
-            Action::RequireCurrent(node) => self.writers.history().require_current(node),
+            Action::RequireCurrent(node) => self.writers.history().require_latest_content(node),
             Action::NewCluster => self.reset_for_new_cluster(),
-            Action::AwaitWrites(ref nodes) => self.await_writes(nodes)?,
+            Action::AwaitWrites(ref nodes) => self.await_writable(nodes)?,
             Action::AwaitReady(node) => self.await_readiness(node, true)?,
             Action::AwaitUnready(node) => self.await_readiness(node, false)?,
-            Action::AwaitAlert(node) => self.await_alert(node)?,
+            Action::AwaitAlert(node) => self.await_status_alert(node)?,
             Action::AwaitExit(node) => self.await_exit(node)?,
-            Action::AwaitTokens => self.await_tokens()?,
-            Action::ExpectOldVersion(node) => self.expect_old_version(node)?,
+            Action::AwaitTokens => self.await_tokens_accepted()?,
+            Action::ExpectOldVersion(node) => self.expect_old_cluster_version(node)?,
             Action::AwaitNewVersion(node) => self.await_new_version(node)?,
-            Action::Converge(ref members) => self.converge(members)?,
+            Action::Converge(ref members) => self.await_healthy_cluster(members)?,
         }
         Ok(())
     }
 
     fn reset_for_new_cluster(&mut self) {
         self.earlier_cluster_ids.extend(self.cluster_id.take());
-        self.writers.history().truncate(self.saved_history.clone());
+        self.writers.history().truncate_to(self.saved_history.clone());
         self.clients.registry().is_checked = false;
-        self.contenders.history().reset();
+        self.contenders.history().discard_grants();
     }
 
-    fn start(&mut self, node: usize) {
+    fn start_node(&mut self, node: usize) {
         // A node that crashed before it saved the instances can get them only from its peers.
         let is_peer_down =
             self.members.iter().any(|&peer| peer != node && !self.bed[peer].is_started());
@@ -196,12 +196,12 @@ impl ExplorerRun {
             self.clients.registry().is_checked = false;
         }
         self.bed[node].clock.enable();
-        self.writers.start(node, self.bed[node].endpoint().clone());
+        self.writers.start_writer(node, self.bed[node].endpoint().clone());
         self.bed[node].start();
     }
 
     /// Stops the running nodes among `nodes` simultaneously.
-    fn stop(&mut self, nodes: &[usize], mode: Stop) -> Outcome {
+    fn stop_nodes(&mut self, nodes: &[usize], mode: Stop) -> Outcome {
         self.check_violations()?;
         let mut running = nodes.to_vec();
         running.retain(|&node| self.bed[node].is_started());
@@ -217,10 +217,10 @@ impl ExplorerRun {
             }
             if let Some(status) = self.bed[node].try_wait() {
                 self.check_no_crash(node, status)?;
-                self.writers.stop(node);
+                self.writers.stop_writer(node);
                 running.pop();
             } else if started_at.elapsed() > nacre_testkit::testbed::DEADLINE {
-                return Err(Invariant::Availability.violated(format!("node {node} does not stop")));
+                return Err(Invariant::Availability.violation(format!("node {node} does not stop")));
             } else {
                 std::thread::sleep(Duration::from_millis(10));
             }
@@ -228,11 +228,11 @@ impl ExplorerRun {
         Ok(())
     }
 
-    fn wipe(&mut self, node: usize) {
+    fn wipe_node(&mut self, node: usize) {
         self.bed[node].wipe();
-        self.forget_revision(node);
+        self.forget_revision_if_clock_was_ahead(node);
         self.may_exit.remove(&node);
-        self.writers.history().set_outsider(node, false);
+        self.writers.history().set_outside_cluster(node, false);
     }
 
     fn set_shards(&mut self, node: usize, shards: usize) {
@@ -241,32 +241,32 @@ impl ExplorerRun {
         settings.push(format!("nacre.shards={shards}"));
     }
 
-    fn apply_snapshot(&mut self, node: usize) {
+    fn restore_disk_snapshot(&mut self, node: usize) {
         copy_directory(&self.snapshot_path(), &self.bed[node].data);
-        self.forget_revision(node);
+        self.forget_revision_if_clock_was_ahead(node);
     }
 
     fn snapshot_path(&self) -> PathBuf {
-        self.bed.path("snapshot")
+        self.bed.path_in_home("snapshot")
     }
 
     fn backup_path(&self) -> String {
-        self.bed.path("backup").display().to_string()
+        self.bed.path_in_home("backup").display().to_string()
     }
 
     fn backup(&mut self, node: usize) -> Outcome {
         remove_directory(self.backup_path().as_ref());
-        self.saved_history = self.writers.history().served_by(node);
-        self.command(node, &["backup", &self.backup_path()])
+        self.saved_history = self.writers.history().content_served_by(node);
+        self.run_command(node, &["backup", &self.backup_path()])
     }
 
-    fn command(&mut self, node: usize, arguments: &[&str]) -> Outcome {
+    fn run_command(&mut self, node: usize, arguments: &[&str]) -> Outcome {
         self.bed[node].run(arguments).map(drop).map_err(|output| {
-            Invariant::Availability.violated(format!("{arguments:?} on node {node}: {output}"))
+            Invariant::Availability.violation(format!("{arguments:?} on node {node}: {output}"))
         })
     }
 
-    fn change_command(&self, via: usize, change: MembershipChange) -> Command {
+    fn membership_command(&self, via: usize, change: MembershipChange) -> Command {
         let (verb, nodes) = match change {
             MembershipChange::Add(new) => ("add", vec![new]),
             MembershipChange::Replace { old, new } => ("replace", vec![old, new]),
@@ -277,21 +277,21 @@ impl ExplorerRun {
         command
     }
 
-    fn request_change(&mut self, via: usize, change: MembershipChange) {
-        let mut command = self.change_command(via, change);
+    fn start_membership_change(&mut self, via: usize, change: MembershipChange) {
+        let mut command = self.membership_command(via, change);
         let command = command.stdout(Stdio::null()).stderr(Stdio::null());
         self.request = Some(command.spawn().expect("run nacre cluster"));
     }
 
     /// Repeats a membership command until it succeeds or has taken effect, as an operator would if
     /// its outcome were unknown. Every command must therefore be idempotent.
-    fn ensure_change(&mut self, via: usize, change: MembershipChange) -> Outcome {
+    fn ensure_membership_change(&mut self, via: usize, change: MembershipChange) -> Outcome {
         self.retry(Invariant::Availability, |run| {
             if let Some(request) = &mut run.request {
                 request.try_wait().expect("poll a command").ok_or("the command hangs")?;
                 run.request = None;
             }
-            let voters = run.bed[via].status().members(true);
+            let voters = run.bed[via].status().sorted_voters_or_learners(true);
             let votes = |node: usize| voters.contains(&run.bed[node].address());
             let is_done = match change {
                 MembershipChange::Add(new) => votes(new),
@@ -301,7 +301,7 @@ impl ExplorerRun {
             if is_done {
                 return Ok(());
             }
-            let output = run.change_command(via, change).output().expect("run nacre cluster");
+            let output = run.membership_command(via, change).output().expect("run nacre cluster");
             let error = String::from_utf8_lossy(&output.stderr);
             output.status.success().then_some(()).ok_or(format!("{change:?} fails: {error}"))
         })
@@ -316,7 +316,7 @@ impl ExplorerRun {
         })
     }
 
-    fn redirect(&mut self, node: usize) -> Outcome {
+    fn redirect_clients(&mut self, node: usize) -> Outcome {
         self.retry(Invariant::Availability, |run| {
             match run.bed[node].endpoint().get("/nacos/v2/core/loader/reloadCurrent?count=0")? {
                 (200, _) => Ok(()),
@@ -327,7 +327,7 @@ impl ExplorerRun {
         self.sleep(Duration::from_millis(3_500))
     }
 
-    fn publish_large(&mut self, node: usize) -> Outcome {
+    fn publish_large_config(&mut self, node: usize) -> Outcome {
         let content = "x".repeat(LARGE_CONFIG_BYTES);
         self.retry(Invariant::Progress, |run| run.bed[node].endpoint().publish("large", &content))
     }

@@ -39,7 +39,7 @@ pub struct Violation {
 }
 
 impl Invariant {
-    pub fn violated(self, detail: impl Into<String>) -> Violation {
+    pub fn violation(self, detail: impl Into<String>) -> Violation {
         Violation { invariant: self, detail: detail.into() }
     }
 }

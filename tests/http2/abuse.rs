@@ -30,9 +30,9 @@ fn cancellations_at_a_low_rate_are_allowed() {
     let mut wire = TestConnection::new();
     for number in 0..20_000u32 {
         wire.now_ms += 20;
-        wire.send(unary_call(4 * number + 1, b"x"));
+        wire.send(unary_frames(4 * number + 1, b"x"));
         wire.reply(4 * number + 1, b"y");
-        wire.send(unary_call(4 * number + 3, b"x"));
+        wire.send(unary_frames(4 * number + 3, b"x"));
         wire.send(frame(RST_STREAM, 0, 4 * number + 3, &8u32.to_be_bytes()));
         wire.send(window_update(0, 100));
         wire.out.clear();
@@ -44,9 +44,9 @@ fn flood_of_stream_errors_closes_the_connection() {
     let provocations: [fn(u32) -> Vec<u8>; 6] = [
         |stream| [call_headers(stream, "/unary"), window_update(stream, 0)].concat(),
         |stream| [call_headers(stream, "/unary"), window_update(stream, 0x7fff_ffff)].concat(),
-        |stream| [unary_call(stream, b"x"), frame(DATA, 0, stream, b"more")].concat(),
+        |stream| [unary_frames(stream, b"x"), frame(DATA, 0, stream, b"more")].concat(),
         |stream| [call_headers(stream, "/unary"), frame(PRIORITY, 0, stream, &[0; 4])].concat(),
-        |stream| [unary_call(stream, b"x"), call_headers(stream, "/unary")].concat(),
+        |stream| [unary_frames(stream, b"x"), call_headers(stream, "/unary")].concat(),
         |stream| frame(HEADERS, END_HEADERS, stream, &header_block(&[(":method", "POST")])),
     ];
     for provoke in provocations {
@@ -64,7 +64,7 @@ fn flood_of_stream_errors_closes_the_connection() {
 #[test]
 fn stream_error_cancels_the_call_in_the_service() {
     let mut wire = TestConnection::new();
-    wire.send([unary_call(1, b"x"), frame(DATA, 0, 1, b"more")].concat());
+    wire.send([unary_frames(1, b"x"), frame(DATA, 0, 1, b"more")].concat());
     assert_eq!(wire.take_events(), ["message 1 x", "reset 1"]);
 }
 
@@ -111,7 +111,7 @@ fn header_bomb_of_long_names_is_not_expanded() {
 fn one_byte_window_updates_close_the_connection() {
     let mut wire = TestConnection::new();
     wire.send([settings_frame(4, 0), call_headers(1, "/bidi")].concat());
-    wire.push(1, &[7; 60_000]);
+    wire.push_message(1, &[7; 60_000]);
     let (accepted, closed) = wire.flood(|_| window_update(1, 1));
     assert_eq!((accepted, closed.reason), (10_000, Reason::IdleFrameFlood));
 }
@@ -129,7 +129,7 @@ fn oversized_headers_get_431_and_keep_the_connection() {
     let (first, second) = block.split_at(10_000);
     wire.send([frame(HEADERS, 0, 3, first), frame(CONTINUATION, END_HEADERS, 3, second)].concat());
     assert_eq!(wire.take_frames(), ["HEADERS 3 end :status=431", "RST_STREAM 3 NO_ERROR"]);
-    wire.send(unary_call(5, b"goes on"));
+    wire.send(unary_frames(5, b"goes on"));
     assert_eq!(wire.take_events(), ["message 1 fits", "message 5 goes on"]);
     assert_eq!(wire.codec.http2.counters.header_lists_too_large, 1);
 }
@@ -162,7 +162,7 @@ fn one_ping_per_push_is_allowed() {
         [call_headers(1, "/bidi"), window_update(0, 1 << 30), window_update(1, 1 << 30)].concat(),
     );
     for _ in 0..20_000 {
-        wire.push(1, b"x");
+        wire.push_message(1, b"x");
         wire.send(frame(PING, 0, 0, &[7; 8]));
         wire.out.clear();
     }
@@ -243,7 +243,7 @@ fn streams_over_the_concurrency_limit_are_refused_and_counted() {
     wire.send(final_data_frame(1, b"x"));
     wire.reply(1, b"y");
     wire.take_frames();
-    wire.send(unary_call(515, b"room again"));
+    wire.send(unary_frames(515, b"room again"));
     assert_eq!(wire.take_events(), ["message 1 x", "message 515 room again"]);
     assert_eq!(wire.codec.http2.counters.streams_refused, 1);
     let (accepted, closed) = wire.flood(|number| call_headers(517 + 2 * number, "/unary"));
@@ -252,7 +252,7 @@ fn streams_over_the_concurrency_limit_are_refused_and_counted() {
 }
 
 #[test]
-fn interned_header_limit_rejects_only_new_strings() {
+fn full_header_intern_table_rejects_only_headers_that_are_not_interned() {
     let mut limits = test_limits();
     limits.http2.atom_bytes_max = 3_000;
     let mut wire = TestConnection::with_limits(limits);

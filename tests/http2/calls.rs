@@ -17,7 +17,7 @@ fn server_sends_settings_first_and_acks_client_settings() {
 #[test]
 fn unary_call_gets_headers_data_and_trailers() {
     let mut wire = TestConnection::new();
-    wire.send(unary_call(1, b"hello"));
+    wire.send(unary_frames(1, b"hello"));
     assert_eq!(wire.take_events(), ["message 1 hello"]);
     assert_eq!(wire.reply(1, b"good day"), Outcome::Written);
     let frames = wire.take_frames();
@@ -34,10 +34,10 @@ fn unary_call_gets_headers_data_and_trailers() {
 }
 
 #[test]
-fn later_responses_use_indexed_headers_and_trailers() {
+fn later_responses_use_hpack_indexes_for_headers_and_trailers() {
     let mut wire = TestConnection::new();
     for stream in [1, 3, 5] {
-        wire.send(unary_call(stream, b""));
+        wire.send(unary_frames(stream, b""));
         wire.reply(stream, b"");
     }
     let sizes: Vec<usize> = {
@@ -57,7 +57,7 @@ fn responses_skip_hpack_indexing_if_peer_table_is_too_small() {
     let mut wire = TestConnection::new();
     wire.send(settings_frame(1, 100));
     for stream in [1, 3] {
-        wire.send(unary_call(stream, b"x"));
+        wire.send(unary_frames(stream, b"x"));
         wire.reply(stream, b"y");
         let frames = wire.take_frames();
         assert!(frames.contains(&format!("HEADERS {stream} {OK_HEAD}")));
@@ -81,7 +81,7 @@ fn empty_data_frame_can_end_a_request() {
 fn request_is_assembled_from_single_bytes() {
     let mut wire = TestConnection::new();
     let parts = [
-        unary_call(1, b"slow"),
+        unary_frames(1, b"slow"),
         call_headers(3, "/bidi"),
         frame(DATA, 0, 3, &grpc_message(b"too")),
     ];
@@ -105,18 +105,18 @@ fn bidi_stream_exchanges_messages_until_both_sides_end() {
     assert_eq!(wire.take_events(), ["message 1 one"]);
     wire.send(frame(DATA, 0, 1, &two[3..]));
     assert_eq!(wire.take_events(), ["message 1 two"]);
-    wire.push(1, b"a");
-    wire.push(1, b"b");
+    wire.push_message(1, b"a");
+    wire.push_message(1, b"b");
     assert_eq!(wire.take_frames(), ["DATA 1 .....a", "DATA 1 .....b"]);
     assert!(!wire.send(frame(DATA, END_STREAM, 1, b"")).incomplete);
     assert_eq!(wire.take_events(), ["half-closed 1"]);
     wire.connection.finish_with_ok(1, &mut wire.codec, &mut wire.out);
     assert_eq!(wire.take_frames(), ["HEADERS 1 end grpc-status=0"]);
-    assert_eq!(wire.push(1, b"late"), Outcome::Gone);
+    assert_eq!(wire.push_message(1, b"late"), Outcome::Gone);
 }
 
 #[test]
-fn stream_is_incomplete_until_its_first_message() {
+fn connection_reports_incomplete_input_until_a_streams_first_message() {
     // Without TCP_NODELAY, a client sends the message only after our kernel acks the headers.
     let mut wire = TestConnection::new();
     assert!(wire.send(call_headers(1, "/bidi")).incomplete);
@@ -141,7 +141,7 @@ fn stream_without_responses_gets_headers_and_trailers() {
 #[test]
 fn unknown_method_is_unimplemented_and_keeps_the_connection() {
     let mut wire = TestConnection::new();
-    wire.send([call_headers(1, "/a/b"), final_data_frame(1, b"x"), unary_call(3, b"y")].concat());
+    wire.send([call_headers(1, "/a/b"), final_data_frame(1, b"x"), unary_frames(3, b"y")].concat());
     assert_eq!(wire.take_events(), ["message 3 y"]);
     assert_eq!(
         wire.take_frames(),
@@ -204,7 +204,7 @@ fn oversized_message_is_rejected_by_its_length_prefix() {
     let credits = wire.take_frames();
     assert!(credits.iter().all(|line| line.starts_with("WINDOW_UPDATE")), "{credits:?}");
     assert!(credits.len() >= 2 * 762 * 16_384 / (1 << 20) - 2);
-    wire.send(unary_call(3, b"still here"));
+    wire.send(unary_frames(3, b"still here"));
     assert_eq!(wire.take_events(), ["message 3 still here"]);
     assert_eq!(wire.codec.counters.messages_too_large, 1);
     assert_eq!(wire.connection.stream_count(), 1);
@@ -247,7 +247,7 @@ fn buffered_requests_are_limited_per_connection_and_core() {
 }
 
 #[test]
-fn invalid_message_framing_returns_internal() {
+fn invalid_message_framing_returns_grpc_status_internal() {
     let bad_flag = [&[2][..], &grpc_message(b"x")[1..]].concat();
     let compressed = [&[1][..], &grpc_message(b"x")[1..]].concat();
     let two = [grpc_message(b"x"), grpc_message(b"y")].concat();
@@ -357,7 +357,7 @@ fn expired_call_ends_with_deadline_exceeded() {
 #[test]
 fn unfinished_request_times_out() {
     let mut wire = TestConnection::new();
-    wire.send(unary_call(1, b"x"));
+    wire.send(unary_frames(1, b"x"));
     wire.reply(1, b"y");
     wire.send([call_headers(3, "/unary"), frame(DATA, 0, 3, &grpc_message(b"x"))].concat());
     wire.send(call_headers(5, "/nowhere"));
@@ -373,7 +373,7 @@ fn unfinished_request_times_out() {
 }
 
 #[test]
-fn unfinished_stream_message_times_out() {
+fn incomplete_message_on_a_streaming_call_times_out() {
     let mut wire = TestConnection::new();
     wire.send([call_headers(1, "/bidi"), frame(DATA, 0, 1, &grpc_message(b"a"))].concat());
     wire.now_ms += 100_000;
@@ -396,7 +396,7 @@ fn unfinished_stream_message_times_out() {
 fn cancelled_call_is_reported_to_the_service_as_reset() {
     let mut wire = TestConnection::new();
     wire.send([call_headers(1, "/unary"), frame(DATA, 0, 1, &grpc_message(b"abc")[..6])].concat());
-    wire.send(unary_call(3, b"x"));
+    wire.send(unary_frames(3, b"x"));
     for stream in [1, 3] {
         wire.send(frame(RST_STREAM, 0, stream, &8u32.to_be_bytes()));
     }
@@ -408,10 +408,12 @@ fn cancelled_call_is_reported_to_the_service_as_reset() {
 #[test]
 fn goaway_completes_open_calls_and_refuses_new_ones() {
     let mut wire = TestConnection::new();
-    wire.send([call_headers(1, "/bidi"), unary_call(3, b"x"), call_headers(5, "/unary")].concat());
+    wire.send(
+        [call_headers(1, "/bidi"), unary_frames(3, b"x"), call_headers(5, "/unary")].concat(),
+    );
     wire.take_frames();
     wire.connection.go_away("app_requested", &mut wire.out);
-    wire.send(unary_call(7, b"too late"));
+    wire.send(unary_frames(7, b"too late"));
     assert_eq!(wire.reply(3, b"y"), Outcome::Written);
     wire.send(final_data_frame(5, b"z"));
     wire.reply(5, b"w");
@@ -429,7 +431,7 @@ fn goaway_completes_open_calls_and_refuses_new_ones() {
 fn failed_stream_sends_trailers_after_pushed_messages() {
     let mut wire = TestConnection::new();
     wire.send(call_headers(1, "/bidi"));
-    wire.push(1, b"a");
+    wire.push_message(1, b"a");
     wire.connection.fail(1, Status::Unavailable, "going 50%", &mut wire.codec, &mut wire.out);
     let frames = wire.take_frames();
     assert_eq!(frames[2], "HEADERS 1 end grpc-status=14 grpc-message=going 50%25");

@@ -21,7 +21,7 @@ fn data_payloads(lines: &[String], stream: u32) -> Vec<String> {
 #[test]
 fn large_response_is_split_into_frames_and_waits_for_the_window() {
     let mut wire = TestConnection::new();
-    wire.send(unary_call(1, b"x"));
+    wire.send(unary_frames(1, b"x"));
     let body = Bytes::from(vec![b'b'; 100_000]);
     assert_eq!(send_shared(&mut wire, 1, &body, true), Outcome::Queued);
     // A window of 65,535 bytes: three full frames and a remainder.
@@ -44,11 +44,11 @@ fn large_response_is_split_into_frames_and_waits_for_the_window() {
 }
 
 #[test]
-fn blocked_streams_are_served_round_robin() {
+fn streams_blocked_by_flow_control_are_served_round_robin() {
     let mut wire = TestConnection::new();
     let body = Bytes::from(vec![b'b'; 200_000]);
     for stream in [1, 3, 5] {
-        wire.send(unary_call(stream, b"x"));
+        wire.send(unary_frames(stream, b"x"));
         send_shared(&mut wire, stream, &body, true);
     }
     wire.take_frames();
@@ -81,10 +81,10 @@ fn initial_window_change_can_make_stream_windows_negative() {
 fn buffered_pushes_keep_their_order() {
     let mut wire = TestConnection::new();
     wire.send([settings_frame(4, 8), call_headers(1, "/bidi")].concat());
-    assert_eq!(wire.push(1, b"first"), Outcome::Queued);
-    assert_eq!(wire.push(1, b"second"), Outcome::Queued);
+    assert_eq!(wire.push_message(1, b"first"), Outcome::Queued);
+    assert_eq!(wire.push_message(1, b"second"), Outcome::Queued);
     wire.connection.finish_with_ok(1, &mut wire.codec, &mut wire.out);
-    assert_eq!(wire.push(1, b"third"), Outcome::Gone, "the stream is finished");
+    assert_eq!(wire.push_message(1, b"third"), Outcome::Gone, "the stream is finished");
     wire.take_frames();
     wire.send(window_update(1, 100));
     let frames = wire.take_frames();
@@ -117,7 +117,7 @@ fn full_socket_blocks_data_despite_open_windows() {
 }
 
 #[test]
-fn exceeding_connection_or_core_buffer_closes_the_connection() {
+fn exceeding_the_connection_or_core_buffer_limit_closes_the_connection() {
     for connection in [true, false] {
         let mut limits = test_limits();
         match connection {
@@ -146,7 +146,7 @@ fn assert_closed_above_10_000_buffered_bytes(limits: nacre_transport::grpc::Limi
 fn stalled_output_times_out_and_progress_resets_the_timer() {
     let mut wire = TestConnection::new();
     wire.send([settings_frame(4, 0), call_headers(1, "/bidi")].concat());
-    wire.push(1, b"never read");
+    wire.push_message(1, b"never read");
     for _ in 0..3 {
         wire.now_ms += 29_999;
         wire.check_timeouts().unwrap();
@@ -164,7 +164,7 @@ fn stalled_output_times_out_and_progress_resets_the_timer() {
 fn an_unread_stream_is_reset_and_the_other_streams_continue() {
     let mut wire = TestConnection::new();
     wire.send([settings_frame(4, 0), call_headers(1, "/bidi"), call_headers(3, "/bidi")].concat());
-    wire.push(1, b"never read");
+    wire.push_message(1, b"never read");
     wire.take_frames();
     wire.take_events();
     wire.now_ms += 30_000;
@@ -195,7 +195,7 @@ fn stalled_socket_is_closed_as_too_slow() {
 fn headers_frames_do_not_reset_the_data_stall_timer() {
     let mut wire = TestConnection::new();
     wire.send([settings_frame(4, 0), call_headers(1, "/bidi")].concat());
-    wire.push(1, b"never read");
+    wire.push_message(1, b"never read");
     wire.now_ms += 29_999;
     for bytes in [60, 0] {
         wire.codec.set_now(wire.now_ms);
@@ -208,7 +208,7 @@ fn headers_frames_do_not_reset_the_data_stall_timer() {
 #[test]
 fn reset_stream_frees_its_buffered_output() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 0), unary_call(1, b"x"), unary_call(3, b"y")].concat());
+    wire.send([settings_frame(4, 0), unary_frames(1, b"x"), unary_frames(3, b"y")].concat());
     let body = Bytes::from(vec![b'b'; 4_000]);
     send_shared(&mut wire, 1, &body, true);
     send_shared(&mut wire, 3, &body, true);
@@ -221,7 +221,7 @@ fn reset_stream_frees_its_buffered_output() {
 }
 
 #[test]
-fn window_update_is_sent_at_half_the_window() {
+fn window_update_is_sent_once_half_the_window_is_consumed() {
     let mut wire = TestConnection::new();
     wire.send(call_headers(1, "/bidi"));
     wire.take_frames();
@@ -262,7 +262,7 @@ fn padding_counts_for_flow_control_and_is_stripped() {
 #[test]
 fn cancelling_a_queued_response_stops_the_stall_timer() {
     let mut wire = TestConnection::new();
-    wire.send([settings_frame(4, 0), unary_call(1, b"x")].concat());
+    wire.send([settings_frame(4, 0), unary_frames(1, b"x")].concat());
     assert_eq!(send_shared(&mut wire, 1, &Bytes::from_static(b"waits"), true), Outcome::Queued);
     wire.send(frame(RST_STREAM, 0, 1, &8u32.to_be_bytes()));
     wire.now_ms += 30_000;

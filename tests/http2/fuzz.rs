@@ -154,7 +154,7 @@ fn assert_independent_of_chunking(bytes: &[u8], random: &mut SeededRng) {
 }
 
 #[test]
-fn result_for_random_frames_is_independent_of_chunking() {
+fn server_output_for_random_frames_is_independent_of_chunking() {
     run_fuzz("frames", |random| {
         let mut bytes = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
         let mut open = 1;
@@ -166,7 +166,7 @@ fn result_for_random_frames_is_independent_of_chunking() {
 }
 
 #[test]
-fn result_for_corrupted_captures_is_independent_of_chunking() {
+fn server_output_for_corrupted_captures_is_independent_of_chunking() {
     let captures = [
         include_str!("data/java-nacos-client-3.1.1.hex"),
         include_str!("data/go-nacos-sdk-2.3.2.hex"),
@@ -241,7 +241,7 @@ fn huffman_coding_round_trips() {
 }
 
 #[test]
-fn grpc_messages_survive_any_framing() {
+fn grpc_messages_arrive_intact_with_any_http2_framing() {
     run_fuzz("grpc messages", |random| {
         let mut body = Vec::new();
         let mut expected = Vec::new();

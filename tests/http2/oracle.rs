@@ -23,10 +23,10 @@ impl SeededRng {
     }
 }
 
-type Fields = Vec<(String, String)>;
+type HeaderFields = Vec<(String, String)>;
 
 /// Random fields: some repeat and are indexed, some are new, some are long.
-fn random_fields(random: &mut SeededRng) -> Fields {
+fn random_fields(random: &mut SeededRng) -> HeaderFields {
     (0..random.below(12))
         .map(|_| {
             let name = format!("x-{}", random.below(6));
@@ -45,7 +45,7 @@ fn random_fields(random: &mut SeededRng) -> Fields {
 }
 
 /// Responds to each request with the next headers of `responses`. Returns the request headers.
-async fn serve_headers(mut io: DuplexStream, responses: Vec<Fields>) -> Vec<Fields> {
+async fn serve_headers(mut io: DuplexStream, responses: Vec<HeaderFields>) -> Vec<HeaderFields> {
     let mut core = http2::Core::new(http2::Limits::default(), &[], &[]);
     let mut connection = http2::Connection::<()>::new(0);
     let (mut out, mut buffer, mut seen) = (Vec::new(), vec![0; 1_000], Vec::new());
@@ -87,8 +87,9 @@ fn headers_interoperate_with_h2_in_both_directions() {
     for seed in 0..20 {
         block_on(async move {
             let mut random = SeededRng(seed);
-            let sent: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
-            let responses: Vec<Fields> = (0..100).map(|_| random_fields(&mut random)).collect();
+            let sent: Vec<HeaderFields> = (0..100).map(|_| random_fields(&mut random)).collect();
+            let responses: Vec<HeaderFields> =
+                (0..100).map(|_| random_fields(&mut random)).collect();
             let (near, far) = tokio::io::duplex(4_096);
             let server = serve_headers(far, responses.clone());
             let client = async {
@@ -120,7 +121,7 @@ fn headers_interoperate_with_h2_in_both_directions() {
                 sent
             };
             let (seen, sent) = tokio::join!(server, client);
-            let sorted = |mut fields: Fields| {
+            let sorted = |mut fields: HeaderFields| {
                 // A header map keeps only the order of values of the same name.
                 fields.sort_by(|one, other| one.0.cmp(&other.0));
                 fields
@@ -197,7 +198,7 @@ async fn assert_echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
 }
 
 #[test]
-fn messages_survive_any_window_and_chunk_size() {
+fn grpc_messages_arrive_intact_with_any_window_and_chunk_size() {
     for seed in 0..6u64 {
         block_on(async move {
             let (near, far) = tokio::io::duplex(10_000);

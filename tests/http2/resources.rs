@@ -88,13 +88,13 @@ fn distinct_grpc_timeouts_are_packed_and_use_little_memory() {
 }
 
 #[test]
-fn memory_is_released_after_a_burst() {
+fn connection_memory_is_released_after_a_burst() {
     let mut wire = super::support::TestConnection::new();
     wire.send(super::support::call_headers(1, "/bidi"));
     wire.connection.shrink_buffers();
     let before = wire.connection.heap_bytes();
     for stream in (3..400).step_by(2) {
-        wire.send(super::support::unary_call(stream, &[7; 1_000]));
+        wire.send(super::support::unary_frames(stream, &[7; 1_000]));
     }
     for stream in (3..400).step_by(2) {
         wire.reply(stream, b"done");

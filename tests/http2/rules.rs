@@ -11,7 +11,7 @@ fn headers_frame(stream: u32, fields: &[(&str, &str)]) -> Vec<u8> {
 /// on stream 3. Returns the server's last frame.
 fn response_to(bytes: &[u8]) -> String {
     let mut wire = TestConnection::new();
-    wire.send([call_headers(1, "/bidi"), unary_call(3, b"x")].concat());
+    wire.send([call_headers(1, "/bidi"), unary_frames(3, b"x")].concat());
     let _ = wire.try_send(bytes);
     wire.take_frames().pop().unwrap_or_default()
 }
@@ -97,7 +97,7 @@ fn stream_errors_keep_the_connection_open() {
         ),
     ];
     for (name, bytes, expected) in cases {
-        let after = [&bytes[..], &unary_call(9, b"y")].concat();
+        let after = [&bytes[..], &unary_frames(9, b"y")].concat();
         assert_eq!(response_to(&after), *expected, "{name}");
     }
 }
@@ -159,10 +159,10 @@ fn client_trailers_end_the_request() {
 }
 
 #[test]
-fn closed_stream_rejects_only_data_and_headers() {
+fn closed_stream_rejects_data_and_headers_but_ignores_other_frames() {
     let response_after_close = |after: &[u8]| {
         let mut wire = TestConnection::new();
-        wire.send(unary_call(1, b"x"));
+        wire.send(unary_frames(1, b"x"));
         wire.reply(1, b"y");
         wire.take_frames();
         let _ = wire.try_send(after);

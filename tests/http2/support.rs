@@ -76,7 +76,7 @@ pub fn final_data_frame(stream: u32, bytes: &[u8]) -> Vec<u8> {
     frame(DATA, END_STREAM, stream, &grpc_message(bytes))
 }
 
-pub fn unary_call(stream: u32, bytes: &[u8]) -> Vec<u8> {
+pub fn unary_frames(stream: u32, bytes: &[u8]) -> Vec<u8> {
     [call_headers(stream, "/unary"), final_data_frame(stream, bytes)].concat()
 }
 
@@ -208,7 +208,7 @@ impl TestConnection {
         self.connection.reply(stream, message, &mut self.codec, &mut self.out)
     }
 
-    pub fn push(&mut self, stream: u32, text: &[u8]) -> nacre_transport::grpc::Outcome {
+    pub fn push_message(&mut self, stream: u32, text: &[u8]) -> nacre_transport::grpc::Outcome {
         let message = Message::from_slice(text);
         self.connection.push(stream, message, &mut self.codec, &mut self.out)
     }
@@ -250,17 +250,17 @@ impl FrameDecoder {
         let end = if head[4] & END_STREAM != 0 { " end" } else { "" };
         let ack = if head[4] & ACK != 0 { " ack" } else { "" };
         match head[3] {
-            DATA => format!("DATA {stream}{end} {}", printable(payload)),
+            DATA => format!("DATA {stream}{end} {}", format_payload(payload)),
             HEADERS => format!("HEADERS {stream}{end}{}", self.format_fields(payload)),
             RST_STREAM => format!("RST_STREAM {stream} {}", error_name(number(0))),
             SETTINGS => format!("SETTINGS{ack}"),
-            PING => format!("PING{ack} {}", printable(payload)),
+            PING => format!("PING{ack} {}", format_payload(payload)),
             GOAWAY => {
                 format!(
                     "GOAWAY {} {} {}",
                     number(0),
                     error_name(number(4)),
-                    printable(&payload[8..])
+                    format_payload(&payload[8..])
                 )
             }
             WINDOW_UPDATE => format!("WINDOW_UPDATE {stream} {}", number(0)),
@@ -284,7 +284,7 @@ impl FrameDecoder {
 }
 
 /// Formats a payload: printable bytes as they are, others as dots, long payloads as their size.
-fn printable(payload: &[u8]) -> String {
+fn format_payload(payload: &[u8]) -> String {
     if payload.len() > 64 {
         return format!("({} bytes)", payload.len());
     }

@@ -108,7 +108,7 @@ impl SyncFixture {
     }
 }
 
-fn run(command: &mut Command) {
+fn run_ok(command: &mut Command) {
     let output = command.output().expect("run a command");
     assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
 }
@@ -193,25 +193,27 @@ fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Pa
 #[test]
 fn restoring_a_backup_reverts_nothing_in_kubernetes() {
     assert_restore_reverts_nothing(
-        |data, to| run(Command::new(binary()).arg("backup").arg(to).arg("--data").arg(data)),
-        |from, data| run(Command::new(binary()).arg("restore").arg(from).arg("--data").arg(data)),
+        |data, to| run_ok(Command::new(binary()).arg("backup").arg(to).arg("--data").arg(data)),
+        |from, data| {
+            run_ok(Command::new(binary()).arg("restore").arg(from).arg("--data").arg(data))
+        },
     );
 }
 
 #[test]
 fn restoring_a_disk_snapshot_reverts_nothing_in_kubernetes() {
-    let copy = |from: &Path, to: &Path| run(Command::new("cp").arg("-a").args([from, to]));
+    let copy = |from: &Path, to: &Path| run_ok(Command::new("cp").arg("-a").args([from, to]));
     assert_restore_reverts_nothing(copy, copy);
 }
 
 #[test]
-fn disk_rollback_masked_by_later_writes_loses_nothing() {
+fn disk_rollback_loses_nothing_even_if_later_writes_hide_it() {
     let data = json!({"edited": "old", "deleted": "old", "recreated": "same"});
     let Some(mut sync) = SyncFixture::start("preferServer", &data) else { return };
     sync.remove_config("recreated");
     sync.wait_synced("recreated", None);
     let copy = sync.node.home().join("copy");
-    sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
+    sync.restart(|data, _| run_ok(Command::new("cp").arg("-a").args([data, &copy])));
     sync.patch_data(
         &json!({"edited": "new", "added": "new", "recreated": "same", "deleted": null}),
     );
@@ -237,10 +239,10 @@ fn disk_rollback_masked_by_later_writes_loses_nothing() {
 }
 
 #[test]
-fn overlapping_resource_inherits_an_unresolved_conflict() {
+fn second_resource_for_a_config_map_inherits_its_unresolved_conflict() {
     let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "old"})) else { return };
     let copy = sync.node.home().join("copy");
-    sync.restart(|data, _| run(Command::new("cp").arg("-a").args([data, &copy])));
+    sync.restart(|data, _| run_ok(Command::new("cp").arg("-a").args([data, &copy])));
     for content in ["1", "2", "3", "new"] {
         sync.publish(APP, "a", content);
     }
@@ -263,7 +265,7 @@ fn overlapping_resource_inherits_an_unresolved_conflict() {
 }
 
 #[test]
-fn deleting_the_last_config_of_a_config_map_is_paused() {
+fn deletion_that_would_empty_a_config_map_is_not_synced() {
     let Some(sync) = SyncFixture::start("", &json!({"a": "1", "b": "1"})) else { return };
     sync.remove_config("a");
     sync.wait_synced("a", None);
@@ -273,7 +275,7 @@ fn deleting_the_last_config_of_a_config_map_is_paused() {
 }
 
 #[test]
-fn cluster_stops_syncing_when_another_cluster_owns_the_baseline() {
+fn nacre_cluster_stops_syncing_a_resource_that_another_cluster_took_over() {
     let Some(mut sync) = SyncFixture::start("", &json!({"a": "1"})) else { return };
     let first = std::mem::replace(&mut sync.node, sync.kube.start_node(&["resources=NS=prod"]));
     sync.wait_synced("a", Some("1"));
@@ -289,7 +291,7 @@ fn cluster_stops_syncing_when_another_cluster_owns_the_baseline() {
 }
 
 #[test]
-fn baseline_survives_restart_and_conflicts_need_manual_resolution() {
+fn sync_baseline_survives_restart_and_conflicts_need_manual_resolution() {
     let data = json!({"a": "1", "b": "1", "c": "1"});
     let Some(mut sync) = SyncFixture::start("", &data) else { return };
     let edits = json!({"data": {"a": "2", "b": null}});
@@ -372,7 +374,7 @@ fn helm_releases_tokens_and_encrypted_configs_are_not_synced() {
 }
 
 #[test]
-fn rapid_publishes_are_not_reverted() {
+fn rapid_publishes_are_not_reverted_by_a_stale_config_map() {
     let Some(sync) = SyncFixture::start("preferCluster", &json!({"n": "0"})) else { return };
     // A second `DynamicConfiguration` syncs the same ConfigMap.
     sync.kube.add(CONFIGURATIONS, "second", dynamic_configuration("preferCluster"));

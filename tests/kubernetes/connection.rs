@@ -4,14 +4,14 @@ use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
 use crate::kubernetes::incoming::{IMPORT, LIST_COUNT, wait_for_instances};
 use crate::kubernetes::relay::Relay;
 use crate::kubernetes::support::{
-    Namespace, SERVICES, counter_value, healthy_addresses, instance_list, status, until,
+    Namespace, SERVICES, counter_value, healthy_addresses, instance_list, nacre_status, until,
     wait_for_alert, wait_for_log,
 };
 use serde_json::json;
 
 const FAILURES: &str = "nacre_kubernetes_requests_total{what=\"failure\"}";
 
-fn start_relay(kube: &Namespace) -> Relay {
+fn start_api_server_relay(kube: &Namespace) -> Relay {
     let relay = Relay::start("127.0.0.1", kube.api.port, false);
     let cluster = json!({"server": format!("https://{}", relay.address)});
     kube.write_kubeconfig(cluster, &json!({"token": NACRE_TOKEN}));
@@ -19,7 +19,7 @@ fn start_relay(kube: &Namespace) -> Relay {
 }
 
 #[test]
-fn objects_are_listed_again_after_a_lost_connection() {
+fn kubernetes_objects_are_listed_again_after_a_lost_connection() {
     let Some(kube) = Namespace::create() else { return };
     // These 500 Services fill the first page of the list response.
     for number in 0..500 {
@@ -32,7 +32,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
         kube.add_service(name, &["192.0.2.1"]);
         kube.patch(SERVICES, name, &json!({"metadata": {"labels": {"paged": "yes"}}}));
     }
-    let relay = start_relay(&kube);
+    let relay = start_api_server_relay(&kube);
     let node = kube.start_node(&["enabled=true", "namespaces=*=prod", "selector=paged=yes"]);
     let port = node.http_port();
     wait_for_instances(port, "orders", &["192.0.2.1"]);
@@ -63,7 +63,7 @@ fn objects_are_listed_again_after_a_lost_connection() {
 fn imported_instances_are_kept_during_an_api_server_outage() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1", "192.0.2.2"]);
-    let relay = start_relay(&kube);
+    let relay = start_api_server_relay(&kube);
     let mut node = kube.start_node(&IMPORT);
     let port = node.http_port();
     wait_for_instances(port, "orders", &["192.0.2.1", "192.0.2.2"]);
@@ -84,13 +84,13 @@ fn imported_instances_are_kept_during_an_api_server_outage() {
 }
 
 #[test]
-fn sync_recovers_after_a_panic() {
+fn kubernetes_sync_recovers_after_a_panic() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     let node = kube.start_node_with(&IMPORT, &[("NACRE_FAILPOINT_PANIC", "kubernetes")]);
     wait_for_log(&node, "internal error in kubernetes");
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
-    until("the alert is cleared", || status(&node).is_ok());
+    until("the alert is cleared", || nacre_status(&node).is_ok());
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use crate::kubernetes::api_server::{ADMIN_TOKEN, NACRE_TOKEN};
 use crate::kubernetes::incoming::{IMPORT, wait_for_instances};
 use crate::kubernetes::support::{
-    Namespace, healthy_addresses, status, until, wait_for_alert, wait_for_log,
+    Namespace, healthy_addresses, nacre_status, until, wait_for_alert, wait_for_log,
 };
 use nacre_testkit::certificates::Certificates;
 use serde_json::json;
@@ -28,7 +28,7 @@ fn invalid_credentials_are_reported_and_reloaded() {
     wait_for_alert(&node, "HTTP 401: Unauthorized");
     fs::write(&token_file, format!("{NACRE_TOKEN}\n")).expect("write the token");
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
-    until("the alert is cleared", || status(&node).is_ok());
+    until("the alert is cleared", || nacre_status(&node).is_ok());
     assert!(!node.log_tail().contains("panic"));
 }
 

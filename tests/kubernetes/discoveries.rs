@@ -8,7 +8,7 @@ use crate::kubernetes::support::{
 use serde_json::json;
 
 #[test]
-fn a_service_discovery_imports_services_and_reports_them() {
+fn service_discovery_resource_imports_services_and_reports_status() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     kube.add_service("users", &["192.0.2.2"]);

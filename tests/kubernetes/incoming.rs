@@ -1,8 +1,8 @@
 //! Tests the import of Kubernetes Services as nacre services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, counter_value, healthy_addresses, instance_list, request_ok,
-    run_command, slice_manifest, status, until, wait_for_alert,
+    Namespace, SERVICES, SLICES, counter_value, healthy_addresses, instance_list, nacre_status,
+    request_ok, run_command, slice_manifest, until, wait_for_alert,
 };
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::Nodes;
@@ -78,7 +78,7 @@ fn kubernetes_is_authoritative_for_imported_instances() {
 }
 
 #[test]
-fn other_instances_of_an_imported_service_keep_their_health_checks() {
+fn non_kubernetes_instances_of_an_imported_service_keep_their_health_checks() {
     let Some(kube) = Namespace::create() else { return };
     let node = kube.start_node(&IMPORT);
     let port = node.http_port();
@@ -183,6 +183,6 @@ fn mass_deletions_of_services_wait_for_confirmation() {
     let confirm = || run_command(&node, &["kubernetes", "confirm-deletions"]);
     assert_eq!(confirm().as_deref(), Ok("confirmed the deletion of 11 services\n"));
     names[1..].iter().for_each(|name| wait_for_instances(port, name, &[]));
-    until("the alert is cleared", || status(&node).is_ok());
+    until("the alert is cleared", || nacre_status(&node).is_ok());
     assert!(confirm().is_err());
 }

@@ -1,8 +1,8 @@
 //! Tests of exporting nacre services as Kubernetes Services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, healthy_addresses, request_ok, run_command, service_manifest,
-    status, until, wait_for_alert,
+    Namespace, SERVICES, SLICES, healthy_addresses, nacre_status, request_ok, run_command,
+    service_manifest, until, wait_for_alert,
 };
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ fn endpoints_follow_instance_registrations_and_removals() {
 }
 
 #[test]
-fn the_endpoints_of_a_private_mcp_server_are_not_published() {
+fn the_endpoints_of_a_private_mcp_server_are_not_exported_to_kubernetes() {
     let Some(kube) = Namespace::create() else { return };
     let auth = [("NACOS_AUTH_ENABLE", "true"), ("NACOS_AUTH_ADMIN_ENABLE", "false")];
     let node = kube.start_node_with(&["publish=public=NS"], &auth);
@@ -94,7 +94,7 @@ fn the_endpoints_of_a_private_mcp_server_are_not_published() {
 }
 
 #[test]
-fn objects_of_other_owners_are_never_changed() {
+fn kubernetes_objects_of_other_owners_are_never_changed() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     let mut other = service_manifest();
@@ -118,7 +118,7 @@ fn objects_of_other_owners_are_never_changed() {
 }
 
 #[test]
-fn a_service_that_a_user_takes_over_is_not_deleted() {
+fn a_kubernetes_service_that_a_user_takes_over_is_not_deleted() {
     let Some(kube) = Namespace::create() else { return };
     let node = kube.start_node(&[PUBLISH]);
     register(&node, "orders", "192.0.2.1");
@@ -135,7 +135,7 @@ fn a_service_that_a_user_takes_over_is_not_deleted() {
 }
 
 #[test]
-fn name_collisions_are_reported_and_host_names_are_not_published() {
+fn name_collisions_are_reported_and_host_name_instances_are_not_exported() {
     let Some(kube) = Namespace::create() else { return };
     let node = kube.start_node(&[PUBLISH]);
     register(&node, "a-host", "localhost");
@@ -151,7 +151,7 @@ fn name_collisions_are_reported_and_host_names_are_not_published() {
 }
 
 #[test]
-fn wiped_node_deletes_no_service_without_confirmation() {
+fn node_with_wiped_data_deletes_no_kubernetes_service_without_confirmation() {
     let Some(kube) = Namespace::create() else { return };
     let mut node = kube.start_node(&[PUBLISH]);
     for name in ["orders", "users"] {
@@ -168,5 +168,5 @@ fn wiped_node_deletes_no_service_without_confirmation() {
     assert_eq!((kube.list(SERVICES), kube.list(SLICES)), before);
     run_command(&node, &["kubernetes", "confirm-deletions"]).expect("a confirmation");
     until("they are deleted", || kube.list(SERVICES).is_empty() && kube.list(SLICES).is_empty());
-    until("the alert is cleared", || status(&node).is_ok());
+    until("the alert is cleared", || nacre_status(&node).is_ok());
 }

@@ -143,13 +143,13 @@ pub fn run_command(node: &Server, arguments: &[&str]) -> Result<String, String> 
     if output.status.success() { Ok(text) } else { Err(text) }
 }
 
-pub fn status(node: &Server) -> Result<String, String> {
+pub fn nacre_status(node: &Server) -> Result<String, String> {
     run_command(node, &["status"])
 }
 
 #[track_caller]
 pub fn wait_for_alert(node: &Server, text: &str) {
-    until(text, || status(node).is_err_and(|output| output.contains(text)));
+    until(text, || nacre_status(node).is_err_and(|output| output.contains(text)));
 }
 
 #[track_caller]

@@ -51,14 +51,14 @@ fn start_proxy(kube: &Namespace, reply: fn(usize, bool) -> Reply) -> RequestTime
 }
 
 /// Waits for request `number` (from 0), and returns how long after the first request it arrived.
-fn time_until_request(arrivals: &RequestTimes, number: usize) -> Duration {
+fn time_until_nth_request(arrivals: &RequestTimes, number: usize) -> Duration {
     until("the request arrives", || arrivals.lock().unwrap().len() > number);
     let arrivals = arrivals.lock().unwrap();
     arrivals[number] - arrivals[0]
 }
 
 #[test]
-fn retry_after_is_honoured() {
+fn request_is_retried_only_after_the_retry_after_delay() {
     let Some(kube) = Namespace::create() else { return };
     kube.add_service("orders", &["192.0.2.1"]);
     let arrivals = start_proxy(&kube, |number, _| match number {
@@ -67,7 +67,7 @@ fn retry_after_is_honoured() {
     });
     let node = kube.start_node(&IMPORT);
     wait_for_instances(node.http_port(), "orders", &["192.0.2.1"]);
-    assert!(time_until_request(&arrivals, 1) > Duration::from_millis(2_900));
+    assert!(time_until_nth_request(&arrivals, 1) > Duration::from_millis(2_900));
     wait_for_log(&node, "HTTP 429");
 }
 
@@ -77,7 +77,7 @@ fn watches_that_end_immediately_are_reopened_with_backoff() {
     let arrivals = start_proxy(&kube, |_, _| Reply::Forward);
     let _node = kube.start_node(&IMPORT);
     // Expect a list, a watch and four retries (after 0.25, 0.5, 1 and 2 s), or a 1 s watch.
-    assert!(time_until_request(&arrivals, 5) > Duration::from_millis(1_500));
+    assert!(time_until_nth_request(&arrivals, 5) > Duration::from_millis(1_500));
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn repeatedly_expiring_watch_is_relisted_with_backoff() {
         false => Reply::Forward,
     });
     let node = kube.start_node(&IMPORT);
-    assert!(time_until_request(&arrivals, 6) > Duration::from_millis(1_500));
+    assert!(time_until_nth_request(&arrivals, 6) > Duration::from_millis(1_500));
     wait_for_alert(&node, "HTTP 410");
 }
 

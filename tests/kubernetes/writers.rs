@@ -68,7 +68,7 @@ fn concurrent_writers_never_undo_acknowledged_changes() {
     // Check for lost lines now too, because resolving the conflicts would restore them.
     run.assert_nothing_lost();
     until("all stores have the same contents", || {
-        SHARED_IDS.map(|id| run.merge_versions(id)) == [true; 3]
+        SHARED_IDS.map(|id| run.merge_store_contents(id)) == [true; 3]
     });
     run.assert_nothing_lost();
 }
@@ -97,7 +97,7 @@ impl Scenario {
 
     /// Creates the shared configs in all stores, and checks that changes flow between them.
     fn set_up_shared_configs(&mut self) -> Bridge {
-        assert!(self.apply_files(&self.repository), "the first apply");
+        assert!(self.try_apply_files(&self.repository), "the first apply");
         for id in SHARED_IDS {
             assert!(self.compare_and_swap(Store::Old, id, None, "start\n"));
         }
@@ -123,7 +123,7 @@ impl Scenario {
             self.edit(store, id);
         }
         until("both edits are in all stores", || {
-            let has = |store, id| self.read(store, id).is_some_and(|it| it != "start\n");
+            let has = |store, id| self.read_config(store, id).is_some_and(|it| it != "start\n");
             Store::ALL
                 .into_iter()
                 .all(|store| has(store, SHARED_IDS[0]) && has(store, SHARED_IDS[1]))
@@ -132,8 +132,9 @@ impl Scenario {
     }
 
     /// Merges a config across all stores, as an operator would. Returns true if they were equal.
-    fn merge_versions(&self, id: &str) -> bool {
-        let contents = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
+    fn merge_store_contents(&self, id: &str) -> bool {
+        let contents =
+            Store::ALL.map(|store| self.read_config(store, id).expect("a shared config"));
         let mut seen = BTreeSet::new();
         let lines = contents.iter().flat_map(|content| content.split_inclusive('\n'));
         let merged: String = lines.filter(|line| seen.insert(*line)).collect();
@@ -147,7 +148,8 @@ impl Scenario {
     fn assert_nothing_lost(&self) {
         for id in SHARED_IDS {
             // Read the stores before the history: a line reaches the node before a store drops it.
-            let current = Store::ALL.map(|store| self.read(store, id).expect("a shared config"));
+            let current =
+                Store::ALL.map(|store| self.read_config(store, id).expect("a shared config"));
             let versions = self.content_history(id);
             for pair in versions.windows(2).filter(|pair| !self.overwrites.contains(&pair[1])) {
                 let lost: Vec<_> =
@@ -160,7 +162,7 @@ impl Scenario {
             }
         }
         for (id, (_, store, must_exist)) in &self.private {
-            assert_eq!(self.read(*store, id).as_ref(), must_exist.then_some(id), "{id}");
+            assert_eq!(self.read_config(*store, id).as_ref(), must_exist.then_some(id), "{id}");
         }
         for version in &self.prompt_versions {
             let prompt = self.prompt_api("GET", "version", &[("version", version)]);

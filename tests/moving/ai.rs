@@ -2,7 +2,7 @@
 
 use crate::moving::process;
 use crate::moving::recorded::MockNacos;
-use crate::moving::support::{data, delete, import, post, post_with, put, run_command, until};
+use crate::moving::support::{delete, get_data, import, post, post_with, put, run_command, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
@@ -25,11 +25,11 @@ fn publish_prompt(server: &Server, version: &str) {
 /// A skill name so long that the config groups of its versions are named by a digest.
 const SKILL: &str = "review-with-a-name-that-is-too-long-for-a-hexadecimal-group";
 
-fn create_resources(server: &Server) {
-    create_resources_with(server, "1.0.0", "8001");
+fn create_ai_resources(server: &Server) {
+    create_ai_resources_with(server, "1.0.0", "8001");
 }
 
-fn create_resources_with(server: &Server, version: &str, port: &str) {
+fn create_ai_resources_with(server: &Server, version: &str, port: &str) {
     let mcp = json!({"name": "weather", "protocol": "mcp-sse", "versionDetail": {"version": "1"}});
     let tools = json!({"tools": [{"name": "forecast", "inputSchema": {"type": "object"}}]});
     let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": port}});
@@ -74,13 +74,13 @@ fn create_resources_with(server: &Server, version: &str, port: &str) {
 #[test]
 fn ai_registry_is_imported_from_another_nacre() {
     let (old, new) = (Server::start(), Server::start());
-    create_resources(&old);
+    create_ai_resources(&old);
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && text.contains("held locks") && !text.contains("AI resources"), "{text}");
 
     let mcp = [("mcpName", "weather")];
     until("the fixed address is listed", || {
-        data(&new, &ai_path("mcp"), &mcp)["backendEndpoints"][0]["port"] == 8001
+        get_data(&new, &ai_path("mcp"), &mcp)["backendEndpoints"][0]["port"] == 8001
     });
     let queries: [(&str, &[(&str, &str)]); 6] = [
         ("mcp", &mcp),
@@ -91,9 +91,9 @@ fn ai_registry_is_imported_from_another_nacre() {
         ("skills/version", &[("skillName", SKILL), ("version", "1.0.0")]),
     ];
     for (path, pairs) in queries {
-        let original = data(&old, &ai_path(path), pairs);
+        let original = get_data(&old, &ai_path(path), pairs);
         assert!(original.is_object(), "{path}");
-        assert_eq!(data(&new, &ai_path(path), pairs), original, "{path}");
+        assert_eq!(get_data(&new, &ai_path(path), pairs), original, "{path}");
     }
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && text.contains("copied: 0 configs"), "{text}");
@@ -102,10 +102,10 @@ fn ai_registry_is_imported_from_another_nacre() {
 /// The group, data ID and MD5 of every config, in the order of creation.
 fn list_configs(server: &Server) -> Vec<[String; 3]> {
     let pairs = [("includeInternal", "true"), ("pageNo", "1"), ("pageSize", "100")];
-    let mut page = data(server, "/v3/admin/cs/config/list", &pairs);
+    let mut page = get_data(server, "/v3/admin/cs/config/list", &pairs);
     let rows = page["pageItems"].as_array_mut().expect("a list");
     for group in ["nacre-ai-record", "nacre-ai-content"] {
-        let internal = data(server, &ai_path("storage/list"), &[("groupName", group)]);
+        let internal = get_data(server, &ai_path("storage/list"), &[("groupName", group)]);
         rows.extend_from_slice(internal["pageItems"].as_array().expect("a list"));
     }
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
@@ -118,7 +118,7 @@ fn remove_config(server: &Server, [group, data_id, _]: &[String; 3]) {
 }
 
 fn mcp_ports(server: &Server) -> Vec<Value> {
-    let mcp = data(server, &ai_path("mcp"), &[("mcpName", "weather")]);
+    let mcp = get_data(server, &ai_path("mcp"), &[("mcpName", "weather")]);
     let endpoints = mcp["backendEndpoints"].as_array().into_iter().flatten();
     endpoints.map(|endpoint| endpoint["port"].clone()).collect()
 }
@@ -126,8 +126,8 @@ fn mcp_ports(server: &Server) -> Vec<Value> {
 #[test]
 fn import_skips_a_conflicting_ai_resource_entirely() {
     let (old, new) = (Server::start(), Server::start());
-    create_resources(&old);
-    create_resources_with(&new, "1.5.0", "8002");
+    create_ai_resources(&old);
+    create_ai_resources_with(&new, "1.5.0", "8002");
     let existing = list_configs(&new);
     let assert_skipped = |policy| {
         let (text, exit) = import(&old.address(), &new, &["--conflict", policy]);
@@ -166,7 +166,7 @@ fn import_skips_a_conflicting_ai_resource_entirely() {
 #[test]
 fn private_mcp_server_is_never_public_during_an_import() {
     let (old, new) = (Server::start(), Server::start());
-    create_resources(&old);
+    create_ai_resources(&old);
     put(&old, &ai_path("mcp/scope"), &[("mcpName", "weather"), ("scope", "PRIVATE")]);
     assert_eq!(import(&old.address(), &new, &["--jobs", "1"]).1, 0);
     let mut written = list_configs(&new);
@@ -192,12 +192,12 @@ fn private_mcp_server_is_never_public_during_an_import() {
 }
 
 fn run_bridge_once(old: &Server, new: &Server) -> (String, i32) {
-    let mut command = process::command(&old.address(), new, &["--once", "--state"]);
+    let mut command = process::bridge_cmd(&old.address(), new, &["--once", "--state"]);
     run_command(command.arg(new.home().join("bridge")))
 }
 
 #[test]
-fn bridge_copies_entire_resources_and_never_merges_them() {
+fn bridge_copies_entire_ai_resources_and_never_merges_them() {
     let (old, new) = (Server::start(), Server::start());
     let stored = |server| {
         let mut all = list_configs(server);
@@ -209,7 +209,7 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
         assert_eq!(exit, 0, "{text}");
     };
     let (mcp, prompt) = (("mcpName", "weather"), ("promptKey", "greeting"));
-    create_resources(&old);
+    create_ai_resources(&old);
     put(&old, &ai_path("mcp/scope"), &[mcp, ("scope", "PRIVATE")]);
     synchronize();
     assert_eq!(stored(&new), stored(&old));
@@ -239,14 +239,14 @@ fn bridge_copies_entire_resources_and_never_merges_them() {
     let remaining: Vec<_> =
         list_configs(&new).into_iter().filter(is_prompt).map(|[group, ..]| group).collect();
     assert_eq!(remaining, ["nacre-ai-record"], "only the tombstone");
-    assert_eq!(data(&new, &ai_path("prompt/list"), &[])["totalCount"], 0);
+    assert_eq!(get_data(&new, &ai_path("prompt/list"), &[])["totalCount"], 0);
 }
 
 #[test]
 fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("bridge");
-    create_resources(&old);
+    create_ai_resources(&old);
     assert_eq!(import(&old.address(), &new, &["--state", state.to_str().expect("a path")]).1, 0);
     delete(&new, &ai_path("prompt"), &[("promptKey", "greeting")]);
     // Deleting an agent card leaves no tombstone; only the import's state shows that it existed.
@@ -261,7 +261,7 @@ fn bridge_does_not_undo_deletions_without_a_valid_baseline() {
     assert!(text.contains("Travel Agent: deleted on the old server before"), "{text}");
 
     // Simulate a restore from backup: the baseline records the deletion under another cluster ID.
-    let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
+    let id = |server| get_data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
     let write_baselines = |old: &str| {
         let fixture = include_str!("recorded/ai-resources.json");
         let baselines = fixture.replace("\"OLD\"", old).replace("\"NEW\"", &id(&new));
@@ -289,13 +289,13 @@ fn ai_config_with_unknown_scope_is_not_copied() {
 
 /// Release 0.1 has no AI storage API, and serves the resources' records as ordinary configs.
 #[test]
-fn a_private_resource_of_release_0_1_keeps_its_record() {
+fn private_ai_resource_imported_from_release_0_1_keeps_its_record() {
     let origin = Server::start();
     publish_prompt(&origin, "1.0.0");
     put(&origin, &ai_path("prompt/scope"), &[("promptKey", "greeting"), ("scope", "PRIVATE")]);
     let stored = list_configs(&origin);
     let read = |[group, id, _]: &[String; 3]| {
-        data(&origin, &ai_path("storage"), &[("groupName", group), ("dataId", id)])
+        get_data(&origin, &ai_path("storage"), &[("groupName", group), ("dataId", id)])
     };
     let rows: Vec<_> = stored.iter().map(read).collect();
     let list = |group: &str| {
@@ -322,12 +322,12 @@ fn a_private_resource_of_release_0_1_keeps_its_record() {
     let responses: Vec<_> = responses.iter().map(|it| (&*it.0, it.1, it.2.clone())).collect();
     let new = Server::start();
     let (text, _) = import_from_mock(&start_mock_nacos_3_3(&responses), &new);
-    let prompt = data(&new, &ai_path("prompt/governance"), &[("promptKey", "greeting")]);
+    let prompt = get_data(&new, &ai_path("prompt/governance"), &[("promptKey", "greeting")]);
     assert_eq!(prompt["scope"], "PRIVATE", "{text}");
 }
 
 #[test]
-fn rejected_resource_leaves_no_partial_configs() {
+fn rejected_ai_resource_leaves_no_partial_configs() {
     // The size limit admits the prompt's content but not its record.
     let limits = ["-D", "isCapacityLimitCheck=true", "-D", "defaultMaxSize=200"];
     let (old, new) = (Server::start(), Server::start_with(&limits));
@@ -338,7 +338,7 @@ fn rejected_resource_leaves_no_partial_configs() {
 }
 
 #[test]
-fn http_client_index_is_not_imported_as_a_namespace() {
+fn internal_index_of_ai_http_clients_is_not_imported_as_a_namespace() {
     let (old, new) = (Server::start(), Server::start());
     let mcp = json!({"name": "live", "protocol": "mcp-sse", "versionDetail": {"version": "1"}});
     let name = ("mcpName", "live");
@@ -379,13 +379,13 @@ fn import_from_mock(old: &MockNacos, new: &Server) -> (String, i32) {
     (text, exit)
 }
 
-fn version(version: &str, status: &str) -> Value {
-    json!({"version": version, "status": status})
+fn version_json(version_json: &str, status: &str) -> Value {
+    json!({"version": version_json, "status": status})
 }
 
 #[test]
-fn resources_stored_only_in_nacos_tables_are_reported() {
-    let versions = json!([version("1.0.0", "online"), version("1.1.0", "draft")]);
+fn ai_resources_stored_only_in_nacos_tables_are_reported_by_import() {
+    let versions = json!([version_json("1.0.0", "online"), version_json("1.1.0", "draft")]);
     let old = start_mock_nacos_3_3(&[
         ("mcp/list?namespaceId=dev", 200, page_json(1, json!([{"name": "weather"}]))),
         ("mcp/versions", 200, page_json(2, versions.clone())),
@@ -419,7 +419,7 @@ fn imported_private_mcp_server_keeps_its_scope_and_owner() {
     let server = json!({"name": "weather", "id": "1f", "scope": "PRIVATE", "owner": "alice"});
     let old = start_mock_nacos_3_3(&[
         ("mcp/list?namespaceId=public", 200, page_json(1, json!([server]))),
-        ("mcp/versions", 200, page_json(1, json!([version("1", "online")]))),
+        ("mcp/versions", 200, page_json(1, json!([version_json("1", "online")]))),
         (
             "/v3/admin/cs/config?dataId=1f-mcp-versions.json",
             200,
@@ -429,24 +429,24 @@ fn imported_private_mcp_server_keeps_its_scope_and_owner() {
     let new = Server::start();
     let (text, _) = import_from_mock(&old, &new);
     let record = [("groupName", "nacre-ai-record"), ("dataId", "mcp.weather.json")];
-    let record = data(&new, &ai_path("storage"), &record)["content"].take();
+    let record = get_data(&new, &ai_path("storage"), &record)["content"].take();
     let record: Value = record.as_str().and_then(|it| it.parse().ok()).expect(&text);
     assert_eq!(
         [&record["scope"], &record["owner"], &record["extra"]["id"]],
         ["PRIVATE", "alice", "1f"]
     );
     assert_eq!(
-        data(&new, &ai_path("mcp/versions"), &[("mcpName", "weather")])["totalCount"],
+        get_data(&new, &ai_path("mcp/versions"), &[("mcpName", "weather")])["totalCount"],
         1,
         "{text}"
     );
 }
 
 #[test]
-fn the_import_is_complete_once_the_reported_versions_are_published() {
+fn import_succeeds_once_the_versions_it_reported_missing_are_published() {
     let old = start_mock_nacos_3_3(&[
         ("prompt/list?namespaceId=public", 200, page_json(1, json!([{"promptKey": "greeting"}]))),
-        ("prompt/versions", 200, page_json(1, json!([version("1.0.0", "online")]))),
+        ("prompt/versions", 200, page_json(1, json!([version_json("1.0.0", "online")]))),
     ]);
     let new = Server::start();
     let (text, exit) = import_from_mock(&old, &new);
@@ -459,16 +459,18 @@ fn the_import_is_complete_once_the_reported_versions_are_published() {
 #[test]
 fn bridge_does_not_copy_private_mcp_endpoints_to_nacos() {
     let (old, new) = (Server::start(), Server::start());
-    let nacos = process::Proxy::as_2_x(&old);
+    let nacos = process::Proxy::imitating_nacos_2_x(&old);
     let name = ("mcpName", "weather");
     let set_scope = |scope| put(&new, &ai_path("mcp/scope"), &[name, ("scope", scope)]);
     let roll_back = || {
         let flags = ["--mode", "to-old", "--conflict", "overwrite", "--once", "--state"];
-        run_command(process::command(&nacos.address(), &new, &flags).arg(new.home().join("bridge")))
+        run_command(
+            process::bridge_cmd(&nacos.address(), &new, &flags).arg(new.home().join("bridge")),
+        )
     };
     let count = |server, service| {
         let service = [("groupName", "mcp-endpoints"), ("serviceName", service)];
-        data(server, "/v3/client/ns/instance/list", &service).as_array().map_or(0, Vec::len)
+        get_data(server, "/v3/client/ns/instance/list", &service).as_array().map_or(0, Vec::len)
     };
     let server = |version| json!({"name": name.1, "protocol": "mcp-sse", "version": version});
     let address = json!({"type": "DIRECT", "data": {"address": "127.0.0.1", "port": 81}});
@@ -523,7 +525,7 @@ fn endpoint_counts(server: &Server, name: &str) -> [usize; 2] {
     ["fixed", "live"].map(|version| {
         let service = format!("{name}::{version}");
         let service = [("groupName", "mcp-endpoints"), ("serviceName", &service)];
-        data(server, "/v3/client/ns/instance/list", &service).as_array().map_or(0, Vec::len)
+        get_data(server, "/v3/client/ns/instance/list", &service).as_array().map_or(0, Vec::len)
     })
 }
 
@@ -536,7 +538,7 @@ fn private_mcp_endpoints_are_never_copied_as_public() {
     };
     let is_private = |name: &str| {
         let record = [("groupName", "nacre-ai-record"), ("dataId", &format!("mcp.{name}.json"))];
-        data(&new, &ai_path("storage"), &record)["content"].to_string().contains("PRIVATE")
+        get_data(&new, &ai_path("storage"), &record)["content"].to_string().contains("PRIVATE")
     };
     create_deleted("imported");
     let (text, exit) = import(&old.address(), &new, &[]);

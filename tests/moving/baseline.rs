@@ -2,8 +2,8 @@
 
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{
-    config_count, create_administrator, data, get, get_content, import, post, post_with, publish,
-    remove, request, run_command, until,
+    config_count, create_administrator, get, get_content, get_data, import, post, post_with,
+    publish, remove_config, request, run_command, until,
 };
 use nacre_testkit::server::{Server, binary};
 use std::process::Command;
@@ -35,7 +35,7 @@ fn config_changes_sync_both_ways() {
 #[test]
 fn config_changes_sync_both_ways_with_nacos_2_x() {
     let old = Server::start();
-    check_configs_sync_both_ways(&old, &Proxy::as_2_x(&old).address());
+    check_configs_sync_both_ways(&old, &Proxy::imitating_nacos_2_x(&old).address());
 }
 
 fn check_configs_sync_both_ways(old: &Server, address: &str) {
@@ -53,9 +53,9 @@ fn check_configs_sync_both_ways(old: &Server, address: &str) {
         publish(from, "from-old", &content);
         until("it is copied", || has_content(to, "from-old", &content));
     }
-    remove(&new, "from-new");
+    remove_config(&new, "from-new");
     until("the removal is copied", || get_content(old, "from-new").is_none());
-    let namespaces = data(&new, "/v3/admin/core/namespace/list", &[]);
+    let namespaces = get_data(&new, "/v3/admin/core/namespace/list", &[]);
     assert!(namespaces.to_string().contains("\"dev\""), "{namespaces}");
     wait_for_sync(&bridge, 1);
 }
@@ -97,7 +97,7 @@ fn baseline_survives_a_bridge_restart() {
     }
     let mut bridge = Bridge::start(&old.address(), &new);
     wait_for_sync(&bridge, 4);
-    let (text, exit) = run_command(&mut process::command(&old.address(), &new, &["--once"]));
+    let (text, exit) = run_command(&mut process::bridge_cmd(&old.address(), &new, &["--once"]));
     assert!(exit == 2 && text.contains("another bridge is running"), "{text}");
     bridge.kill();
     for (server, data_id, content) in
@@ -105,8 +105,8 @@ fn baseline_survives_a_bridge_restart() {
     {
         publish(server, data_id, content);
     }
-    remove(&new, "gone");
-    let once = |more: &[&str]| run_command(&mut process::command(&old.address(), &new, more));
+    remove_config(&new, "gone");
+    let once = |more: &[&str]| run_command(&mut process::bridge_cmd(&old.address(), &new, more));
 
     let (text, exit) = once(&["--dry-run"]);
     assert!(exit == 1 && text.contains("config public G gone: delete on the old server"), "{text}");
@@ -131,14 +131,14 @@ fn cleaning_up_a_trial_import_deletes_nothing_on_the_old_server() {
     let (old, new) = (Server::start(), Server::start());
     (0..3).for_each(|number| publish(&old, &format!("c{number}"), "1"));
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
-    (0..3).for_each(|number| remove(&new, &format!("c{number}")));
+    (0..3).for_each(|number| remove_config(&new, &format!("c{number}")));
     let bridge = Bridge::start(&old.address(), &new);
     bridge.wait_for_conflicts(3);
     assert_eq!(config_count(&old, "public"), 3);
 }
 
 #[test]
-fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
+fn restoring_the_new_server_does_not_roll_back_the_old_server() {
     let (old, mut new) = (Server::start(), Server::start());
     publish(&old, "changed", "1");
     publish(&old, "deleted", "1");
@@ -147,7 +147,7 @@ fn a_restore_of_the_new_server_does_not_roll_the_old_one_back() {
     let (backup, data) = (new.home().join("backup"), new.home().join("data"));
     run_ok(Command::new(binary()).arg("backup").arg(&backup).arg("--data").arg(&data));
     publish(&old, "changed", "2");
-    remove(&old, "deleted");
+    remove_config(&old, "deleted");
     publish(&old, "created", "1");
     until("all is copied", || {
         has_content(&new, "changed", "2")
@@ -175,7 +175,7 @@ fn a_restore_of_an_old_server_without_a_cluster_id_is_a_conflict() {
     old.start_again();
     publish(&old, "changed", "2");
     publish(&old, "created", "1");
-    let bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
+    let bridge = Bridge::start(&Proxy::imitating_nacos_2_x(&old).address(), &new);
     wait_for_sync(&bridge, 2);
 
     old.kill();
@@ -195,7 +195,7 @@ fn a_restore_of_an_old_server_without_a_cluster_id_is_a_conflict() {
 }
 
 #[test]
-fn restoring_new_server_from_disk_snapshot_leaves_old_one_unchanged() {
+fn restoring_new_server_from_disk_snapshot_leaves_old_server_unchanged() {
     let (old, mut new) = (Server::start(), Server::start());
     publish(&old, "a", "1");
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
@@ -232,8 +232,9 @@ fn restoring_new_server_from_disk_snapshot_leaves_old_one_unchanged() {
 fn an_outdated_baseline_does_not_undo_a_rollback() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("given");
-    let once =
-        || run_command(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
+    let once = || {
+        run_command(process::bridge_cmd(&old.address(), &new, &["--once", "--state"]).arg(&state))
+    };
     publish(&old, "a", "1");
     assert_eq!(once().1, 0);
     let outdated = std::fs::read(state.join("baseline.v1.jsonl")).expect("the baseline");
@@ -261,13 +262,13 @@ fn configs_are_copied_back_to_a_wiped_old_server() {
 }
 
 #[test]
-fn a_mass_deletion_waits_for_confirmation_also_after_a_restart() {
+fn a_mass_deletion_still_waits_for_confirmation_after_a_bridge_restart() {
     let (old, new) = (Server::start(), Server::start());
     (0..4).for_each(|number| publish(&old, &format!("c{number}"), "1"));
     let mut bridge = Bridge::start_with(&old.address(), &new, &["--max-deletions", "2"]);
     wait_for_sync(&bridge, 4);
     bridge.kill();
-    (0..3).for_each(|number| remove(&new, &format!("c{number}")));
+    (0..3).for_each(|number| remove_config(&new, &format!("c{number}")));
     bridge.start_again();
     let conflicts = bridge.wait_for_conflicts(3);
     assert_eq!(
@@ -291,7 +292,7 @@ fn bridge_mode_limits_the_direction_of_config_sync() {
     publish(&old, "from-old", "1");
     publish(&new, "from-new", "1");
     for (mode, counts) in [("instances-only", (1, 1)), ("to-new", (1, 2)), ("to-old", (2, 2))] {
-        run_ok(&mut process::command(&old.address(), &new, &["--once", "--mode", mode]));
+        run_ok(&mut process::bridge_cmd(&old.address(), &new, &["--once", "--mode", mode]));
         assert_eq!((config_count(&old, "public"), config_count(&new, "public")), counts, "{mode}");
     }
 }
@@ -301,14 +302,14 @@ fn a_rollback_reverts_the_old_servers_edits_or_fails() {
     let (old, new) = (Server::start(), Server::start());
     let once = |more: &[&str]| {
         run_command(
-            process::command(&old.address(), &new, &["--once", "--mode", "to-old"]).args(more),
+            process::bridge_cmd(&old.address(), &new, &["--once", "--mode", "to-old"]).args(more),
         )
     };
     publish(&new, "edited", "1");
     publish(&new, "deleted", "1");
     assert_eq!(once(&[]).1, 0);
     publish(&old, "edited", "stray");
-    remove(&old, "deleted");
+    remove_config(&old, "deleted");
     let (text, exit) = once(&[]);
     assert!(exit == 1 && has_content(&old, "edited", "stray"), "{text}");
     let (text, exit) = once(&["--conflict", "overwrite"]);
@@ -326,7 +327,7 @@ fn a_rollback_reverts_the_old_servers_edits_or_fails() {
 fn config_attributes_are_copied_and_never_erased() {
     let (old, new) = (Server::start(), Server::start());
     let name = [("dataId", "a"), ("groupName", "G")];
-    let tags = |server| data(server, "/v3/admin/cs/config", &name)["configTags"].clone();
+    let tags = |server| get_data(server, "/v3/admin/cs/config", &name)["configTags"].clone();
     let tag = |tags| {
         let values = [("content", "1"), ("configTags", tags)];
         post(&old, "/v3/admin/cs/config", &[name, values].concat());
@@ -353,8 +354,9 @@ fn config_attributes_are_copied_and_never_erased() {
 fn legacy_baseline_without_attributes_is_upgraded() {
     let (old, new) = (Server::start(), Server::start());
     let state = new.home().join("given");
-    let once =
-        || run_command(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state));
+    let once = || {
+        run_command(process::bridge_cmd(&old.address(), &new, &["--once", "--state"]).arg(&state))
+    };
     let publish_yaml = |content| {
         let pairs = [("dataId", "a"), ("groupName", "G"), ("type", "yaml"), ("content", content)];
         post(&old, "/v3/admin/cs/config", &pairs);
@@ -373,7 +375,7 @@ fn legacy_baseline_without_attributes_is_upgraded() {
 }
 
 #[test]
-fn config_sync_is_disabled_for_a_shared_database() {
+fn config_sync_is_disabled_if_both_servers_share_a_database() {
     // Simulates a shared database: after the same writes, two fresh servers list the same row IDs.
     let (old, new) = (Server::start(), Server::start());
     publish(&old, "a", "1");
@@ -384,19 +386,19 @@ fn config_sync_is_disabled_for_a_shared_database() {
     command.args(["bridge", &old.address(), "--to", &with_database.address(), "--dry-run"]);
     let (text, exit) = run_command(&mut command);
     assert!(exit == 0 && text.contains("appear to use one database"), "{text}");
-    remove(&new, "a");
+    remove_config(&new, "a");
     publish(&new, "a", "another row");
     let (text, exit) = run_command(&mut command);
     assert!(exit == 1 && !text.contains("one database"), "{text}");
 }
 
 #[test]
-fn rejected_config_does_not_block_other_copies() {
+fn config_rejected_by_a_server_does_not_block_copying_others() {
     let old = Server::start();
     let new = Server::start_with(&["-D", "maxContent=1024"]);
     publish(&old, "a-large", &"x".repeat(2_000));
     publish(&old, "b-small", "1");
-    let (text, exit) = run_command(&mut process::command(&old.address(), &new, &["--once"]));
+    let (text, exit) = run_command(&mut process::bridge_cmd(&old.address(), &new, &["--once"]));
     assert!(exit == 1 && text.contains("failed: config public G a-large"), "{text}");
     assert!(has_content(&new, "b-small", "1"));
 }
@@ -426,14 +428,14 @@ fn encrypted_configs_keep_their_stored_form() {
     let (old, new) = (Server::start(), Server::start());
     let stored = |server: &Server, data_id: &str| {
         let config =
-            data(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
+            get_data(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
         ["content", "md5", "encryptedDataKey"].map(|member| config[member].clone())
     };
     publish(&old, "cipher-aes-db", "one");
     // Store a `cipher-` config as plaintext, as Nacos does without the encryption plugin.
     let plain = [("dataId", "cipher-aes-plain"), ("groupName", "G"), ("content", "text")];
     post_with(&old, "/v3/admin/cs/config", &plain, &[("nacre-verbatim", "true")]);
-    let address = Proxy::as_2_x(&old).address();
+    let address = Proxy::imitating_nacos_2_x(&old).address();
     let (text, exit) = import(&address, &new, &[]);
     assert_eq!(exit, 0, "{text}");
     for (data_id, has_key) in [("cipher-aes-db", true), ("cipher-aes-plain", false)] {
@@ -452,14 +454,14 @@ fn v1_baseline_file_is_readable() {
     publish(&old, "a", "1");
     publish(&old, "a", "2");
     publish(&new, "a", "1");
-    let id = |server| data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
+    let id = |server| get_data(server, "/v3/admin/core/state", &[])["cluster_id"].to_string();
     let fixture = include_str!("recorded/baseline.v1.jsonl");
     let records = fixture.replace("\"OLD\"", &id(&old)).replace("\"NEW\"", &id(&new));
     let state = new.home().join("fixture");
     std::fs::create_dir(&state).expect("a directory");
     let once = |records: &str| {
         std::fs::write(state.join("baseline.v1.jsonl"), records).expect("write the baseline");
-        run_command(process::command(&old.address(), &new, &["--once", "--state"]).arg(&state))
+        run_command(process::bridge_cmd(&old.address(), &new, &["--once", "--state"]).arg(&state))
     };
     let (text, exit) = once(&format!("damaged\n{records}"));
     assert!(exit == 2 && text.contains("record 1") && has_content(&new, "a", "1"), "{text}");

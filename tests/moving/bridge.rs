@@ -1,7 +1,7 @@
 //! Tests of `nacre bridge` while clients use both the old and the new server.
 
 use crate::moving::process::{self, Bridge, Proxy};
-use crate::moving::support::{WAIT, data, get, run_command, until};
+use crate::moving::support::{WAIT, get, get_data, run_command, until};
 use nacre_client::{self as client, Client, Profile, ServiceName};
 use nacre_testkit::agent::send_signal;
 use nacre_testkit::server::{Server, free_port};
@@ -46,18 +46,18 @@ fn instances_are_mirrored_both_ways_until_removed() {
 #[test]
 fn instances_are_mirrored_both_ways_with_nacos_2_x() {
     let old = Server::start();
-    check_instances_are_mirrored(&old, &Proxy::as_2_x(&old).address());
+    check_instances_are_mirrored(&old, &Proxy::imitating_nacos_2_x(&old).address());
 }
 
 #[test]
-fn mirror_of_a_grpc_client_on_nacos_is_moved_aside_before_removal() {
+fn bridge_moves_its_copy_of_a_grpc_client_to_another_cluster_before_removal() {
     let (old, new) = (Server::start(), Server::start());
-    let (proxy, _before) = (Proxy::as_2_x(&old), register_grpc_client(&new, "s", 1));
+    let (proxy, _before) = (Proxy::imitating_nacos_2_x(&old), register_grpc_client(&new, "s", 1));
     let _bridge = Bridge::start(&proxy.address(), &new);
     until("there is a mirror", || ports(&old, "s") == Some(vec![1]));
     let removed = || {
         let query = [("serviceName", "s"), ("clusterName", "nacre-bridge-removed")];
-        data(&old, "/v3/admin/ns/instance/list", &query)[0].clone()
+        get_data(&old, "/v3/admin/ns/instance/list", &query)[0].clone()
     };
     let held = proxy.hold_request("DELETE /nacos/v1/ns/instance?");
     let _after = register_grpc_client(&old, "s", 1);
@@ -102,7 +102,7 @@ fn check_instances_are_mirrored(old: &Server, address: &str) {
     assert_eq!((ports(old, "known"), ports(&new, "known")), (Some(vec![]), Some(vec![])));
 }
 
-fn assert_ports_until_stopped(
+fn assert_instance_ports_until_stopped(
     server: &Server,
     expected: &[u64],
     stop: &AtomicBool,
@@ -127,7 +127,7 @@ fn restarting_bridge_or_old_server_removes_no_instance_on_the_new() {
     }
     let (stop, polls) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        scope.spawn(|| assert_ports_until_stopped(&new, &[1, 2], &stop, &polls));
+        scope.spawn(|| assert_instance_ports_until_stopped(&new, &[1, 2], &stop, &polls));
         bridge.kill();
         bridge.start_again();
         old.kill();
@@ -184,7 +184,7 @@ fn bridge_exits_after_the_new_server_takes_over_the_old_address() {
     until("both are on the new side", || ports(&new, "held") == Some(vec![1, 2]));
     let (stop, polls) = (AtomicBool::new(false), AtomicU64::new(0));
     std::thread::scope(|scope| {
-        scope.spawn(|| assert_ports_until_stopped(&new, &[1, 2], &stop, &polls));
+        scope.spawn(|| assert_instance_ports_until_stopped(&new, &[1, 2], &stop, &polls));
         old.kill();
         address.target_port.store(new.http_port(), Ordering::Relaxed);
         until("the bridge notices", || bridge.status()["one_server"] == true);
@@ -200,12 +200,12 @@ fn bridge_exits_after_the_new_server_takes_over_the_old_address() {
 }
 
 #[test]
-fn restarted_bridge_uses_saved_address_after_the_name_is_repointed() {
+fn restarted_bridge_uses_saved_address_after_dns_name_is_repointed() {
     let (old, new) = (Server::start(), Server::start());
     let name = Proxy::new(&new).address();
     let state = new.home().join("pinned");
     let arguments = ["--state", state.to_str().expect("a path")];
-    let (text, exit) = run_command(&mut process::command(&name, &new, &arguments));
+    let (text, exit) = run_command(&mut process::bridge_cmd(&name, &new, &arguments));
     assert!(exit == 2 && text.contains("is the new server itself"), "{text}");
 
     // A first run saves the old server's address, as if the DNS name still resolved to it.

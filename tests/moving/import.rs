@@ -2,8 +2,8 @@
 
 use crate::moving::process::{self, Proxy};
 use crate::moving::support::{
-    config_count, create_administrator, data, delete, get, get_content, import, import_command,
-    post, post_with, publish, remove, request, run_command, until,
+    config_count, create_administrator, delete, get, get_content, get_data, import, import_command,
+    post, post_with, publish, remove_config, request, run_command, until,
 };
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
@@ -34,7 +34,7 @@ fn publish_configs(server: &Server, namespace: &str, configs: u64) {
 
 fn get_config_detail(server: &Server, data_id: &str) -> Value {
     let pairs = [("dataId", data_id), ("groupName", "G")];
-    data(server, "/v3/admin/cs/config", &pairs)
+    get_data(server, "/v3/admin/cs/config", &pairs)
 }
 
 #[test]
@@ -87,10 +87,10 @@ fn metadata_beta_and_history_are_imported() {
         assert_eq!(from[member], to[member], "{member}");
     }
     let pairs = [("dataId", "limits"), ("groupName", "G")];
-    let beta = data(&new, "/v3/admin/cs/config/beta", &pairs);
+    let beta = get_data(&new, "/v3/admin/cs/config/beta", &pairs);
     assert_eq!(beta["content"], "a: 4");
     assert!(beta["grayRule"].to_string().contains("10.0.0.1,10.0.0.2"), "{beta}");
-    let history = data(&new, "/v3/admin/cs/history/list", &pairs);
+    let history = get_data(&new, "/v3/admin/cs/history/list", &pairs);
     assert_eq!(history["totalCount"], 4, "two former versions, the last one, the beta: {history}");
 }
 
@@ -137,10 +137,10 @@ fn persistent_services_are_imported_with_their_health_checks() {
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(text.contains("settings: 1 new, 0 equal, 0 differ; 2 instances"), "{text}");
     assert!(exit == 0 && text.contains("settings: 1 equal, 0 differ, 0 missing"), "{text}");
-    let settings = data(&new, "/v3/admin/ns/service", &service);
+    let settings = get_data(&new, "/v3/admin/ns/service", &service);
     assert_eq!(settings["metadata"], json!({"team": "data"}), "{settings}");
     assert_eq!(settings["clusterMap"]["DEFAULT"]["healthChecker"]["type"], "NONE", "{settings}");
-    let hosts = data(&new, "/v3/admin/ns/instance/list", &service);
+    let hosts = get_data(&new, "/v3/admin/ns/instance/list", &service);
     let off = hosts.as_array().expect("instances").iter().filter(|one| one["enabled"] == false);
     assert_eq!((off.count(), hosts.as_array().map(Vec::len)), (1, Some(2)), "{hosts}");
 }
@@ -185,7 +185,7 @@ fn errors_name_the_bad_address_or_file() {
 }
 
 #[test]
-fn interrupted_history_import_resumes_and_is_not_synced_back() {
+fn interrupted_history_import_resumes_and_bridge_does_not_copy_it_back() {
     let (old, new) = (Server::start(), Server::start());
     for version in ["1", "2", "3"] {
         publish(&old, "a", version);
@@ -199,7 +199,7 @@ fn interrupted_history_import_resumes_and_is_not_synced_back() {
     ];
     post(&new, "/v3/admin/cs/config", &replayed);
     let overwrite_old = ["--once", "--mode", "to-old", "--conflict", "overwrite"];
-    let (text, exit) = run_command(&mut process::command(&old.address(), &new, &overwrite_old));
+    let (text, exit) = run_command(&mut process::bridge_cmd(&old.address(), &new, &overwrite_old));
     assert!(exit == 1 && text.contains("was interrupted"), "{text}");
 
     let (text, exit) = import(&old.address(), &new, &[]);
@@ -208,7 +208,7 @@ fn interrupted_history_import_resumes_and_is_not_synced_back() {
         (0, Some("3".into()), Some("3".into())),
         "{text}"
     );
-    let history = data(&new, "/v3/admin/cs/history/list", &replayed[..2]);
+    let history = get_data(&new, "/v3/admin/cs/history/list", &replayed[..2]);
     assert_eq!(history["totalCount"], 3, "each version once: {history}");
 }
 
@@ -258,7 +258,7 @@ fn permission_of_role_without_members_is_reported_but_not_imported() {
     }
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && text.contains("of former for *:*:*: it grants nothing"), "{text}");
-    let page = data(&new, "/v3/auth/permission/list", &[("pageNo", "1"), ("pageSize", "9")]);
+    let page = get_data(&new, "/v3/auth/permission/list", &[("pageNo", "1"), ("pageSize", "9")]);
     assert_eq!(page["totalCount"], 0, "{page}");
 }
 
@@ -283,7 +283,7 @@ fn second_import_detects_deletions_on_the_old_server() {
     delete(&old, "/v3/admin/cs/config/beta", &config[..2]);
     delete(&old, "/v1/ns/instance", &instance);
     delete(&old, "/v3/auth/permission", &permission);
-    remove(&old, "gone");
+    remove_config(&old, "gone");
     let limited = ["--conflict", "overwrite", "--max-deletions", "3"];
     for more in [&[][..], &["--conflict", "skip"], &limited] {
         let (text, exit) = import(&old.address(), &new, more);
@@ -298,7 +298,7 @@ fn second_import_detects_deletions_on_the_old_server() {
     );
     assert!(get_content(&new, "own").is_some(), "a config that was not imported is kept");
     let page = [("pageNo", "1"), ("pageSize", "9")];
-    assert_eq!(data(&new, "/v3/auth/permission/list", &page)["totalCount"], 0);
+    assert_eq!(get_data(&new, "/v3/auth/permission/list", &page)["totalCount"], 0);
     let (text, exit) = import(&old.address(), &new, &[]);
     assert!(exit == 0 && !text.contains("removed on the old server"), "{text}");
 }
@@ -315,7 +315,7 @@ fn a_second_import_does_not_undo_deletions_on_the_new_server() {
     post(&old, "/v3/auth/role", &[("username", "shop"), ("role", "reader")]);
     post(&old, "/v3/auth/permission", &permission);
     assert_eq!(import(&old.address(), &new, &[]).1, 0);
-    remove(&new, "gone");
+    remove_config(&new, "gone");
     delete(&new, "/v1/ns/instance", &instance);
     delete(&new, "/v3/auth/permission", &permission);
     publish(&old, "later", "1");
@@ -324,7 +324,7 @@ fn a_second_import_does_not_undo_deletions_on_the_new_server() {
         [
             get_content(&new, "gone").is_some(),
             get(&new, "/v1/ns/instance", &instance).is_some(),
-            data(&new, "/v3/auth/permission/list", &page)["totalCount"] == 1,
+            get_data(&new, "/v3/auth/permission/list", &page)["totalCount"] == 1,
         ]
     };
     for more in [&[][..], &["--conflict", "skip"], &[]] {
@@ -353,7 +353,7 @@ fn beta_only_configs_and_implicit_namespaces_are_imported() {
     let service = [("serviceName", "db"), ("namespaceId", "dev")];
     let instance = [("ip", "127.0.0.1"), ("port", "1"), ("ephemeral", "false")];
     post(&old, "/v1/ns/instance", &[&service[..], &instance].concat());
-    let address = Proxy::as_2_x(&old).address();
+    let address = Proxy::imitating_nacos_2_x(&old).address();
     let (text, exit) = import(&address, &new, &["--beta", "public/G/missing", "--dry-run"]);
     assert!(
         exit == 1
@@ -363,7 +363,7 @@ fn beta_only_configs_and_implicit_namespaces_are_imported() {
     );
     let (text, exit) = import(&address, &new, &["--beta", "public/G/early"]);
     assert_eq!((exit, get_content(&new, "early")), (0, Some("beta".into())), "{text}");
-    assert_eq!(data(&new, "/v3/admin/ns/instance/list", &service)[0]["port"], 1);
+    assert_eq!(get_data(&new, "/v3/admin/ns/instance/list", &service)[0]["port"], 1);
 }
 
 #[test]
@@ -393,7 +393,7 @@ fn the_plan_warns_if_tokens_of_the_old_server_are_invalid_on_the_new_one() {
 }
 
 #[test]
-fn import_plan_lists_policies_exports_links_and_tokens() {
+fn import_plan_lists_approval_policies_sharing_rules_and_api_tokens() {
     let old = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let (file, new) = (create_administrator(&old), Server::start());
     let password = std::fs::read_to_string(&file).expect("the password");

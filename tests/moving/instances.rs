@@ -2,7 +2,7 @@
 
 use crate::moving::process::{Bridge, Proxy};
 use crate::moving::support::{
-    WAIT, data, delete, get, import, post, put, request, run_command, until,
+    WAIT, delete, get, get_data, import, post, put, request, run_command, until,
 };
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ fn instance_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a s
 
 /// Returns the instance with this port, even if it is disabled; null if there is none.
 fn instance(server: &Server, port: u64) -> Value {
-    let all = data(server, "/v3/admin/ns/instance/list", &[("serviceName", "s")]);
+    let all = get_data(server, "/v3/admin/ns/instance/list", &[("serviceName", "s")]);
     all.as_array().into_iter().flatten().find(|it| it["port"] == port).cloned().unwrap_or_default()
 }
 
@@ -93,7 +93,7 @@ fn start_bridge_with_disabled_clients(old: &Server, new: &Server) -> Bridge {
     post(old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     put(old, INSTANCE_PATH, &instance_params("1", &[("enabled", "false"), ("weight", "5")]));
     post(old, INSTANCE_PATH, &instance_params("2", &[LONG_TTL, ("enabled", "false")]));
-    let bridge = Bridge::start(&Proxy::as_2_x(old).address(), new);
+    let bridge = Bridge::start(&Proxy::imitating_nacos_2_x(old).address(), new);
     until("both are held", || bridge.status()["held_count"] == 2);
     bridge
 }
@@ -128,7 +128,7 @@ fn moved_client_stays_disabled_only_if_an_operator_disabled_it() {
 }
 
 #[test]
-fn holds_survive_restarts_of_the_bridge_and_the_server() {
+fn bridge_keeps_instances_disabled_across_bridge_and_server_restarts() {
     let (old, mut new) = (Server::start(), Server::start());
     let mut bridge = start_bridge_with_disabled_clients(&old, &new);
     bridge.kill();
@@ -140,7 +140,7 @@ fn holds_survive_restarts_of_the_bridge_and_the_server() {
 }
 
 #[test]
-fn hold_is_reported_and_kept_if_the_override_may_have_expired() {
+fn bridge_keeps_instance_disabled_and_reports_it_if_override_may_have_expired() {
     let (old, new) = (Server::start(), Server::start());
     let mut bridge = start_bridge_with_disabled_clients(&old, &new);
     bridge.kill();
@@ -165,7 +165,7 @@ fn hold_is_reported_and_kept_if_the_override_may_have_expired() {
 }
 
 #[test]
-fn hold_outlasts_its_mirror_only_while_the_client_is_on_nacos() {
+fn instance_stays_disabled_after_mirror_removal_only_while_client_is_on_nacos() {
     let expiry = "nacos.naming.clean.expired-metadata.expired-time=0";
     let interval = "nacos.naming.clean.expired-metadata.interval=100";
     let (old, new) = (Server::start(), Server::start_with(&["-D", expiry, "-D", interval]));
@@ -178,7 +178,8 @@ fn hold_outlasts_its_mirror_only_while_the_client_is_on_nacos() {
     // When this unused override disappears, the metadata cleanup has run.
     put(&new, INSTANCE_PATH, &instance_params("4", &[]));
     until("only one override is left", || {
-        let provenance = data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
+        let provenance =
+            get_data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
         provenance["overrides"].as_array().is_some_and(|it| it.len() == 1)
     });
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
@@ -186,7 +187,7 @@ fn hold_outlasts_its_mirror_only_while_the_client_is_on_nacos() {
 }
 
 #[test]
-fn hold_is_released_when_the_client_is_enabled_on_nacos() {
+fn bridge_reenables_an_instance_on_nacre_once_it_is_enabled_on_nacos() {
     let (old, new) = (Server::start(), Server::start());
     let bridge = start_bridge_with_disabled_clients(&old, &new);
     put(&old, INSTANCE_PATH, &instance_params("1", &[("enabled", "true")]));
@@ -196,21 +197,21 @@ fn hold_is_released_when_the_client_is_enabled_on_nacos() {
 }
 
 #[test]
-fn a_leftover_override_on_nacos_does_not_undo_an_operators_edit() {
+fn stale_override_on_nacos_does_not_undo_an_operators_edit_on_nacre() {
     let (old, new) = (Server::start(), Server::start());
     for (server, enabled) in [(&old, "false"), (&new, "true")] {
         post(server, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
         put(server, INSTANCE_PATH, &instance_params("1", &[("enabled", enabled), ("weight", "1")]));
     }
     delete(&old, INSTANCE_PATH, &instance_params("1", &[]));
-    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
+    let _bridge = Bridge::start(&Proxy::imitating_nacos_2_x(&old).address(), &new);
     until("the mirror is served", || state(&old, 1) == json!([true, true, 1.0]));
     assert_eq!(state(&new, 1), json!([false, true, 1.0]));
 }
 
 /// Moves a client from the new to the old server while the bridge's `request` is in flight.
 /// `trigger` makes the bridge send that request.
-fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigger: fn(&Server)) {
+fn check_move_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigger: fn(&Server)) {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = proxy(&old);
@@ -228,25 +229,25 @@ fn check_switch_during(proxy: fn(&Server) -> Proxy, request: &'static str, trigg
 }
 
 #[test]
-fn removing_a_mirror_keeps_a_client_that_has_just_registered() {
-    check_switch_during(Proxy::new, "DELETE /nacos/v3/client/ns/instance", |new| {
+fn bridge_removing_a_mirror_does_not_delete_a_new_registration() {
+    check_move_during(Proxy::new, "DELETE /nacos/v3/client/ns/instance", |new| {
         delete(new, INSTANCE_PATH, &instance_params("1", &[]));
     });
 }
 
 #[test]
-fn updating_a_mirror_keeps_a_client_that_has_just_registered() {
+fn bridge_updating_a_mirror_does_not_overwrite_a_new_registration() {
     // The mirrored instance is new, so this POST is sent before the bridge's first heartbeat.
-    check_switch_during(Proxy::new, "POST /nacos/v3/client/ns/instance", |new| {
+    check_move_during(Proxy::new, "POST /nacos/v3/client/ns/instance", |new| {
         post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
 }
 
 #[test]
-fn creating_a_mirror_on_nacos_keeps_a_client_that_has_just_registered() {
+fn bridge_creating_a_mirror_on_nacos_does_not_overwrite_a_new_registration() {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
-    let proxy = Proxy::as_2_x(&old);
+    let proxy = Proxy::imitating_nacos_2_x(&old);
     // The bridge creates the mirror by heartbeat, as registering would replace a client's instance.
     let held = proxy.hold_request("PUT /nacos/v1/ns/instance/beat");
     let _bridge = Bridge::spawn(&proxy.address(), &new, &[]);
@@ -260,19 +261,19 @@ fn creating_a_mirror_on_nacos_keeps_a_client_that_has_just_registered() {
 }
 
 #[test]
-fn updating_a_mirror_on_nacos_keeps_a_client_that_is_not_listed_yet() {
-    check_switch_during(Proxy::as_2_x, "PUT /nacos/v1/ns/instance/beat", |new| {
+fn bridge_updating_a_mirror_on_nacos_does_not_overwrite_an_unlisted_client() {
+    check_move_during(Proxy::imitating_nacos_2_x, "PUT /nacos/v1/ns/instance/beat", |new| {
         post(new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL, ("enabled", "false")]));
     });
 }
 
 #[test]
-fn mirror_that_a_client_may_have_adopted_is_left_to_expire() {
+fn bridge_lets_a_mirrored_instance_expire_if_a_client_may_be_renewing_it() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
     }
-    let proxy = Proxy::as_2_x(&old);
+    let proxy = Proxy::imitating_nacos_2_x(&old);
     let mut bridge = Bridge::start(&proxy.address(), &new);
     until("there are mirrors", || is_mirror(&instance(&old, 1)) && is_mirror(&instance(&old, 2)));
     for port in ["1", "2"] {
@@ -297,7 +298,7 @@ fn mirror_that_a_client_may_have_adopted_is_left_to_expire() {
 }
 
 #[test]
-fn disabled_client_that_moves_by_heartbeat_stays_disabled() {
+fn disabled_instance_stays_disabled_when_recreated_by_heartbeat_after_a_move() {
     let (old, new) = (Server::start(), Server::start());
     let offline = [LONG_TTL, ("enabled", "false"), ("weight", "5")];
     // An operator takes the first client offline. The others drain.
@@ -308,7 +309,7 @@ fn disabled_client_that_moves_by_heartbeat_stays_disabled() {
     }
     let mut metadata = instance(&old, 2)["metadata"].take();
     metadata["nacre.bridge.hold"] = "disabled-on-nacos".into();
-    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
+    let _bridge = Bridge::start(&Proxy::imitating_nacos_2_x(&old).address(), &new);
     until("there are held mirrors", || (1..=3).all(|it| has_hold(&new, it)));
     let beat = json!({"serviceName": "s", "ip": "127.0.0.1", "port": 3, "weight": 7}).to_string();
     for (port, more) in [(1, &[][..]), (2, &[]), (3, &[("beat", beat.as_str())])] {
@@ -319,7 +320,8 @@ fn disabled_client_that_moves_by_heartbeat_stays_disabled() {
         delete(&old, INSTANCE_PATH, &instance_params(&text, &[]));
     }
     until("they are mirrored the other way, and the override follows", || {
-        let provenance = data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
+        let provenance =
+            get_data(&new, "/v3/admin/ns/instance/provenance", &[("serviceName", "s")]);
         provenance["overrides"][0]["enabled"] == false
             && (1..=3).all(|it| state(&old, it) == json!([true, false, 5.0]))
     });
@@ -335,7 +337,7 @@ fn disabled_client_that_moves_by_heartbeat_stays_disabled() {
 }
 
 #[test]
-fn the_heartbeat_of_a_0_1_bridge_does_not_adopt_its_mirror() {
+fn heartbeat_from_a_v0_1_bridge_does_not_turn_its_mirror_into_a_real_instance() {
     let server = Server::start();
     let metadata = r#"{"nacre.bridge":"new","preserved.heart.beat.timeout":"30000"}"#;
     post(&server, INSTANCE_PATH, &instance_params("1", &[("metadata", metadata)]));
@@ -345,19 +347,19 @@ fn the_heartbeat_of_a_0_1_bridge_does_not_adopt_its_mirror() {
 }
 
 #[test]
-fn mirror_replaces_the_stale_instance_of_a_moved_client() {
+fn bridge_replaces_a_moved_clients_stale_instance_with_a_mirrored_copy() {
     let (old, new) = (Server::start(), Server::start());
     for (port, left, current) in [("1", &old, &new), ("2", &new, &old)] {
         post(left, INSTANCE_PATH, &instance_params(port, &[LONG_TTL, ("healthy", "false")]));
         post(current, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
     }
-    let _bridge = Bridge::start(&Proxy::as_2_x(&old).address(), &new);
+    let _bridge = Bridge::start(&Proxy::imitating_nacos_2_x(&old).address(), &new);
     until("there are mirrors", || is_mirror(&instance(&old, 1)) && is_mirror(&instance(&new, 2)));
     assert!(!is_mirror(&instance(&new, 1)) && !is_mirror(&instance(&old, 2)));
 }
 
 #[test]
-fn an_unready_node_receives_mirrors_but_its_lists_are_not_used() {
+fn unready_node_receives_mirrored_instances_but_is_not_mirrored_from() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let proxy = Proxy::new(&old);
@@ -378,7 +380,7 @@ fn an_unready_node_receives_mirrors_but_its_lists_are_not_used() {
 }
 
 #[test]
-fn a_bridge_that_restarts_while_its_node_is_unready_maintains_the_mirrors() {
+fn bridge_restarted_while_its_node_is_unready_keeps_mirrored_instances() {
     let (old, new) = (Server::start(), Server::start());
     post(&old, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     post(&new, INSTANCE_PATH, &instance_params("2", &[LONG_TTL]));
@@ -404,7 +406,7 @@ fn a_bridge_that_restarts_while_its_node_is_unready_maintains_the_mirrors() {
 }
 
 #[test]
-fn a_restarted_bridge_removes_the_mirror_of_a_stopped_instance() {
+fn restarted_bridge_removes_its_mirrored_copy_of_a_stopped_instance() {
     let (old, new) = (Server::start(), Server::start());
     for port in ["1", "2"] {
         post(&new, INSTANCE_PATH, &instance_params(port, &[LONG_TTL]));
@@ -440,7 +442,7 @@ fn persistent_instance_is_kept_after_its_client_migrates() {
 }
 
 #[test]
-fn restored_server_does_not_recreate_a_deleted_instance() {
+fn bridge_does_not_recreate_a_deleted_instance_after_a_server_is_restored() {
     let (old, mut new) = (Server::start(), Server::start());
     create_service_without_health_check(&old);
     post(&old, INSTANCE_PATH, &persistent_params("1", &[]));
@@ -462,7 +464,7 @@ fn restored_server_does_not_recreate_a_deleted_instance() {
 }
 
 #[test]
-fn health_and_overrides_are_copied_and_other_settings_reported() {
+fn bridge_copies_health_and_overrides_and_reports_service_settings_as_unsynced() {
     let (old, new) = (Server::start(), Server::start());
     create_service_without_health_check(&old);
     for port in ["1", "2"] {
@@ -481,7 +483,7 @@ fn health_and_overrides_are_copied_and_other_settings_reported() {
 }
 
 #[test]
-fn edited_mirror_does_not_hide_a_migrated_client() {
+fn editing_a_mirrored_instance_does_not_hide_a_client_that_later_moves_there() {
     let (old, new) = (Server::start(), Server::start());
     post(&new, INSTANCE_PATH, &instance_params("1", &[LONG_TTL]));
     let _bridge = Bridge::start(&old.address(), &new);
@@ -497,7 +499,7 @@ fn edited_mirror_does_not_hide_a_migrated_client() {
 }
 
 #[test]
-fn metadata_up_to_the_limit_is_copied() {
+fn bridge_copies_instance_metadata_up_to_the_size_limit() {
     let (old, new) = (Server::start(), Server::start());
     let bridge = Bridge::start(&old.address(), &new);
     let ttl =
@@ -540,7 +542,7 @@ fn persistent_instances_sync_both_ways() {
     let persistent = |port| persistent_params(port, &[]);
     post(&old, INSTANCE_PATH, &persistent("1"));
     post(&old, INSTANCE_PATH, &persistent("9"));
-    let address = Proxy::as_2_x(&old).address();
+    let address = Proxy::imitating_nacos_2_x(&old).address();
     assert_eq!(import(&address, &new, &[]).1, 0);
     delete(&old, INSTANCE_PATH, &persistent("9"));
     post(&new, INSTANCE_PATH, &persistent("2"));
@@ -569,5 +571,5 @@ fn the_v2_catalog_accepts_a_grouped_service_name() {
     let server = Server::start();
     post(&server, INSTANCE_PATH, &instance_params("1", &[("groupName", "G"), LONG_TTL]));
     let query = [("serviceName", "G@@s"), ("pageNo", "1"), ("pageSize", "9")];
-    until("it is listed", || data(&server, "/v2/ns/catalog/instances", &query)["count"] == 1);
+    until("it is listed", || get_data(&server, "/v2/ns/catalog/instances", &query)["count"] == 1);
 }

@@ -12,7 +12,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex};
 
 /// Builds a `nacre bridge` command whose default state directory is below the new server's home.
-pub fn command(old: &str, new: &Server, more: &[&str]) -> Command {
+pub fn bridge_cmd(old: &str, new: &Server, more: &[&str]) -> Command {
     let mut command = Command::new(binary());
     command.args(["bridge", old, "--to", &new.address()]).args(more);
     command.env("XDG_STATE_HOME", new.home().join("state")).stdin(Stdio::null());
@@ -34,12 +34,12 @@ impl Bridge {
     /// Starts the bridge and waits until it has recorded all items that match on both servers.
     pub fn start_with(old: &str, new: &Server, more: &[&str]) -> Self {
         let bridge = Self::spawn(old, new, more);
-        bridge.wait_for_baseline();
+        bridge.wait_for_first_comparison();
         bridge
     }
 
     pub fn spawn(old: &str, new: &Server, more: &[&str]) -> Self {
-        let (mut command, home) = (command(old, new, more), new.home().clone());
+        let (mut command, home) = (bridge_cmd(old, new, more), new.home().clone());
         let mut log = std::fs::File::options();
         let log = log.create(true).append(true).open(home.join("bridge.log")).expect("a log");
         command.arg("--status").arg(home.join("status")).arg("--metrics").arg(home.join("metrics"));
@@ -47,7 +47,7 @@ impl Bridge {
         Self { child: command.spawn().expect("start the bridge"), command, home }
     }
 
-    pub fn wait_for_baseline(&self) {
+    pub fn wait_for_first_comparison(&self) {
         until("the bridge has compared both sides", || self.status()["without_baseline"] == 0);
     }
 
@@ -95,7 +95,7 @@ impl Bridge {
     pub fn start_again(&mut self) {
         std::fs::remove_file(self.home.join("status")).expect("remove the status");
         self.child = self.command.spawn().expect("start the bridge");
-        self.wait_for_baseline();
+        self.wait_for_first_comparison();
     }
 }
 
@@ -135,7 +135,7 @@ impl Proxy {
 
     /// Makes a server look like Nacos 2.x: no 3.x paths, cluster ID or support for mirrored
     /// instances. The mirror marker is stored on the server as `nacos.bridge`.
-    pub fn as_2_x(server: &Server) -> Self {
+    pub fn imitating_nacos_2_x(server: &Server) -> Self {
         let proxy = Self::replacing(
             server,
             &[
@@ -170,9 +170,9 @@ impl Proxy {
                 let requests = shared.clone();
                 let responses =
                     ForwardRules { replacements: replacements.into(), ..ForwardRules::default() };
-                std::thread::spawn(move || forward(client, server, &requests));
+                std::thread::spawn(move || forward_bytes(client, server, &requests));
                 let (server, client) = (back.0.expect("clone"), back.1.expect("clone"));
-                std::thread::spawn(move || forward(server, client, &responses));
+                std::thread::spawn(move || forward_bytes(server, client, &responses));
             }
         });
         Self { port, target_port, requests }
@@ -190,7 +190,7 @@ impl Proxy {
     }
 }
 
-fn forward(mut from: TcpStream, mut to: TcpStream, rules: &ForwardRules) {
+fn forward_bytes(mut from: TcpStream, mut to: TcpStream, rules: &ForwardRules) {
     let mut bytes = vec![0; 65_536];
     to.set_nodelay(true).expect("no delay");
     while let Ok(read @ 1..) = from.read(&mut bytes) {

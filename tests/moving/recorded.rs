@@ -4,7 +4,7 @@
 //! All recordings hold a config with history and a beta in the namespace `dev`, three configs in
 //! the default namespace, a service with two persistent instances, and a user with one permission.
 
-use crate::moving::support::{create_administrator, data, get, import, post, request};
+use crate::moving::support::{create_administrator, get, get_data, import, post, request};
 use nacre_testkit::http::mock::{MockRequest, MockServer};
 use nacre_testkit::server::Server;
 use serde_json::Value;
@@ -116,7 +116,7 @@ fn check_full_import(version: &str, recording: &'static str) {
     post(&new, "/v1/auth/users/login", &user);
     let config = [("dataId", "limits"), ("groupName", "G"), ("namespaceId", "dev")];
     let read = [&config[..], &user].concat();
-    assert_eq!(data(&new, "/v3/client/cs/config", &read)["content"], "a: 3");
+    assert_eq!(get_data(&new, "/v3/client/cs/config", &read)["content"], "a: 3");
     let written = [("dataId", "limits"), ("group", "G"), ("tenant", "dev"), ("content", "mine")];
     let written = [&written[..], &user].concat();
     let response = request(&new, "POST", "/v1/cs/configs").form(&written).send();
@@ -125,16 +125,16 @@ fn check_full_import(version: &str, recording: &'static str) {
 }
 
 #[test]
-fn nacos_3_0_is_imported() {
+fn recorded_nacos_3_0_server_is_imported() {
     check_full_import("3.0.3", include_str!("recorded/nacos-3.0.3.jsonl"));
 }
 
 #[test]
-fn nacos_1_4_is_imported() {
+fn recorded_nacos_1_4_server_is_imported() {
     check_full_import("1.4.8", include_str!("recorded/nacos-1.4.8.jsonl"));
 }
 
 #[test]
-fn nacos_2_5_is_imported() {
+fn recorded_nacos_2_5_server_is_imported() {
     check_full_import("2.5.1", include_str!("recorded/nacos-2.5.1.jsonl"));
 }

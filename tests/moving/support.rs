@@ -15,7 +15,7 @@ pub fn get(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Option<String
     request(server, "GET", path).query(pairs).try_send().ok()?.ok_text()
 }
 
-pub fn data(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Value {
+pub fn get_data(server: &Server, path: &str, pairs: &[(&str, &str)]) -> Value {
     let text = get(server, path, pairs).unwrap_or_default();
     let mut value: Value = serde_json::from_str(&text).unwrap_or_default();
     value["data"].take()
@@ -46,13 +46,13 @@ pub fn get_content(server: &Server, data_id: &str) -> Option<String> {
     get(server, "/v1/cs/configs", &[("dataId", data_id), ("group", "G")])
 }
 
-pub fn remove(server: &Server, data_id: &str) {
+pub fn remove_config(server: &Server, data_id: &str) {
     delete(server, "/v3/admin/cs/config", &[("dataId", data_id), ("groupName", "G")]);
 }
 
 pub fn config_count(server: &Server, namespace: &str) -> u64 {
     let pairs = [("namespaceId", namespace), ("pageNo", "1"), ("pageSize", "1")];
-    data(server, "/v3/admin/cs/config/list", &pairs)["totalCount"].as_u64().unwrap_or(0)
+    get_data(server, "/v3/admin/cs/config/list", &pairs)["totalCount"].as_u64().unwrap_or(0)
 }
 
 pub fn import_command(source: &str, target: &Server) -> Command {

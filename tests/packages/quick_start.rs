@@ -4,7 +4,7 @@
 //! `prints: TEXT` or `keeps running`. Any other fenced block is saved under the file name that ends
 //! the preceding paragraph, if there is one.
 
-use super::{build_package, can_run_isolated, repo_path, run, to_text};
+use super::{build_package, can_run_isolated, lossy_utf8, repo_path, run_ok};
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, binary};
 use nacre_testkit::wait::until;
@@ -25,7 +25,7 @@ fn read_repo_file(path: &str) -> String {
     fs::read_to_string(repo_path(path)).expect(path)
 }
 
-fn section(page: &str, heading: &str) -> String {
+fn markdown_section(page: &str, heading: &str) -> String {
     let (_, rest) = page.split_once(&format!("\n## {heading}\n")).expect(heading);
     rest.split("\n## ").next().unwrap_or_default().to_owned()
 }
@@ -163,21 +163,26 @@ impl Sandbox {
             let mut previous = None;
             until(line, || {
                 let output = self.shell_command(line).output().unwrap();
-                let is_done = output.status.success() && to_text(&output.stdout).contains(expected);
+                let is_done =
+                    output.status.success() && lossy_utf8(&output.stdout).contains(expected);
                 if !is_done && previous.as_ref() != Some(&output.stdout) {
-                    eprintln!("{line}: {}{}", to_text(&output.stdout), to_text(&output.stderr));
+                    eprintln!(
+                        "{line}: {}{}",
+                        lossy_utf8(&output.stdout),
+                        lossy_utf8(&output.stderr)
+                    );
                 }
                 previous = Some(output.stdout);
                 is_done
             });
         } else {
-            run(&mut self.shell_command(line));
+            run_ok(&mut self.shell_command(line));
         }
     }
 
     fn validate_configs(&mut self) {
         self.start_node("nacre");
-        run(&mut self.shell_command(
+        run_ok(&mut self.shell_command(
             "nacre config pull pulled -g DEFAULT_GROUP && mkdir copy && mv pulled/* copy/COPY && \
              nacre config apply copy --dry-run",
         ));
@@ -209,11 +214,11 @@ fn readme_and_archive_commands_work() {
 
     sandbox.node = None;
     fs::remove_dir_all(sandbox.path("data")).unwrap();
-    sandbox.run_page(&section(
+    sandbox.run_page(&markdown_section(
         &read_repo_file("docs/installing.md"),
         "Archive for other distributions",
     ));
-    let quick_start = section(&readme, "Quick start")
+    let quick_start = markdown_section(&readme, "Quick start")
         .replace("target/release/nacre", "./nacre-*/nacre")
         .replace("tests/sdk/demo.py", "nacre-*/examples/demo.py");
     sandbox.run_page(&quick_start);
@@ -251,5 +256,5 @@ fn wildcard_bind_is_printed_and_blocks_binding_specific_addresses() {
     }
     let second =
         sandbox.shell_command("timeout 90 nacre --data second --host 127.0.0.2").output().unwrap();
-    assert_eq!(second.status.code(), Some(6), "{}", to_text(&second.stderr));
+    assert_eq!(second.status.code(), Some(6), "{}", lossy_utf8(&second.stderr));
 }

@@ -2,7 +2,7 @@
 
 use crate::sdk::driver::SdkDriver;
 use nacre_testkit::agent::AgentEnv;
-use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::prepared::can_run_sdk_driver;
 use nacre_testkit::server::Server;
 use nacre_testkit::skip::has_programs;
 use nacre_testkit::wait::until;
@@ -11,7 +11,7 @@ use serde_json::json;
 
 #[test]
 fn java_3_1_1_calls_a_python_server_that_the_agent_runs() {
-    if !has_sdk("java-3.1.1") || !has_programs(&["python3"]) {
+    if !can_run_sdk_driver("java-3.1.1") || !has_programs(&["python3"]) {
         return;
     }
     let server = Server::start();

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::sdk::driver::SdkDriver;
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
-use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::prepared::can_run_sdk_driver;
 use nacre_testkit::wait::until;
 use std::net::SocketAddr;
 
@@ -91,8 +91,8 @@ impl Cluster {
 }
 
 /// Runs one SDK's cases that need no restart. The provider's endpoints stay registered.
-fn run_cases<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
-    let mut clients = servers::Clients::connect(cluster, sdk);
+fn run_cases<'a>(cluster: &Cluster, sdk: &'a str) -> servers::SdkClients<'a> {
+    let mut clients = servers::SdkClients::connect(cluster, sdk);
     clients.check_mcp_servers();
     clients.check_agent_cards();
     if sdk != JAVA_3_1 {
@@ -107,7 +107,7 @@ fn run_cases<'a>(cluster: &Cluster, sdk: &'a str) -> servers::Clients<'a> {
 
 #[test]
 fn sdks_use_the_ai_registry_across_cluster_nodes() {
-    if ![JAVA_3_1, JAVA_3_2, PYTHON].into_iter().all(has_sdk) {
+    if ![JAVA_3_1, JAVA_3_2, PYTHON].into_iter().all(can_run_sdk_driver) {
         return;
     }
     let mut nodes = Nodes::start_with(3, &["nacos.core.auth.enabled=true"]);

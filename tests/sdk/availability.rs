@@ -74,7 +74,7 @@ impl TestPlan {
 
 #[test]
 fn no_live_instance_disappears_and_no_write_is_lost() {
-    if !SDKS.iter().chain([&HTTP_SDK]).all(|sdk| nacre_testkit::prepared::has_sdk(sdk)) {
+    if !SDKS.iter().chain([&HTTP_SDK]).all(|sdk| nacre_testkit::prepared::can_run_sdk_driver(sdk)) {
         return;
     }
     let plan = TestPlan::from_environment();

@@ -46,7 +46,7 @@ impl Instance {
     }
 
     /// Creates a loopback instance, so that a test can listen on its port.
-    pub fn local(port: u16) -> Self {
+    pub fn on_loopback(port: u16) -> Self {
         Self { ip: "127.0.0.1".to_owned(), port: port.into(), ..Self::new(0, "here") }
     }
 
@@ -86,7 +86,7 @@ fn health_flags(value: &Value) -> Vec<bool> {
     hosts.map(|host| host["healthy"].as_bool().unwrap_or_default()).collect()
 }
 
-pub fn is_rust(sdk: &str) -> bool {
+pub fn is_rust_sdk(sdk: &str) -> bool {
     sdk.contains("rust")
 }
 
@@ -212,11 +212,11 @@ impl SdkDriver {
         service: &str,
         instance: &Instance,
     ) -> Result<Value, String> {
-        self.call("register", persistent_request(service, instance))
+        self.call("register", persistent_instance_request(service, instance))
     }
 
     pub fn deregister_persistent(&mut self, service: &str, instance: &Instance) {
-        self.call_ok("deregister", persistent_request(service, instance));
+        self.call_ok("deregister", persistent_instance_request(service, instance));
     }
 
     pub fn register_batch(&mut self, service: &str, instances: &Instances) {
@@ -260,7 +260,7 @@ impl SdkDriver {
         }
     }
 
-    pub fn wait_for_outage(&mut self) {
+    pub fn wait_until_disconnected(&mut self) {
         let deadline = Instant::now() + TIMEOUT;
         while self.call_ok("status", json!({}))["up"] != false {
             assert!(Instant::now() < deadline, "{} did not detect the outage", self.sdk);
@@ -379,7 +379,7 @@ fn instance_request(service: &str, instance: &Instance) -> Value {
     request
 }
 
-fn persistent_request(service: &str, instance: &Instance) -> Value {
+fn persistent_instance_request(service: &str, instance: &Instance) -> Value {
     let mut request = instance_request(service, instance);
     request["persistent"] = true.into();
     request

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::sdk::driver::{GROUP, SdkDriver, driver_dir};
 use nacre_testkit::http::send;
-use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::prepared::can_run_sdk_driver;
 use nacre_testkit::server::{Directory, Server};
 
 const SDK: &str = "java-3.1.1";
@@ -41,7 +41,7 @@ fn config_request(server: &Server, method: &str, more: &str) -> String {
 
 #[test]
 fn encrypted_configs_round_trip_between_http_and_java() {
-    if !has_sdk(SDK) {
+    if !can_run_sdk_driver(SDK) {
         return;
     }
     let (server, plugin) = (Server::start(), build_plugin());

@@ -3,7 +3,7 @@
 use crate::sdk::driver::SdkDriver;
 use nacre_testkit::http::{self, metric};
 use nacre_testkit::nodes::Nodes;
-use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::prepared::can_run_sdk_driver;
 use nacre_testkit::wait::until;
 use serde_json::json;
 
@@ -14,17 +14,17 @@ fn connect(driver: &mut SdkDriver, client: &str, server: &str) {
         json!({"client": client, "server": server, "username": "nacos", "password": "secret-1"});
     driver.call_ok("connect_lock", login);
     // A node may not have applied the user or the cluster version yet.
-    until("the client works", || call(driver, "unlock", client, "probe") == Ok(false));
+    until("the client works", || lock_op(driver, "unlock", client, "probe") == Ok(false));
 }
 
-fn call(driver: &mut SdkDriver, op: &str, client: &str, key: &str) -> Result<bool, String> {
+fn lock_op(driver: &mut SdkDriver, op: &str, client: &str, key: &str) -> Result<bool, String> {
     let request = json!({"client": client, "key": key, "lease_ms": LONG_LEASE_MS});
     driver.call(op, request).map(|result| result == true)
 }
 
 #[test]
 fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
-    if !has_sdk("java-3.1.1") || !has_sdk("java-3.2.1") {
+    if !can_run_sdk_driver("java-3.1.1") || !can_run_sdk_driver("java-3.2.1") {
         return;
     }
     let [mut old, mut new] = ["java-3.1.1", "java-3.2.1"].map(SdkDriver::start);
@@ -43,13 +43,13 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
         connect(driver, "other", &second);
     }
     new.call_ok("connect_lock", json!({"client": "anonymous", "server": second}));
-    let denied = call(&mut new, "lock", "anonymous", "new").unwrap_err();
+    let denied = lock_op(&mut new, "lock", "anonymous", "new").unwrap_err();
     assert!(denied.contains("403"), "{denied}");
 
     for (driver, key) in [(&mut old, "old"), (&mut new, "new")] {
-        assert_eq!(call(driver, "lock", "holder", key), Ok(true));
-        assert_eq!(call(driver, "lock", "holder", key), Ok(false), "it is not reentrant");
-        assert_eq!(call(driver, "unlock", "other", key), Ok(false));
+        assert_eq!(lock_op(driver, "lock", "holder", key), Ok(true));
+        assert_eq!(lock_op(driver, "lock", "holder", key), Ok(false), "it is not reentrant");
+        assert_eq!(lock_op(driver, "unlock", "other", key), Ok(false));
     }
     for node in [0, 2] {
         assert!(nodes.nodes[node].terminate().success());
@@ -59,15 +59,15 @@ fn java_clients_exclude_each_other_and_keep_locks_through_restarts() {
         metric(&nodes.nodes[0], "nacre_connections{module=\"lock\"}") == Some(2.0)
     });
     for (driver, key) in [(&mut old, "old"), (&mut new, "new")] {
-        assert_eq!(call(driver, "lock", "other", key), Ok(false), "the restart freed the lock");
-        assert_eq!(call(driver, "unlock", "holder", key), Ok(true));
+        assert_eq!(lock_op(driver, "lock", "other", key), Ok(false), "the restart freed the lock");
+        assert_eq!(lock_op(driver, "unlock", "holder", key), Ok(true));
         let short = json!({"client": "other", "key": key, "lease_ms": 1});
         assert_eq!(driver.call_ok("lock", short), true);
-        until("the lease expires", || call(driver, "lock", "holder", key) == Ok(true));
+        until("the lease expires", || lock_op(driver, "lock", "holder", key) == Ok(true));
     }
 
     new.call_ok("close_lock", json!({"client": "holder"}));
-    until("a shutdown releases the lock", || call(&mut old, "lock", "other", "new") == Ok(true));
+    until("a shutdown releases the lock", || lock_op(&mut old, "lock", "other", "new") == Ok(true));
     drop(old);
-    until("a crash releases the lock", || call(&mut new, "lock", "other", "old") == Ok(true));
+    until("a crash releases the lock", || lock_op(&mut new, "lock", "other", "old") == Ok(true));
 }

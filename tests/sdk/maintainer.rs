@@ -11,7 +11,7 @@ use nacre_testkit::server::{Directory, Server};
 /// Time limit for the `timeout` command. A normal run takes only a few seconds.
 const TIMEOUT_SECONDS: &str = "120";
 
-pub fn every_method_works(sdk: &str) {
+pub fn assert_every_method_works(sdk: &str) {
     let server = Server::start();
     let service = ServiceName::public("judged");
     let naming = Client::connect(server.grpc_address(), Profile::default()).expect("connect");

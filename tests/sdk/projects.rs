@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use nacre_client::{Client, Profile, ServiceName, addresses};
 use serde_json::json;
 
-use nacre_testkit::prepared::{has_sdk, run};
+use nacre_testkit::prepared::{can_run_sdk_driver, run};
 use nacre_testkit::server::{Directory, Server, free_port};
 use nacre_testkit::wait::until;
 
@@ -116,8 +116,8 @@ fn start_seata_client(server: &Server) -> Program {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn seata_registers_is_discovered_and_reloads_its_config() {
-    if !has_sdk(SEATA_SERVER) || !has_sdk(SEATA_CLIENT) {
+fn seata_server_registers_is_discovered_and_reloads_its_config() {
+    if !can_run_sdk_driver(SEATA_SERVER) || !can_run_sdk_driver(SEATA_CLIENT) {
         return;
     }
     let server = Server::start();
@@ -164,14 +164,14 @@ fn check_cli_manages_configs(server: &Server, credentials: &str) {
 
 #[test]
 fn nacos_cli_manages_configs() {
-    if has_sdk(CLI) {
+    if can_run_sdk_driver(CLI) {
         check_cli_manages_configs(&Server::start(), "");
     }
 }
 
 #[test]
 fn nacos_cli_logs_in() {
-    if !has_sdk(CLI) {
+    if !can_run_sdk_driver(CLI) {
         return;
     }
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);

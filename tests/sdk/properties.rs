@@ -9,14 +9,14 @@ use nacre_testkit::server::Server;
 
 /// Attempts in [`queries_right_after_subscribe`], whose bug showed in one of every two or three.
 const ATTEMPTS: u32 = 8;
-/// Calls per round of [`calls_within_a_millisecond`]. Rounds repeat for up to `RETRY_PERIOD`,
+/// Calls per round of [`median_call_takes_under_1_ms`]. Rounds repeat for up to `RETRY_PERIOD`,
 /// because concurrent tests may slow some rounds down.
 const CALLS: u64 = 200;
 const RETRY_PERIOD: Duration = Duration::from_secs(60);
 const CALL_US_P50_MAX: u64 = 1_000;
 
 /// A second client sees each registration and deregistration immediately.
-pub fn registers_and_is_found(sdk: &str) {
+pub fn registration_is_visible(sdk: &str) {
     let server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
     let mut consumer = SdkDriver::connect(sdk, &server);
@@ -142,7 +142,7 @@ pub fn reregisters_after_restart(sdk: &str) {
 /// Python SDK 2.0.11 needs this: it treats error 301 (unknown connection) in a health check as
 /// success, so it misses a restart between two checks (5 s apart) until the next application call.
 pub fn reregisters_after_a_detected_outage(sdk: &str) {
-    check_state_restored_after_crash(sdk, SdkDriver::wait_for_outage);
+    check_state_restored_after_crash(sdk, SdkDriver::wait_until_disconnected);
 }
 
 fn check_state_restored_after_crash(sdk: &str, while_down: fn(&mut SdkDriver)) {
@@ -172,7 +172,7 @@ fn check_state_restored_after_crash(sdk: &str, while_down: fn(&mut SdkDriver)) {
 /// The median call takes under 1 ms. The Rust SDK writes headers and body separately with Nagle's
 /// algorithm on, so each call takes 40 ms unless the server ACKs immediately. Only the best round
 /// counts: delayed ACKs would slow every round, whereas concurrent tests slow only some.
-pub fn calls_within_a_millisecond(sdk: &str) {
+pub fn median_call_takes_under_1_ms(sdk: &str) {
     let server = Server::start();
     let mut caller = SdkDriver::connect(sdk, &server);
     let deadline = Instant::now() + RETRY_PERIOD;

@@ -36,7 +36,7 @@ pub fn survives_the_loss_of_each_node(sdk: &str) {
         }
         consumer.query_until("orders", &instance_set(&[&instance]));
         provider.publish_with_retry("kept", &word);
-        consumer.get_until("kept", &word);
+        consumer.wait_until_get_returns("kept", &word);
         nodes.nodes[victim].start_again();
     }
 }

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use nacre_client::{Client, Profile};
 use serde_json::{Value, json};
 
-use crate::sdk::driver::{GROUP, SdkDriver, is_rust};
+use crate::sdk::driver::{GROUP, SdkDriver, is_rust_sdk};
 use nacre_testkit::http::{get_json, metric};
-use nacre_testkit::prepared::has_sdk;
+use nacre_testkit::prepared::can_run_sdk_driver;
 use nacre_testkit::server::Server;
 
 const MD5_OF_ONE: &str = "f97c5d29941bfb1b2fdab0874906ab82";
@@ -18,13 +18,13 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(100);
 
 /// Whether the SDK notifies listeners of created and removed configs. The Rust SDK never does.
 fn notifies_create_and_remove(sdk: &str) -> bool {
-    !is_rust(sdk)
+    !is_rust_sdk(sdk)
 }
 
 /// Tests publish, get, compare-and-swap, listen (also before the config exists), beta and remove.
 /// After the server is killed and restarted, published configs must persist, listeners must be
 /// notified again, and all operations must work on the same clients.
-pub fn works_before_and_after_a_crash(sdk: &str) {
+pub fn config_client_works_across_a_crash(sdk: &str) {
     check_config_client_across_crash(sdk, Server::start());
 }
 
@@ -47,13 +47,13 @@ pub fn check_config_client_across_crash(sdk: &str, mut server: Server) {
     server.kill();
     if sdk == "python-2.0.11" {
         // This SDK must notice the outage; see `reregisters_after_a_detected_outage`.
-        clients.writer.wait_for_outage();
-        clients.listener.wait_for_outage();
+        clients.writer.wait_until_disconnected();
+        clients.listener.wait_until_disconnected();
     }
     server.start_again();
 
-    assert_eq!(connect_other_client(&server).get("kept").as_deref(), Some("before the crash"));
-    clients.writer.get_until("kept", "before the crash");
+    assert_eq!(connect_from_other_ip(&server).get("kept").as_deref(), Some("before the crash"));
+    clients.writer.wait_until_get_returns("kept", "before the crash");
     wait_for_listeners(&server, 2);
     clients.listener.wait_listen_idle();
     clients.writer.publish_with_retry("kept", "after the crash");
@@ -116,7 +116,7 @@ impl WriterAndListener {
     /// Checks that only the listed address gets the beta content, and only until the beta ends.
     fn check_beta(&mut self, server: &Server, data_id: &str) {
         let Self { writer, listener, .. } = self;
-        let other = connect_other_client(server);
+        let other = connect_from_other_ip(server);
         let address = writer.client_ip();
         assert_ne!(address, OTHER_IP);
 
@@ -163,7 +163,7 @@ pub fn fuzzy_watch_reports_changes(sdk: &str) {
 /// other's publishes, even for a config created after both began to listen.
 pub fn accepts_both_default_namespace_names(v3: &str) {
     let v2 = "java-2.5.1";
-    if !has_sdk(v2) {
+    if !can_run_sdk_driver(v2) {
         return;
     }
     let server = Server::start();
@@ -226,7 +226,7 @@ fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
 /// during a beta release, and publishes betas on behalf of SDKs that cannot.
 struct RawConfigClient(Client);
 
-fn connect_other_client(server: &Server) -> RawConfigClient {
+fn connect_from_other_ip(server: &Server) -> RawConfigClient {
     let profile = Profile { client_ip: OTHER_IP.to_owned(), ..Profile::module("config") };
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
     client.set_call_timeout(LISTEN_TIMEOUT);

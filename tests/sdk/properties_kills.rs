@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::sdk::driver::{GROUP, Instance, SdkDriver, instance_set, is_rust};
+use crate::sdk::driver::{GROUP, Instance, SdkDriver, instance_set, is_rust_sdk};
 use nacre_testkit::server::Server;
 
 /// Number of kills, unless `NACRE_SDK_KILLS` is set. The Python SDK needs up to 30 s per kill.
@@ -53,7 +53,7 @@ pub fn survives_server_kills(sdk: &str) {
         listener.wait_push("orders", &instance_set(&[&instance]));
         worker.publish("shared", &word);
         // The Rust SDK resends its listeners only every 60 s; `properties_config` tests that.
-        if !is_rust(sdk) {
+        if !is_rust_sdk(sdk) {
             listener.wait_content("shared", Some(&word));
         }
         let notified_after = ready.get().expect("set above").elapsed();
@@ -82,7 +82,7 @@ fn call_until_stable(
     for number in 0.. {
         for (op, request) in workload_requests(number) {
             let outcome = worker.call(op, request);
-            if outcome.as_ref().is_ok_and(|result| is_valid_result(op, result)) {
+            if outcome.as_ref().is_ok_and(|result| is_expected_op_result(op, result)) {
                 continue;
             }
             last_failure = Some(Instant::now());
@@ -114,7 +114,7 @@ fn workload_requests(number: u32) -> [(&'static str, Value); 4] {
     [("register", instance), ("query", service), ("publish", content), ("get", config)]
 }
 
-fn is_valid_result(op: &str, result: &Value) -> bool {
+fn is_expected_op_result(op: &str, result: &Value) -> bool {
     match op {
         "query" => result.is_array(),
         "publish" => *result == true,

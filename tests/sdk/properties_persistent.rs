@@ -10,7 +10,7 @@ use nacre_testkit::server::Server;
 
 const ORDERS: &str = "serviceName=JUDGED@@orders";
 
-pub fn instances_outlive_their_client_and_a_server_crash(sdk: &str) {
+pub fn persistent_instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     let mut server = Server::start();
     let mut provider = SdkDriver::connect(sdk, &server);
     let mut consumer = SdkDriver::connect(sdk, &server);
@@ -31,7 +31,7 @@ pub fn instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     consumer.wait_push("orders", &instance_set(&[&second]));
 }
 
-pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
+pub fn service_rejects_mixing_ephemeral_and_persistent_instances(sdk: &str) {
     let server = Server::start();
     let mut driver = SdkDriver::connect(sdk, &server);
     let instance = Instance::new(1, "one");
@@ -53,12 +53,12 @@ pub fn service_rejects_mixed_instance_kinds(sdk: &str) {
 
 /// With TCP checks, an instance is unhealthy while its port is closed and healthy when it is open.
 /// An unhealthy instance is never removed, even after a server crash.
-pub fn tcp_checks_change_health_both_ways(sdk: &str) {
+pub fn tcp_checks_mark_instances_unhealthy_and_healthy_again(sdk: &str) {
     let mut server = Server::start();
     set_switch(&server, "healthCheckTimes", "1");
-    shorten_check_interval(&server);
+    use_shortest_check_interval(&server);
     let mut port = Port::closed();
-    let instance = Instance::local(port.number());
+    let instance = Instance::on_loopback(port.number());
     let mut driver = SdkDriver::connect(sdk, &server);
     driver.subscribe("orders");
     driver.register_persistent("orders", &instance).expect("the first of its service");
@@ -76,12 +76,12 @@ pub fn tcp_checks_change_health_both_ways(sdk: &str) {
 }
 
 /// Consecutive failed HTTP checks make an instance unhealthy; as many successes make it healthy.
-pub fn http_checks_change_health_both_ways(sdk: &str) {
+pub fn http_checks_mark_instances_unhealthy_and_healthy_again(sdk: &str) {
     let (peer, open) = (StatusServer::start(200), Port::open());
     let server = Server::start();
-    shorten_check_interval(&server);
+    use_shortest_check_interval(&server);
     let mut driver = SdkDriver::connect(sdk, &server);
-    driver.register_persistent("orders", &Instance::local(peer.port())).expect("register");
+    driver.register_persistent("orders", &Instance::on_loopback(peer.port())).expect("register");
     // Configuring a cluster enables the protection threshold, which reports all instances as
     // healthy if none is (`naming.md` 5.2). A second, healthy instance prevents that.
     let open = open.number();
@@ -139,7 +139,7 @@ pub fn operator_metadata_overrides_registered_metadata(sdk: &str) {
     }
 }
 
-fn shorten_check_interval(server: &Server) {
+fn use_shortest_check_interval(server: &Server) {
     for entry in ["tcpHealthParams", "httpHealthParams"] {
         set_switch(server, entry, "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");
     }

@@ -4,11 +4,11 @@ use crate::sdk::properties_config::check_config_client_across_crash;
 use nacre_testkit::database::{DatabaseServer, Kind};
 use nacre_testkit::server::Server;
 
-pub fn works_on_mariadb(sdk: &str) {
+pub fn sdk_works_on_mariadb(sdk: &str) {
     run_with_database(Kind::MariaDb, sdk);
 }
 
-pub fn works_on_postgresql(sdk: &str) {
+pub fn sdk_works_on_postgresql(sdk: &str) {
     run_with_database(Kind::PostgreSql, sdk);
 }
 

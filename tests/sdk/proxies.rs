@@ -1,7 +1,7 @@
 //! Clients behind nginx and Envoy, with the configurations in `tuning/proxies`.
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
-use nacre_testkit::prepared::{has_sdk, has_tool, run};
+use nacre_testkit::prepared::{can_run_sdk_driver, has_tool, run};
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, free_port};
 use serde_json::json;
@@ -96,7 +96,7 @@ fn check_clients(proxy: &Proxy) {
 
 #[test]
 fn clients_work_behind_envoy() {
-    if !(has_sdk(SDK) && has_tool("grpcurl") && has_tool("envoy")) {
+    if !(can_run_sdk_driver(SDK) && has_tool("grpcurl") && has_tool("envoy")) {
         return;
     }
     let server = Server::start();
@@ -111,7 +111,7 @@ fn clients_work_behind_envoy() {
 
 #[test]
 fn clients_work_behind_nginx() {
-    if !(has_sdk(SDK) && has_tool("grpcurl") && has_tool("nginx")) {
+    if !(can_run_sdk_driver(SDK) && has_tool("grpcurl") && has_tool("nginx")) {
         return;
     }
     let server = Server::start();

@@ -41,14 +41,14 @@ impl Page {
             let heading = heading.trim().replace('`', "");
             page.section_numbers
                 .extend(split_leading_number(&heading).map(|(number, _)| number.to_owned()));
-            page.anchors.insert(anchor(&heading));
+            page.anchors.insert(github_anchor(&heading));
             page.headings.insert(heading);
         }
         page
     }
 }
 
-fn anchor(heading: &str) -> String {
+fn github_anchor(heading: &str) -> String {
     let is_allowed = |c: &char| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_');
     heading
         .to_lowercase()
@@ -174,7 +174,7 @@ fn find_page<'p>(
 }
 
 /// Returns the cited sections and heading that `page` lacks. `rest` is the text after its name.
-fn missing_sections(page: &Page, rest: &str) -> Vec<String> {
+fn missing_cited_sections(page: &Page, rest: &str) -> Vec<String> {
     let sections =
         section_numbers(rest).into_iter().filter(|number| !page.section_numbers.contains(*number));
     let heading = rest.strip_prefix(", \"").and_then(|rest| rest.split_once('"'));
@@ -205,7 +205,7 @@ fn cited_pages_and_sections_exist() {
         }
         for (page, name, rest) in all {
             count += section_numbers(rest).len();
-            let missing = missing_sections(page, rest).into_iter();
+            let missing = missing_cited_sections(page, rest).into_iter();
             violations.extend(missing.map(|what| format!("{}: {name} {what}", path.display())));
         }
     }

@@ -1,7 +1,7 @@
 //! The import order inside a crate, which the compiler does not check: the modules of the large
 //! crates depend on each other in one direction, and import cycles between files stay small.
 
-use super::{Source, assert_no_violations, read_sources};
+use super::{SourceFile, assert_no_violations, read_sources};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The top-level modules of each crate. Each may import only those before it.
@@ -66,7 +66,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ),
 ];
 
-fn crate_roots(sources: &[Source]) -> Vec<&str> {
+fn crate_roots(sources: &[SourceFile]) -> Vec<&str> {
     let roots = sources.iter().filter_map(|source| source.path.strip_suffix("/lib.rs"));
     roots.filter(|root| root.starts_with("src") || root.starts_with("shards")).collect()
 }
@@ -117,7 +117,7 @@ fn is_identifier_char(char: char) -> bool {
 }
 
 /// Returns every `crate::` or `super::` path in a file, resolved from the crate's root.
-fn crate_paths(module: &ModulePath, text: &str) -> Vec<ModulePath> {
+fn intra_crate_paths(module: &ModulePath, text: &str) -> Vec<ModulePath> {
     let is_code = |line: &&str| !line.trim_start().starts_with("//");
     let code = text.lines().filter(is_code).collect::<Vec<_>>().join("\n");
     let mut found = Vec::new();
@@ -142,11 +142,12 @@ fn crate_paths(module: &ModulePath, text: &str) -> Vec<ModulePath> {
 }
 
 /// The non-test files of a crate, by module path.
-fn crate_modules(root: &str, sources: &[Source]) -> BTreeMap<ModulePath, String> {
+fn crate_modules(root: &str, sources: &[SourceFile]) -> BTreeMap<ModulePath, String> {
     let inner: Vec<_> =
         crate_roots(sources).into_iter().filter(|it| it.starts_with(&format!("{root}/"))).collect();
-    let is_own = |source: &Source| !source.is_under(&inner) && !source.path.ends_with("/build.rs");
-    let to_module = |source: &Source| {
+    let is_own =
+        |source: &SourceFile| !source.is_under(&inner) && !source.path.ends_with("/build.rs");
+    let to_module = |source: &SourceFile| {
         let path = source.path.strip_prefix(root)?.strip_prefix('/')?.strip_suffix(".rs")?;
         let path: ModulePath = path.split('/').map(str::to_owned).collect();
         let first = path[0].as_str();
@@ -166,7 +167,7 @@ fn import_graph(
         longest.map(|(resolve, _)| resolve)
     };
     let to_entry = |(module, text): (_, &String)| {
-        let imported = crate_paths(module, text);
+        let imported = intra_crate_paths(module, text);
         let others = imported.iter().filter_map(resolve).filter(|other| *other != module);
         (module, others.collect())
     };
@@ -229,7 +230,7 @@ fn nested_use_trees_are_parsed() {
     let module = vec!["a".to_owned(), "b".to_owned()];
     let text = "use crate::{c, d::{self, E as F, g::h}};\nuse super::i::J;\nlet k = crate::l::m();";
     let found: BTreeSet<_> =
-        crate_paths(&module, text).iter().map(|path| path.join("::")).collect();
+        intra_crate_paths(&module, text).iter().map(|path| path.join("::")).collect();
     let expected = ["c", "d", "d::E", "d::g::h", "a::i::J", "l::m"].map(str::to_owned);
     assert_eq!(found, BTreeSet::from(expected));
 }

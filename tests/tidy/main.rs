@@ -45,12 +45,12 @@ fn repo_root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR"))
 }
 
-struct Source {
+struct SourceFile {
     path: String,
     text: String,
 }
 
-impl Source {
+impl SourceFile {
     fn is_test(&self) -> bool {
         self.path.starts_with("tests/")
             || self.path.contains("/tests/")
@@ -73,7 +73,7 @@ impl Source {
     }
 }
 
-fn collect_sources(dir: &Path, into: &mut Vec<Source>) {
+fn collect_sources(dir: &Path, into: &mut Vec<SourceFile>) {
     let mut entries: Vec<_> = fs::read_dir(dir).expect("a readable folder").flatten().collect();
     entries.sort_by_key(std::fs::DirEntry::path);
     for entry in entries {
@@ -85,7 +85,7 @@ fn collect_sources(dir: &Path, into: &mut Vec<Source>) {
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let relative = path.strip_prefix(repo_root()).expect("below the root");
-            into.push(Source {
+            into.push(SourceFile {
                 path: relative.to_string_lossy().into_owned(),
                 text: fs::read_to_string(&path).expect("UTF-8 source"),
             });
@@ -93,7 +93,7 @@ fn collect_sources(dir: &Path, into: &mut Vec<Source>) {
     }
 }
 
-fn read_sources() -> Vec<Source> {
+fn read_sources() -> Vec<SourceFile> {
     let mut all = Vec::new();
     for dir in ["proto", "shards", "src", "bench", "loadgen", "tests"] {
         collect_sources(&repo_root().join(dir), &mut all);
@@ -177,7 +177,7 @@ fn log_statements_name_their_target() {
 }
 
 #[test]
-fn lines_and_files_are_within_length_limits() {
+fn source_lines_and_files_are_within_length_limits() {
     let mut violations = Vec::new();
     for source in read_sources() {
         let lines = source.text.lines().count();

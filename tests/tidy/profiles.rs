@@ -12,7 +12,7 @@ fn opt_levels<'a>(manifest: &'a str, profile: &str) -> Vec<(&'a str, &'a str)> {
 
 /// The `dist` profile inherits the lowered optimization levels of `release`, so it must reset them.
 #[test]
-fn dist_fully_optimizes_every_package() {
+fn dist_profile_fully_optimizes_every_package() {
     let manifest = fs::read_to_string(repo_root().join("Cargo.toml")).expect("Cargo.toml");
     let (release, dist) = (opt_levels(&manifest, "release"), opt_levels(&manifest, "dist"));
     assert!(!release.is_empty(), "`release` has no overrides");

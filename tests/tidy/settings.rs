@@ -65,7 +65,7 @@ fn escape_markdown(text: &str) -> String {
     text.replace('|', "\\|").replace('*', "\\*").replace('<', "\\<")
 }
 
-fn render_row(key: &Key) -> String {
+fn render_setting_row(key: &Key) -> String {
     let newer =
         NACOS_3_3_NAMES.iter().filter(|(_, newer)| newer.name == key.name).map(|(name, _)| name);
     let aliases: Vec<_> = key.aliases.iter().chain(newer).map(|name| format!("`{name}`")).collect();
@@ -82,7 +82,7 @@ fn render_row(key: &Key) -> String {
     )
 }
 
-fn render_page() -> String {
+fn render_settings_page() -> String {
     let mut page = format!(
         "# Settings reference\n\n\
          Every key that has an effect. [Settings](operations.md#settings) describes files, \
@@ -92,14 +92,14 @@ fn render_page() -> String {
     for (title, _) in SECTIONS {
         page += &format!("\n## {title}\n\n");
         page += "| Key | Default | Description | Values |\n|---|---|---|---|\n";
-        page.extend(USED.iter().filter(|key| section_title(key) == *title).map(render_row));
+        page.extend(USED.iter().filter(|key| section_title(key) == *title).map(render_setting_row));
     }
     page
 }
 
 #[test]
-fn the_settings_reference_is_current() {
-    let (path, page) = (repo_root().join("docs/settings.md"), render_page());
+fn settings_reference_doc_matches_the_key_table() {
+    let (path, page) = (repo_root().join("docs/settings.md"), render_settings_page());
     if std::env::var_os("NACRE_BLESS").is_some() {
         fs::write(&path, &page).expect("write docs/settings.md");
     }

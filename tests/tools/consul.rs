@@ -20,7 +20,13 @@ fn start_server() -> Server {
     server
 }
 
-fn change_instance(server: &Server, method: &str, service: &str, port: u16, more: &[(&str, &str)]) {
+fn instance_request(
+    server: &Server,
+    method: &str,
+    service: &str,
+    port: u16,
+    more: &[(&str, &str)],
+) {
     let port = port.to_string();
     let address = [("serviceName", service), ("ip", "127.0.0.1"), ("port", &port)];
     let common = [("ephemeral", "false"), ("username", "nacos"), ("password", "first-secret")];
@@ -44,8 +50,8 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
         let metadata = json!({"traefik.enable": "true", "traefik.http.routers.shop.rule": rule});
         let metadata = [("metadata", &*metadata.to_string())];
         let (blue, green) = (start_backend("blue"), start_backend("green"));
-        change_instance(&server, "POST", "orders", blue, &metadata);
-        change_instance(&server, "POST", "hidden", blue, &[]);
+        instance_request(&server, "POST", "orders", blue, &metadata);
+        instance_request(&server, "POST", "hidden", blue, &[]);
         let provider = [
             &format!("endpoint.address={}", server.address()),
             &format!("endpoint.token={TOKEN}"),
@@ -67,11 +73,11 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
         };
         serves("shop.test", &["blue"]);
         assert_eq!(get("hidden").expect("a response").status, 404);
-        change_instance(&server, "POST", "orders", green, &metadata);
+        instance_request(&server, "POST", "orders", green, &metadata);
         serves("shop.test", &["blue", "green"]);
-        change_instance(&server, "PUT", "orders", blue, &[metadata[0], ("enabled", "false")]);
+        instance_request(&server, "PUT", "orders", blue, &[metadata[0], ("enabled", "false")]);
         serves("shop.test", &["green"]);
-        change_instance(
+        instance_request(
             &server,
             "POST",
             "pay@@billing",
@@ -79,7 +85,7 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
             &[("metadata", "traefik.enable=true")],
         );
         serves("pay-billing", &["blue"]);
-        change_instance(&server, "DELETE", "orders", green, &[]);
+        instance_request(&server, "DELETE", "orders", green, &[]);
         serves("shop.test", &[]);
     }
 }
@@ -91,8 +97,14 @@ fn prometheus_discovers_and_scrapes_tagged_instances() {
         return;
     }
     let (server, exporter) = (start_server(), start_backend("orders_total 7\n"));
-    change_instance(&server, "POST", "orders", exporter, &[("metadata", "tags=metrics,zone=east")]);
-    change_instance(&server, "POST", "untagged", exporter, &[]);
+    instance_request(
+        &server,
+        "POST",
+        "orders",
+        exporter,
+        &[("metadata", "tags=metrics,zone=east")],
+    );
+    instance_request(&server, "POST", "untagged", exporter, &[]);
     let discovery = json!({
         "server": server.address(), "token": TOKEN, "tags": ["metrics"], "refresh_interval": "1s",
     });
@@ -109,13 +121,13 @@ fn prometheus_discovers_and_scrapes_tagged_instances() {
         until(labels, || !prometheus.query(&format!("orders_total{{{labels}}} == 7")).is_empty());
     };
     has_sample(r#"service="orders",zone="east",dc="public""#);
-    change_instance(&server, "POST", "billing", exporter, &[("metadata", "tags=metrics")]);
-    change_instance(&server, "DELETE", "orders", exporter, &[]);
+    instance_request(&server, "POST", "billing", exporter, &[("metadata", "tags=metrics")]);
+    instance_request(&server, "DELETE", "orders", exporter, &[]);
     has_sample(r#"service="billing""#);
     until("only billing is a target", || {
         let targets = prometheus.get_api_data("/api/v1/targets")["activeTargets"].take();
         let service = |target: &Value| target["labels"]["service"].clone();
         targets.as_array().expect("a list").iter().map(service).eq([json!("billing")])
     });
-    assert!(!prometheus.log().contains("level=error"), "{}", prometheus.log());
+    assert!(!prometheus.read_log().contains("level=error"), "{}", prometheus.read_log());
 }

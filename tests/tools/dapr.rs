@@ -59,7 +59,7 @@ fn request_count(server: &Server, route: &str) -> f64 {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_consul_resolver_registers_resolves_and_deregisters() {
+fn dapr_consul_resolver_registers_resolves_and_deregisters() {
     if !has_tool("dapr") {
         return;
     }
@@ -114,7 +114,7 @@ fn the_consul_resolver_registers_resolves_and_deregisters() {
 
 #[test]
 #[ignore = "slow: tests/run --all"]
-fn the_redis_configuration_store_reads_and_subscribes_through_the_agent() {
+fn dapr_redis_config_store_reads_and_subscribes_through_the_agent() {
     if !has_tool("dapr") {
         return;
     }

@@ -29,7 +29,7 @@ impl DnsNode {
         Self { server, port: port.to_string() }
     }
 
-    fn register(&self, service: &str, ip: &str) {
+    fn register_instance(&self, service: &str, ip: &str) {
         let url = format!(
             "http://{}/nacos/v1/ns/instance?serviceName={service}&ip={ip}&port=8080&{LONG_TTL}",
             self.server.address()
@@ -71,8 +71,8 @@ fn dig_resolves_services_without_warnings() {
         return;
     }
     let node = DnsNode::start(free_port());
-    node.register("Order.Service", "10.0.0.1");
-    node.register("Order.Service", "10.0.0.2");
+    node.register_instance("Order.Service", "10.0.0.1");
+    node.register_instance("Order.Service", "10.0.0.2");
     let short = || node.dig(&["+short", "order-service.nacos"]);
     query_until(short, |output| sorted_lines(output) == ["10.0.0.1", "10.0.0.2"]);
     let srv = node.dig(&["+short", "SRV", "_http._tcp.order-service.DEFAULT_GROUP.public.nacos"]);
@@ -83,7 +83,7 @@ fn dig_resolves_services_without_warnings() {
     assert!(new.contains("SERVFAIL") && new.contains("EDE: 14 (Not Ready)"), "{new}");
     assert!(node.dig(&["example.com"]).contains("status: REFUSED"));
     // curl sends one request per number in the range.
-    node.register("crowd", &format!("10.0.1.[1-{MANY_INSTANCES}]"));
+    node.register_instance("crowd", &format!("10.0.1.[1-{MANY_INSTANCES}]"));
     let all = format!("ANSWER: {MANY_INSTANCES},");
     let crowd = query_until(|| node.dig(&["crowd.nacos"]), |output| output.contains(&all));
     assert!(crowd.contains("retrying in TCP mode"), "{crowd}");
@@ -110,7 +110,7 @@ fn java_resolves_services_through_jndi() {
         return;
     }
     let node = DnsNode::start(free_port());
-    node.register("orders", "10.0.0.1");
+    node.register_instance("orders", "10.0.0.1");
     query_until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
     let (program, server) =
         (format!("{TOOLS_DIR}/Lookup.java"), format!("127.0.0.1:{}", node.port));
@@ -135,7 +135,7 @@ fn libc_resolvers_resolve_services() {
         return skipped("port 53 is in use");
     }
     let node = DnsNode::start(53);
-    node.register("orders", "10.0.0.1");
+    node.register_instance("orders", "10.0.0.1");
     query_until(|| node.dig(&["+short", "orders.nacos"]), |output| output == "10.0.0.1\n");
     let directory = Directory::new("resolver");
     let file = |name: &str| directory.path().join(name).to_string_lossy().into_owned();

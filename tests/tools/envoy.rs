@@ -97,7 +97,7 @@ impl Envoy {
         started_at.elapsed()
     }
 
-    fn stat(&self, name: &str) -> u64 {
+    fn read_stat(&self, name: &str) -> u64 {
         let text = get_text(self.admin, &format!("/stats?filter={name}")).expect("stats");
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "));
         value.and_then(|value| value.trim().parse().ok()).unwrap_or_default()
@@ -183,7 +183,7 @@ impl TrafficGenerator {
         });
     }
 
-    fn stop_and_check(self) {
+    fn stop_and_assert_no_failures(self) {
         self.stop.store(true, Ordering::Relaxed);
         let failed = self.thread.join().expect("join the thread");
         let sent = self.sent.load(Ordering::Relaxed);
@@ -191,7 +191,7 @@ impl TrafficGenerator {
     }
 }
 
-pub fn change_instance(server: &Server, method: &str, port: u16, more: &str) {
+pub fn send_instance_request(server: &Server, method: &str, port: u16, more: &str) {
     let query = format!("serviceName=orders&ip=127.0.0.1&port={port}&ephemeral=false{more}");
     let target = format!("http://{}/nacos/v1/ns/instance?{query}", server.address());
     let curl = Command::new("curl").args(["-sS", "--fail", "-X", method, &target]).output();
@@ -207,42 +207,44 @@ fn check_serves_during_changes(api: &str) {
     }
     let mut server = Server::start();
     let [first, second, third] = [start_backend(), start_backend(), start_backend()];
-    change_instance(&server, "POST", first, "");
+    send_instance_request(&server, "POST", first, "");
     let envoy = Envoy::start(&server, api);
     envoy.wait_for_endpoints(&[(first, 1, "")]);
     until("a route", || get_text(envoy.port, "/").filter(|body| body == "fine"));
     let traffic = TrafficGenerator::start(envoy.port);
     let mut slowest = Duration::ZERO;
     for _ in 0..10 {
-        change_instance(&server, "POST", second, "&weight=3");
+        send_instance_request(&server, "POST", second, "&weight=3");
         slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, ""), (second, 3, "")]));
-        change_instance(&server, "POST", third, "&metadata=zone%3Db");
+        send_instance_request(&server, "POST", third, "&metadata=zone%3Db");
         slowest = slowest.max(envoy.wait_for_endpoints(&[
             (first, 1, ""),
             (second, 3, ""),
             (third, 1, "b"),
         ]));
-        change_instance(&server, "DELETE", second, "");
+        send_instance_request(&server, "DELETE", second, "");
         slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, ""), (third, 1, "b")]));
-        change_instance(&server, "DELETE", third, "");
+        send_instance_request(&server, "DELETE", third, "");
         slowest = slowest.max(envoy.wait_for_endpoints(&[(first, 1, "")]));
     }
     println!("{api}: the slowest of 40 changes was seen after {slowest:?}");
     traffic.wait_for_requests(100);
     let counters =
         ["added", "modified", "removed"].map(|event| format!("cluster_manager.cluster_{event}"));
-    let modified = || counters.each_ref().map(|name| envoy.stat(name));
+    let modified = || counters.each_ref().map(|name| envoy.read_stat(name));
     let before = modified();
     server.kill();
     traffic.wait_for_requests(100);
     server.start_again();
-    until("envoy reconnects", || (envoy.stat("control_plane.connected_state") == 1).then_some(()));
-    change_instance(&server, "POST", second, "");
+    until("envoy reconnects", || {
+        (envoy.read_stat("control_plane.connected_state") == 1).then_some(())
+    });
+    send_instance_request(&server, "POST", second, "");
     envoy.wait_for_endpoints(&[(first, 1, ""), (second, 1, "")]);
     assert_eq!(modified(), before, "a restart changes no cluster");
     traffic.wait_for_requests(100);
-    traffic.stop_and_check();
-    assert_eq!(envoy.stat("cluster_manager.cds.update_rejected"), 0);
+    traffic.stop_and_assert_no_failures();
+    assert_eq!(envoy.read_stat("cluster_manager.cds.update_rejected"), 0);
 }
 
 #[test]

@@ -13,14 +13,14 @@ const SECRET: &str = "secret of the tests: + & %";
 /// The maximum number of polls, 50 ms apart, for a state to be reached.
 const POLLS_MAX: u32 = 400;
 
-struct Provider {
+struct OidcProvider {
     _child: Process,
     stdin: ChildStdin,
     stdout: BufReader<ChildStdout>,
     issuer: String,
 }
 
-impl Provider {
+impl OidcProvider {
     /// Starts the OIDC test provider. Returns `None` if it is not installed.
     fn start() -> Option<Self> {
         if !has_tool("oidc") {
@@ -88,7 +88,7 @@ const INVALID: &str = "Code: 401, Message: token invalid!.";
 /// The provider's groups map to nacre roles. An OIDC administrator grants a role its permissions.
 #[test]
 fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
-    let Some(mut provider) = Provider::start() else { return };
+    let Some(mut provider) = OidcProvider::start() else { return };
     let server = provider.start_server(&["nacre.auth.oidc.clock-skew=0".to_owned()]);
     let client = Client::connect(server.grpc_address(), Profile::module("config"));
     let client = client.expect("connect");
@@ -142,7 +142,7 @@ fn users_log_in_to_the_console_through_the_provider() {
     if !has_tool("browser") {
         return;
     }
-    let Some(provider) = Provider::start() else { return };
+    let Some(provider) = OidcProvider::start() else { return };
     let server = provider.start_server(&[]);
     let address = format!("http://{}/nacos", server.address());
     let (is_ok, output) = run("browser", &["--url", &address, "login/single sign-on"]);

@@ -47,7 +47,7 @@ fn promtool_problems(server: &Server, path: &str) -> String {
 }
 
 /// Triggers every kind of counted event, so that every metric series exists.
-fn generate_events(server: &Server) -> Client {
+fn trigger_all_metrics(server: &Server) -> Client {
     let target = |query: &str| format!("/nacos/v1/cs/configs?dataId=d&group=G&{query}");
     let client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     let service = ServiceName::public("seen");
@@ -71,7 +71,7 @@ fn promtool_accepts_the_metrics() {
         return;
     }
     let server = Server::start();
-    let _client = generate_events(&server);
+    let _client = trigger_all_metrics(&server);
     assert_eq!(promtool_problems(&server, "/nacos/metrics"), "");
     let output = promtool_problems(&server, "/nacos/actuator/prometheus");
     for line in output.lines() {
@@ -124,13 +124,13 @@ impl Prometheus {
         let mut prometheus = Self { child: Process(child), port, home };
         until("Prometheus is ready", || {
             let exit = prometheus.child.try_wait().expect("poll Prometheus");
-            assert_eq!(exit, None, "{}", prometheus.log());
+            assert_eq!(exit, None, "{}", prometheus.read_log());
             prometheus.get("/-/ready").is_some_and(|response| response.status == 200)
         });
         prometheus
     }
 
-    pub fn log(&self) -> String {
+    pub fn read_log(&self) -> String {
         fs::read_to_string(self.home.path().join("log")).unwrap_or_default()
     }
 
@@ -139,7 +139,8 @@ impl Prometheus {
     }
 
     pub fn get_api_data(&self, target: &str) -> Value {
-        let json = self.get(target).unwrap_or_else(|| panic!("no response\n{}", self.log())).json();
+        let json =
+            self.get(target).unwrap_or_else(|| panic!("no response\n{}", self.read_log())).json();
         assert_eq!(json["status"], "success", "{target}: {json}");
         json["data"].clone()
     }
@@ -174,7 +175,7 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     let setting = format!("nacre.backup.directory={}", backups.path().display());
     let cluster = Nodes::start_with(3, &[&setting]);
     let server = &cluster.nodes[0];
-    let client = generate_events(server);
+    let client = trigger_all_metrics(server);
     // The server is registered as an instance itself, so that a discovered target can be scraped.
     let target_instance = [("app.kubernetes.io/name", "shop"), ("1st-label", "x")];
     let target_instance = instance("127.0.0.1", server.http_port(), &target_instance);
@@ -187,13 +188,13 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     // The nodes share the backup directory, but each retains its own backups.
     empty.push(r#"count(nacre_backup_retained{job="nacre"} == 1) == 3"#.to_owned());
     while !empty.is_empty() {
-        assert!(Instant::now() < deadline, "no data: {empty:#?}\n{}", prometheus.log());
+        assert!(Instant::now() < deadline, "no data: {empty:#?}\n{}", prometheus.read_log());
         empty.retain(|query| prometheus.query(query).is_empty());
         std::thread::sleep(POLL_INTERVAL);
     }
     let itself = format!(r#"up{{job="registered",instance="{}"}} == 1"#, server.address());
     while prometheus.query(&itself).is_empty() {
-        assert!(Instant::now() < deadline, "not discovered\n{}", prometheus.log());
+        assert!(Instant::now() < deadline, "not discovered\n{}", prometheus.read_log());
         std::thread::sleep(POLL_INTERVAL);
     }
     let targets = prometheus.get_api_data("/api/v1/targets?state=active");

@@ -1,7 +1,7 @@
 //! Proxyless gRPC clients (`xds:///orders`) call a service while its instances change and the
 //! server is killed. No call may fail. `proxyless.py` documents the clients' output format.
 
-use crate::tools::envoy::change_instance;
+use crate::tools::envoy::send_instance_request;
 use crate::tools::has_tool;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::Server;
@@ -75,7 +75,7 @@ impl ProxylessClient {
         self.latest.push_front(port);
     }
 
-    fn wait_for_servers(&mut self, ports: &[u16]) {
+    fn wait_until_served_by(&mut self, ports: &[u16]) {
         let expected: BTreeSet<_> = ports.iter().collect();
         self.latest.clear();
         let mut calls = 0_u64;
@@ -99,7 +99,7 @@ impl ProxylessClient {
     }
 }
 
-fn check_discovery(tool: &str, script: &[&str]) {
+fn assert_proxyless_discovery(tool: &str, script: &[&str]) {
     if !has_tool(tool) {
         return;
     }
@@ -108,45 +108,45 @@ fn check_discovery(tool: &str, script: &[&str]) {
     let ports = client.read_line();
     let ports: Vec<u16> = ports.split(' ').map(|port| port.parse().expect("a port")).collect();
     let [first, second, third] = ports[..] else { panic!("{ports:?}") };
-    change_instance(&server, "POST", first, "");
+    send_instance_request(&server, "POST", first, "");
     client.start_calls();
-    client.wait_for_servers(&[first]);
-    change_instance(&server, "POST", second, "&weight=3");
-    client.wait_for_servers(&[first, second]);
+    client.wait_until_served_by(&[first]);
+    send_instance_request(&server, "POST", second, "&weight=3");
+    client.wait_until_served_by(&[first, second]);
     let share = client.response_share(second);
     assert!((0.6..0.9).contains(&share), "the share of calls is {share}, expected about 0.75");
-    change_instance(&server, "PUT", second, "&weight=2&metadata=zone%3Db");
-    change_instance(&server, "POST", third, "&metadata=zone%3Db");
-    client.wait_for_servers(&[first, second, third]);
-    change_instance(&server, "DELETE", first, "");
-    client.wait_for_servers(&[second, third]);
-    change_instance(&server, "PUT", second, "&metadata=zone%3Dc");
-    change_instance(&server, "DELETE", third, "");
-    client.wait_for_servers(&[second]);
+    send_instance_request(&server, "PUT", second, "&weight=2&metadata=zone%3Db");
+    send_instance_request(&server, "POST", third, "&metadata=zone%3Db");
+    client.wait_until_served_by(&[first, second, third]);
+    send_instance_request(&server, "DELETE", first, "");
+    client.wait_until_served_by(&[second, third]);
+    send_instance_request(&server, "PUT", second, "&metadata=zone%3Dc");
+    send_instance_request(&server, "DELETE", third, "");
+    client.wait_until_served_by(&[second]);
     server.kill();
-    client.wait_for_servers(&[second]);
+    client.wait_until_served_by(&[second]);
     server.start_again();
-    change_instance(&server, "POST", first, "");
-    client.wait_for_servers(&[first, second]);
+    send_instance_request(&server, "POST", first, "");
+    client.wait_until_served_by(&[first, second]);
 }
 
 #[test]
 fn a_python_client_finds_its_servers_without_a_proxy() {
-    check_discovery("grpcio", &["tests/tools/proxyless.py"]);
+    assert_proxyless_discovery("grpcio", &["tests/tools/proxyless.py"]);
 }
 
 #[test]
 fn a_node_client_finds_its_servers_without_a_proxy() {
-    check_discovery("grpcjsxds", &[]);
+    assert_proxyless_discovery("grpcjsxds", &[]);
 }
 
 #[test]
 #[ignore = "slow: tests/run --all"]
 fn a_go_client_finds_its_servers_without_a_proxy() {
-    check_discovery("grpcgoxds", &[]);
+    assert_proxyless_discovery("grpcgoxds", &[]);
 }
 
 #[test]
 fn a_java_client_finds_its_servers_without_a_proxy() {
-    check_discovery("grpcjavaxds", &[]);
+    assert_proxyless_discovery("grpcjavaxds", &[]);
 }

@@ -54,7 +54,7 @@ fn traefik_routes_to_a_group_and_never_loads_a_rejected_config() {
     until("Traefik routes to the new service", || is_routed("/shop/"));
     assert!(is_routed("/good") && !is_routed("/bad"));
     home.remove("hold");
-    agent.wait_problem("validation failed");
+    agent.wait_for_problem("validation failed");
     drop(shop);
     until("the route is removed", || !is_routed("/shop/"));
     assert!(is_routed("/orders/") && is_routed("/good") && !is_routed("/bad"));

@@ -13,11 +13,11 @@ const NAMING: &str = "nacre.naming.v1.NamingService";
 const CONFIG: &str = "nacre.config.v1.ConfigService";
 const EVENTS: &str = "nacre.events.v1.EventService";
 
-fn call(server: &Server, service: &str, method: &str, request: &Value) -> Result<Value, String> {
-    call_with_args(server, (service, method), request, &[])
+fn grpcurl(server: &Server, service: &str, method: &str, request: &Value) -> Result<Value, String> {
+    grpcurl_with_args(server, (service, method), request, &[])
 }
 
-fn call_with_args(
+fn grpcurl_with_args(
     server: &Server,
     (service, method): (&str, &str),
     request: &Value,
@@ -35,10 +35,10 @@ fn call_with_args(
 
 struct GrpcurlStream {
     child: Process,
-    responses: serde_json::StreamDeserializer<'static, Responses, Value>,
+    responses: serde_json::StreamDeserializer<'static, ResponseReader, Value>,
 }
 
-type Responses = serde_json::de::IoRead<BufReader<ChildStdout>>;
+type ResponseReader = serde_json::de::IoRead<BufReader<ChildStdout>>;
 
 impl GrpcurlStream {
     fn open(server: &Server, service: &str, method: &str, request: &Value) -> Self {
@@ -79,7 +79,7 @@ impl GrpcurlStream {
     }
 }
 
-fn ports(response: &Value) -> Vec<u64> {
+fn instance_ports(response: &Value) -> Vec<u64> {
     let instances = response["instances"].as_array().into_iter().flatten();
     let mut ports: Vec<u64> = instances.filter_map(|host| host["port"].as_u64()).collect();
     ports.sort_unstable();
@@ -98,30 +98,34 @@ fn typed_clients_register_query_and_are_notified() {
     let server = Server::start();
     let orders = json!({"service": {"name": "orders"}});
     let mut watcher = GrpcurlStream::open(&server, NAMING, "Subscribe", &orders);
-    assert_eq!(ports(&watcher.next()), [0; 0]);
-    let registered = call(&server, NAMING, "RegisterInstance", &instance_request(80));
+    assert_eq!(instance_ports(&watcher.next()), [0; 0]);
+    let registered = grpcurl(&server, NAMING, "RegisterInstance", &instance_request(80));
     assert_eq!(registered, Ok(json!({"leaseMs": 30_000})));
-    let first = watcher.next_matching(|response| ports(response) == [80]);
+    let first = watcher.next_matching(|response| instance_ports(response) == [80]);
     let list = "/nacos/v1/ns/instance/list?serviceName=orders";
     let seen = get_text(server.http_port(), list).expect("the list over HTTP");
     assert!(seen.contains(r#""ip":"192.0.2.1","port":80"#), "{seen}");
 
     let held = GrpcurlStream::open(&server, NAMING, "HoldInstance", &instance_request(81));
-    watcher.next_matching(|response| ports(response) == [80, 81]);
+    watcher.next_matching(|response| instance_ports(response) == [80, 81]);
     drop(held);
-    watcher.next_matching(|response| ports(response) == [80]);
+    watcher.next_matching(|response| instance_ports(response) == [80]);
 
     let after = json!({"service": {"name": "orders"}, "afterRevision": first["revision"]});
     let mut resumed = GrpcurlStream::open(&server, NAMING, "Subscribe", &after);
-    assert_eq!(ports(&resumed.next()), [80], "a state newer than afterRevision");
-    let found = call(&server, NAMING, "QueryInstances", &orders).expect("the instances");
+    assert_eq!(instance_ports(&resumed.next()), [80], "a state newer than afterRevision");
+    let found = grpcurl(&server, NAMING, "QueryInstances", &orders).expect("the instances");
     assert_eq!(found["instances"][0]["healthy"], true);
-    assert_eq!(call(&server, NAMING, "RenewLease", &instance_request(80)), Ok(json!({})));
-    let names = call(&server, NAMING, "ListServices", &json!({}));
+    assert_eq!(grpcurl(&server, NAMING, "RenewLease", &instance_request(80)), Ok(json!({})));
+    let names = grpcurl(&server, NAMING, "ListServices", &json!({}));
     assert_eq!(names, Ok(json!({"names": ["orders"], "total": 1})));
-    assert_eq!(call(&server, NAMING, "DeregisterInstance", &instance_request(80)), Ok(json!({})));
-    watcher.next_matching(|response| ports(response).is_empty());
-    let error = call(&server, NAMING, "RenewLease", &instance_request(80)).expect_err("it is gone");
+    assert_eq!(
+        grpcurl(&server, NAMING, "DeregisterInstance", &instance_request(80)),
+        Ok(json!({}))
+    );
+    watcher.next_matching(|response| instance_ports(response).is_empty());
+    let error =
+        grpcurl(&server, NAMING, "RenewLease", &instance_request(80)).expect_err("it is gone");
     assert!(error.contains("NotFound"), "{error}");
 }
 
@@ -232,7 +236,7 @@ fn typed_clients_publish_conditionally_and_watch() {
     assert_eq!(watcher.next()["absent"], true);
     let publish = |content: &str, if_md5: &Value| {
         let request = json!({"key": key, "content": content, "type": "yaml", "ifMd5": if_md5});
-        call(&server, CONFIG, "PublishConfig", &request)
+        grpcurl(&server, CONFIG, "PublishConfig", &request)
     };
     let first = publish("a: 1", &json!("")).expect("published")["md5"].clone();
     let update = watcher.next();
@@ -240,15 +244,16 @@ fn typed_clients_publish_conditionally_and_watch() {
     let second = publish("a: 2", &first).expect("the condition holds")["md5"].clone();
     let error = publish("a: 3", &first).expect_err("the MD5 is outdated");
     assert!(error.contains("Aborted"), "{error}");
-    let got = call(&server, CONFIG, "GetConfig", &json!({"key": key})).expect("the content");
+    let got = grpcurl(&server, CONFIG, "GetConfig", &json!({"key": key})).expect("the content");
     assert_eq!(
         (&got["content"], &got["type"], &got["md5"]),
         (&json!("a: 2"), &json!("yaml"), &second)
     );
     assert_eq!(watcher.next()["content"], "a: 2");
-    assert_eq!(call(&server, CONFIG, "RemoveConfig", &json!({"key": key})), Ok(json!({})));
+    assert_eq!(grpcurl(&server, CONFIG, "RemoveConfig", &json!({"key": key})), Ok(json!({})));
     assert_eq!(watcher.next()["absent"], true);
-    let absent = call(&server, CONFIG, "GetConfig", &json!({"key": key})).expect_err("it is gone");
+    let absent =
+        grpcurl(&server, CONFIG, "GetConfig", &json!({"key": key})).expect_err("it is gone");
     assert!(absent.contains("NotFound"), "{absent}");
 }
 
@@ -276,12 +281,13 @@ fn typed_clients_watch_events_and_resume() {
     let told = resumed.next_matching(has_events);
     assert_eq!(told["events"][0]["kind"], "INSTANCE_REMOVED", "{told}");
     assert_eq!(told["lost"], false, "{told}");
-    let error = call(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("invalid");
+    let error =
+        grpcurl(&server, EVENTS, "WatchEvents", &json!({"resume": "x"})).expect_err("invalid");
     assert!(error.contains("InvalidArgument") && error.contains("resume"), "{error}");
 }
 
 #[test]
-fn typed_errors_name_the_field() {
+fn typed_api_errors_name_the_invalid_field() {
     if !has_tool("grpcurl") {
         return;
     }
@@ -299,7 +305,7 @@ fn typed_errors_name_the_field() {
         (with("cluster", json!("a b")), "instance.cluster"),
         (json!({"service": {}, "instance": {"ip": "192.0.2.1", "port": 1}}), "service.name"),
     ] {
-        let error = call(&server, NAMING, "RegisterInstance", &request).expect_err(field);
+        let error = grpcurl(&server, NAMING, "RegisterInstance", &request).expect_err(field);
         assert!(error.contains("InvalidArgument") && error.contains(field), "{error}");
     }
 }
@@ -311,9 +317,9 @@ fn typed_calls_require_authentication() {
     }
     let server = Server::start_with(&["-D", "nacos.core.auth.enabled=true"]);
     let error =
-        call(&server, NAMING, "RegisterInstance", &instance_request(80)).expect_err("nobody");
+        grpcurl(&server, NAMING, "RegisterInstance", &instance_request(80)).expect_err("nobody");
     assert!(error.contains("Unauthenticated"), "{error}");
-    let error = call(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
+    let error = grpcurl(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
     assert!(error.contains("Unauthenticated"), "{error}");
     let data = server.home().join("data");
     let output = Command::new(nacre_testkit::server::binary())
@@ -326,10 +332,10 @@ fn typed_calls_require_authentication() {
     let header = format!("password: {password}");
     let login = ["-H", "username: nacos", "-H", &header];
     let register = (NAMING, "RegisterInstance");
-    let registered = call_with_args(&server, register, &instance_request(80), &login);
+    let registered = grpcurl_with_args(&server, register, &instance_request(80), &login);
     assert!(registered.is_ok(), "{registered:?}");
     let wrong = ["-H", "username: nacos", "-H", "password: wrong"];
-    let error = call_with_args(&server, register, &instance_request(80), &wrong)
+    let error = grpcurl_with_args(&server, register, &instance_request(80), &wrong)
         .expect_err("a wrong password");
     assert!(error.contains("Unauthenticated"), "{error}");
 }

@@ -29,7 +29,7 @@ const CHUNK_FRAMES: u32 = 200;
 /// The test fails if the server accepts this many frames without closing the connection.
 const FRAMES_MAX: u32 = 2_000_000;
 
-fn closed_metric(reason: &str) -> String {
+fn closed_metric_name(reason: &str) -> String {
     format!("nacre_http2_closed_total{{reason=\"{reason}\"}}")
 }
 
@@ -41,15 +41,15 @@ fn run_flood(reasons: &[&str], opening: &[u8], flood: impl Fn(u32) -> Vec<u8>) {
     let alone = honest.p99_latency(Duration::from_millis(500));
     let attack = |_| time_until_closed(&server, opening, &flood);
     let mut after: Vec<_> = (0..WARMUP_ATTACKS).map(attack).collect();
-    let before = server.anonymous_bytes();
+    let before = server.anonymous_rss_bytes();
     after.extend((0..ATTACKS).map(attack));
-    let growth = server.anonymous_bytes().saturating_sub(before);
+    let growth = server.anonymous_rss_bytes().saturating_sub(before);
     let attacked = honest.p99_latency(Duration::ZERO);
     println!("{reasons:?}: ended after {after:?}, {growth} bytes; p99 {alone:?} -> {attacked:?}");
     assert!(after.iter().min().unwrap() <= &REACTION_MAX, "{after:?}");
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
     until("the counter names the reason", || {
-        reasons.iter().map(|reason| metric(&server, &closed_metric(reason))).sum::<f64>()
+        reasons.iter().map(|reason| metric(&server, &closed_metric_name(reason))).sum::<f64>()
             >= (WARMUP_ATTACKS + ATTACKS) as f64
     });
 }
@@ -134,36 +134,36 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 }
 
 /// Builds the HEADERS frame of a gRPC call, without END_STREAM.
-fn call_headers(stream: u32) -> Vec<u8> {
+fn headers_frame(stream: u32) -> Vec<u8> {
     frame(kind::HEADERS, flag::END_HEADERS, stream, &header_block("/Request/request"))
 }
 
-fn stream_id(number: u32) -> u32 {
+fn nth_client_stream_id(number: u32) -> u32 {
     2 * number + 1
 }
 
 #[test]
 fn rapid_reset_closes_the_connection() {
     run_flood(&["reset_flood"], &[], |number| {
-        let stream = stream_id(number);
-        [call_headers(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
+        let stream = nth_client_stream_id(number);
+        [headers_frame(stream), frame(kind::RST_STREAM, 0, stream, &8u32.to_be_bytes())].concat()
     });
 }
 
 #[test]
 fn resets_provoked_by_zero_window_update_close_the_connection() {
     run_flood(&["provoked_resets"], &[], |number| {
-        let stream = stream_id(number);
-        [call_headers(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
+        let stream = nth_client_stream_id(number);
+        [headers_frame(stream), frame(kind::WINDOW_UPDATE, 0, stream, &[0; 4])].concat()
     });
 }
 
 #[test]
 fn resets_provoked_by_window_overflow_close_the_connection() {
     run_flood(&["provoked_resets"], &[], |number| {
-        let stream = stream_id(number);
+        let stream = nth_client_stream_id(number);
         let most = 0x7fff_ffffu32.to_be_bytes();
-        [call_headers(stream), frame(kind::WINDOW_UPDATE, 0, stream, &most)].concat()
+        [headers_frame(stream), frame(kind::WINDOW_UPDATE, 0, stream, &most)].concat()
     });
 }
 
@@ -171,7 +171,7 @@ fn resets_provoked_by_window_overflow_close_the_connection() {
 fn resets_provoked_by_data_after_end_stream_close_the_connection() {
     // Each round also starts a call, which must be cancelled when its stream is reset.
     run_flood(&["provoked_resets", "stream_closed"], &[], |number| {
-        let stream = stream_id(number);
+        let stream = nth_client_stream_id(number);
         let call = unary_frames(stream, "ServerCheckRequest", b"{}");
         [call, frame(kind::DATA, 0, stream, b"more")].concat()
     });
@@ -180,8 +180,8 @@ fn resets_provoked_by_data_after_end_stream_close_the_connection() {
 #[test]
 fn resets_provoked_by_invalid_priority_close_the_connection() {
     run_flood(&["provoked_resets", "frame_size_error"], &[], |number| {
-        let stream = stream_id(number);
-        [call_headers(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
+        let stream = nth_client_stream_id(number);
+        [headers_frame(stream), frame(kind::PRIORITY, 0, stream, &[0; 4])].concat()
     });
 }
 
@@ -192,7 +192,7 @@ fn continuation_flood_closes_the_connection() {
 }
 
 #[test]
-fn full_continuation_frames_close_the_connection() {
+fn oversized_header_block_in_continuation_frames_closes_the_connection() {
     let opening = frame(kind::HEADERS, 0, 1, &[0x82; 16_000]);
     let more = [0x82; 16_000];
     run_flood(&["header_block_too_large"], &opening, |_| frame(kind::CONTINUATION, 0, 1, &more));
@@ -206,7 +206,7 @@ fn hpack_bomb_closes_the_connection() {
     block.extend([b'a'; 4_000]);
     block.extend([0xbe; 4_000]);
     run_flood(&["header_bomb"], &[], |number| {
-        frame(kind::HEADERS, flag::END_HEADERS, stream_id(number), &block)
+        frame(kind::HEADERS, flag::END_HEADERS, nth_client_stream_id(number), &block)
     });
 }
 
@@ -214,7 +214,7 @@ fn hpack_bomb_closes_the_connection() {
 fn table_size_update_flood_closes_the_connection() {
     let block = [0x20; 1_000];
     run_flood(&["compression_error"], &[], |number| {
-        frame(kind::HEADERS, flag::END_HEADERS, stream_id(number), &block)
+        frame(kind::HEADERS, flag::END_HEADERS, nth_client_stream_id(number), &block)
     });
 }
 
@@ -242,7 +242,7 @@ fn window_update_flood_closes_the_connection() {
 
 #[test]
 fn empty_data_flood_closes_the_connection() {
-    run_flood(&["empty_data_flood"], &call_headers(1), |_| frame(kind::DATA, 0, 1, b""));
+    run_flood(&["empty_data_flood"], &headers_frame(1), |_| frame(kind::DATA, 0, 1, b""));
 }
 
 #[test]
@@ -266,9 +266,9 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
         healthy.wait_service(WAIT, |info| instance_port(info) == i64::from(number)).unwrap();
     };
     (1..200).for_each(change);
-    let before = server.anonymous_bytes();
+    let before = server.anonymous_rss_bytes();
     (200..1_200).for_each(change);
-    let growth = server.anonymous_bytes().saturating_sub(before);
+    let growth = server.anonymous_rss_bytes().saturating_sub(before);
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes");
     // The peer keeps sending requests, so the server can detect the stall only from its blocked
     // output: no progress for 30 s.
@@ -280,7 +280,7 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
         stream += 2;
         std::thread::sleep(REQUEST_INTERVAL);
     }
-    until_metric(&server, &closed_metric("too_slow"), 1.0);
+    until_metric(&server, &closed_metric_name("too_slow"), 1.0);
     until_metric(&server, r#"nacre_connections_closed_total{reason="too_slow"}"#, 1.0);
     assert_eq!(metric(&server, r#"nacre_connections_closed_total{reason="protocol"}"#), 0.0);
     healthy.health_check().unwrap();
@@ -292,10 +292,10 @@ fn half_open_sockets_block_no_client_and_time_out() {
     let server = Server::start();
     let (mut silent, mut honest) = (Vec::new(), None);
     until("a client is served before the silent sockets time out", || {
-        let timed_out = metric(&server, &closed_metric("preface_timeout"));
+        let timed_out = metric(&server, &closed_metric_name("preface_timeout"));
         silent = (0..SOCKETS).map(|_| TcpStream::connect(server.grpc_address()).unwrap()).collect();
         honest.insert(client(&server)).health_check().unwrap();
-        metric(&server, &closed_metric("preface_timeout")) == timed_out
+        metric(&server, &closed_metric_name("preface_timeout")) == timed_out
     });
     for mut socket in silent {
         socket.set_read_timeout(Some(WAIT)).unwrap();
@@ -306,7 +306,7 @@ fn half_open_sockets_block_no_client_and_time_out() {
             response.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || response.len() > 9
         );
     }
-    until_metric(&server, &closed_metric("preface_timeout"), SOCKETS as f64);
+    until_metric(&server, &closed_metric_name("preface_timeout"), SOCKETS as f64);
     honest.expect("a client").health_check().unwrap();
 }
 
@@ -318,7 +318,7 @@ fn non_http2_connection_is_closed_immediately() {
         peer.send(bytes).unwrap();
         peer.expect_close(WAIT).unwrap();
     }
-    until_metric(&server, &closed_metric("bad_preface"), 2.0);
+    until_metric(&server, &closed_metric_name("bad_preface"), 2.0);
 }
 
 #[test]
@@ -336,7 +336,7 @@ fn malformed_grpc_message_fails_only_its_call() {
         Err(ClientError::Grpc { status, .. }) => status,
         other => panic!("{other:?}"),
     };
-    let before = server.anonymous_bytes();
+    let before = server.anonymous_rss_bytes();
     assert_eq!(status(with(|bytes| bytes[1..5].fill(0xff))), 8, "a length of 4 GiB");
     assert_eq!(status(with(|bytes| bytes[0] = 1)), 13, "compressed without an encoding");
     assert_eq!(status(with(|bytes| bytes[0] = 7)), 13, "a flag that does not exist");
@@ -344,7 +344,7 @@ fn malformed_grpc_message_fails_only_its_call() {
     assert_eq!(status(with(|bytes| bytes.truncate(4))), 13, "an unfinished prefix");
     assert_eq!(status(with(|bytes| bytes.truncate(12))), 13, "an unfinished message");
     assert_eq!(status(with(|bytes| bytes[9] = 0xff)), 13, "a type that is not UTF-8");
-    assert!(server.anonymous_bytes().saturating_sub(before) < GROWTH_BYTES_MAX);
+    assert!(server.anonymous_rss_bytes().saturating_sub(before) < GROWTH_BYTES_MAX);
     client.health_check().unwrap();
 }
 
@@ -355,7 +355,7 @@ fn oversized_metadata_fails_only_its_call() {
     let value = "v".repeat(1_000);
     let few: Vec<(&str, &str)> = vec![("k", &value); 200];
     let response = client.call_raw("HealthCheckRequest", b"{}", &few).unwrap();
-    assert_eq!(outcome(&response), expected_outcome("HealthCheckResponse", 200, 0, ""));
+    assert_eq!(summary(&response), expected_outcome("HealthCheckResponse", 200, 0, ""));
     let many: Vec<(&str, &str)> = vec![("k", &value); 9_000];
     let error = client.call_raw("HealthCheckRequest", b"{}", &many).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 13, .. }), "{error}");
@@ -382,7 +382,8 @@ fn one_connection_that_pipelines_does_not_starve_others() {
         peer.send(&window).unwrap();
         peer.send_frame(kind::SETTINGS, flag::ACK, 0, &[]).unwrap();
         let calls = |from: u32| {
-            let one = |number| unary_frames(stream_id(number), "ServerCheckRequest", b"{}");
+            let one =
+                |number| unary_frames(nth_client_stream_id(number), "ServerCheckRequest", b"{}");
             (from..from + PIPELINED).flat_map(one).collect::<Vec<u8>>()
         };
         // Keep one chunk of calls in flight while writing the next, within the stream limit, until
@@ -429,9 +430,9 @@ fn client_that_never_reads_uses_bounded_memory() {
         publisher.register(&service, &instance("10.0.0.1", number, &[("p", &padding)])).unwrap();
     };
     (1..300).for_each(change);
-    let before = server.anonymous_bytes();
+    let before = server.anonymous_rss_bytes();
     (300..1_500).for_each(change);
-    let growth = server.anonymous_bytes().saturating_sub(before);
+    let growth = server.anonymous_rss_bytes().saturating_sub(before);
     assert!(growth < GROWTH_BYTES_MAX, "{growth} bytes for {} stuck clients", stuck.len());
     for client in &stuck {
         assert_caught_up_or_ejected(client, paused, 1_499);

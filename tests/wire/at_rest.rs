@@ -90,7 +90,7 @@ fn collect_leaks(dir: &Path, secrets: &[&[u8]], found: &mut Vec<PathBuf>) {
     }
 }
 
-fn leaking_files(dir: &Path, secrets: &[&[u8]]) -> Vec<PathBuf> {
+fn files_with_secrets(dir: &Path, secrets: &[&[u8]]) -> Vec<PathBuf> {
     let mut found = Vec::new();
     collect_leaks(dir, secrets, &mut found);
     found
@@ -130,8 +130,8 @@ fn directory_and_backup_contain_no_plaintext() {
     run_tool(&dir, &["backup", second.to_str().unwrap()]).assert_exit(2, "key service");
     assert!(!second.exists());
     server.terminate();
-    assert_eq!(leaking_files(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
-    assert_eq!(leaking_files(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&backup, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     run_tool(&dir, &["verify"]).assert_exit(2, "key service");
     // Once the KMS is back, everything works, even without the setting: `data.key` names the KMS.
     service.listen();
@@ -154,7 +154,7 @@ fn directory_and_backup_contain_no_plaintext() {
         run_tool(&target, &arguments).expect_ok();
         run_tool(&target, &["inspect", "configs"]).assert_exit(0, "db");
         assert_eq!(
-            !leaking_files(&target, &[SECRET.as_bytes()]).is_empty(),
+            !files_with_secrets(&target, &[SECRET.as_bytes()]).is_empty(),
             is_plaintext,
             "{name}"
         );
@@ -185,17 +185,17 @@ fn encryption_enabled_by_flag_survives_restore_and_reset() {
     run_tool(&dir, &["cluster", "reset"]).expect_ok();
     assert!(dir.join("raft/data.key").exists());
     run_tool(&dir, &["restore", "--replace", backup]).assert_exit(0, "encryption at rest: on");
-    assert_eq!(leaking_files(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&dir, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();
     assert!(serves_secret(&server));
 
     let empty = scratch.path().join("empty");
     run_tool(&empty, &["restore", backup, "-D", &service.kms_setting()]).expect_ok();
-    assert_eq!(leaking_files(&empty, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&empty, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
 
 #[test]
-fn damaged_key_file_allows_restore_and_reset_and_keeps_encryption() {
+fn restore_and_reset_work_with_a_damaged_key_file_and_keep_encryption() {
     let scratch = scratch_dir("at-rest-damaged");
     let service = MockKms::start(scratch.path());
     let mut server = Server::start();
@@ -223,7 +223,7 @@ fn damaged_key_file_allows_restore_and_reset_and_keeps_encryption() {
     server.start_again();
     publish_secret(&server);
     server.terminate();
-    assert_eq!(leaking_files(&dir.join("raft"), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&dir.join("raft"), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn scheduled_backups_of_an_encrypted_directory_are_encrypted() {
     until_metric(&server, "nacre_backup_failing", 1.0);
     run_tool(&data_dir(&server), &["status"]).assert_exit(1, "key service");
     server.terminate();
-    assert_eq!(leaking_files(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&backups, &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     service.listen();
     let (newest, target) =
         (scheduled::list_backups(&backups).pop().unwrap(), scratch.path().join("new"));
@@ -262,13 +262,13 @@ fn plaintext_directory_is_encrypted_at_startup() {
     until("the token key is saved", || dir.join("token.key").exists());
     let key = fs::read(dir.join("token.key")).expect("the token key");
     server.terminate();
-    assert!(!leaking_files(&dir, &[SECRET.as_bytes()]).is_empty());
+    assert!(!files_with_secrets(&dir, &[SECRET.as_bytes()]).is_empty());
     server.add_arguments(&["-D", &service.kms_setting()]);
     server.start_again();
     let read = crate::wire::auth::send(&server, "GET", CONFIG_PATH, "", &token);
     assert_eq!(read.text(), SECRET, "the old token is still valid");
     server.kill();
-    assert_eq!(leaking_files(&dir, &[SECRET.as_bytes(), &key]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&dir, &[SECRET.as_bytes(), &key]), [] as [PathBuf; 0]);
     server.start_again();
     assert_eq!(crate::wire::auth::send(&server, "GET", CONFIG_PATH, "", &token).text(), SECRET);
 }
@@ -303,7 +303,7 @@ fn instances_file_appends_are_encrypted_and_reloaded() {
     provider.register(&service(SECRET), &instance("127.0.1.2", 80, &[])).expect("register");
     until_metric(&server, "nacre_instances_file_written_bytes_total", written + 1.0);
     server.kill();
-    assert_eq!(leaking_files(&data_dir(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
+    assert_eq!(files_with_secrets(&data_dir(&server), &[SECRET.as_bytes()]), [] as [PathBuf; 0]);
     server.start_again();
     assert_eq!(listed_addresses(&server, SECRET), ["127.0.1.1:80", "127.0.1.2:80"]);
 }

@@ -43,7 +43,7 @@ impl<'a> AuditReader<'a> {
     }
 
     #[track_caller]
-    fn expect(&mut self, fields: &Value) {
+    fn check_one(&mut self, fields: &Value) {
         let records = self.take_records();
         let [record] = &records[..] else { panic!("expected {fields}, got {records:#?}") };
         for (name, value) in fields.as_object().expect("an object") {
@@ -53,7 +53,7 @@ impl<'a> AuditReader<'a> {
 }
 
 #[test]
-fn text_format_keeps_its_fields_and_logs_the_peer_address() {
+fn text_audit_log_has_stable_fields_and_logs_the_peer_address() {
     let server = Server::start_with(&TEXT_LOG);
     send_ok(&server, "POST", &format!("{CONFIGS}&content=hidden"));
     send_ok(&server, "GET", CONFIGS);
@@ -133,7 +133,7 @@ fn every_consul_route_requires_credentials_and_records_denied_writes() {
         let (method, path) = (methods(route.verb)[0], route.path.replace(['{', '}'], ""));
         assert_eq!(send(&auth.server, method, &path).status, 403, "{path}");
         if is_write(route, method) {
-            records.expect(&json!({"what": format!("PUT {}", route.path), "result": "denied"}));
+            records.check_one(&json!({"what": format!("PUT {}", route.path), "result": "denied"}));
         }
     }
 }
@@ -164,13 +164,14 @@ fn each_command_is_recorded_with_its_operation_and_object() {
         ("DELETE", "v3/auth/user?username=u", "user.delete", "user/u"),
     ] {
         send_ok(&server, method, &format!("/nacos/{path}"));
-        records.expect(&json!({"operation": operation, "object": object, "result": "ok"}));
+        records.check_one(&json!({"operation": operation, "object": object, "result": "ok"}));
     }
     let stale = "casMd5: 0\r\nX-Forwarded-For: 192.0.2.9\r\n";
     publish_ok(&server, "", "audited", "hidden", "");
     records.take_records();
     send_with(&server, "POST", &format!("{CONFIGS}&content=hidden"), stale, b"");
-    records.expect(&json!({"result": "rejected", "from": "127.0.0.1", "client_ip": "192.0.2.9"}));
+    records
+        .check_one(&json!({"result": "rejected", "from": "127.0.0.1", "client_ip": "192.0.2.9"}));
 }
 
 #[test]
@@ -179,7 +180,7 @@ fn a_cross_site_write_is_recorded_as_denied() {
     let mut records = AuditReader::from_now(&server);
     let headers = "Origin: http://other.example\r\nSec-Fetch-Site: cross-site\r\n";
     assert_eq!(send_with(&server, "DELETE", CONFIGS, headers, b"").status, 403);
-    records.expect(&json!({"what": "DELETE /v1/cs/configs", "result": "denied"}));
+    records.check_one(&json!({"what": "DELETE /v1/cs/configs", "result": "denied"}));
 }
 
 #[test]
@@ -195,7 +196,7 @@ fn an_import_has_a_record_for_each_config() {
         records.take_records().iter_mut().map(|record| record["object"].take()).collect();
     assert_eq!(objects, ["to:G:config/a", "to:G:config/b"]);
     assert_eq!(import(&server, &path, b"not a zip file").status, 200);
-    records.expect(&json!({"outcome": "200", "result": "rejected"}));
+    records.check_one(&json!({"outcome": "200", "result": "rejected"}));
 }
 
 #[test]
@@ -216,21 +217,21 @@ fn sdk_writes_are_recorded_and_have_an_author() {
     ] {
         let client = client(&auth.server);
         grpc(&client, kind, body, &[("accessToken", &writer)]);
-        records.expect(&json!({"user": "writer", "operation": operation, "object": object}));
+        records.check_one(&json!({"user": "writer", "operation": operation, "object": object}));
         grpc(&client, kind, body, &[("accessToken", &reader)]);
-        records.expect(&json!({"user": "reader", "what": kind, "reason": FORBIDDEN}));
+        records.check_one(&json!({"user": "reader", "what": kind, "reason": FORBIDDEN}));
         grpc(&client, kind, body, &[("username", "reader"), ("password", "hidden")]);
-        records.expect(&json!({"user": "", "object": object, "result": "denied"}));
+        records.check_one(&json!({"user": "", "object": object, "result": "denied"}));
     }
     grpc(&client(&auth.server), "InstanceRequest", &instance, &[("accessToken", &reader)]);
-    records.expect(&json!({"what": "InstanceRequest", "result": "denied"}));
+    records.check_one(&json!({"what": "InstanceRequest", "result": "denied"}));
     let path = "/nacos/v3/admin/cs/history/list?namespaceId=dev&groupName=G&dataId=d";
     let history = auth.send("GET", path, "", &auth.admin_token).json();
     let rows = history["data"]["pageItems"].as_array().expect("rows");
     assert_eq!(rows.iter().map(|row| &row["srcUser"]).collect::<Vec<_>>(), ["writer", "writer"]);
 }
 
-fn call_typed(server: &Server, path: &str, message: &[u8], token: &str) {
+fn call_typed_api(server: &Server, path: &str, message: &[u8], token: &str) {
     const DATA: u8 = 0;
     const HEADERS: u8 = 1;
     const END_STREAM: u8 = 1;
@@ -244,7 +245,7 @@ fn call_typed(server: &Server, path: &str, message: &[u8], token: &str) {
 }
 
 #[test]
-fn typed_writes_are_recorded() {
+fn typed_api_writes_are_recorded_in_the_audit_log() {
     let key = Key { namespace: "dev".into(), group: "G".into(), data_id: "d".into() };
     let publish =
         PublishConfigRequest { key: Some(key), content: "hidden".into(), ..Default::default() };
@@ -265,12 +266,13 @@ fn typed_writes_are_recorded() {
             "dev:G:naming/s",
         ),
     ] {
-        call_typed(&auth.server, path, &message, &auth.admin_token);
-        records.expect(&json!({"api": "typed", "user": "nacos", "object": object, "result": "ok"}));
-        call_typed(&auth.server, path, &message, &reader);
-        records.expect(&json!({"user": "reader", "object": object, "result": "denied"}));
-        call_typed(&open, path, &message, "");
-        anonymous.expect(&json!({"api": "typed", "peer": "127.0.0.1", "object": object}));
+        call_typed_api(&auth.server, path, &message, &auth.admin_token);
+        records
+            .check_one(&json!({"api": "typed", "user": "nacos", "object": object, "result": "ok"}));
+        call_typed_api(&auth.server, path, &message, &reader);
+        records.check_one(&json!({"user": "reader", "object": object, "result": "denied"}));
+        call_typed_api(&open, path, &message, "");
+        anonymous.check_one(&json!({"api": "typed", "peer": "127.0.0.1", "object": object}));
     }
 }
 
@@ -280,10 +282,11 @@ fn admin_socket_commands_are_recorded() {
     let mut records = AuditReader::from_now(&server);
     let user = format!("uid:{}", rustix::process::geteuid().as_raw());
     run_tool_with(&data_dir(&server), &["user", "add", "u"], "hidden-1\n").expect_ok();
-    records.expect(&json!({"api": "admin", "user": user, "operation": "user.create"}));
+    records.check_one(&json!({"api": "admin", "user": user, "operation": "user.create"}));
     run_tool(&data_dir(&server), &["cluster", "remove", "127.0.0.1:1"]);
     let object = "member/127.0.0.1:1";
-    records.expect(&json!({"operation": "member.remove", "object": object, "result": "rejected"}));
+    records
+        .check_one(&json!({"operation": "member.remove", "object": object, "result": "rejected"}));
 }
 
 #[test]
@@ -291,7 +294,7 @@ fn disabling_the_audit_log_is_recorded() {
     let server = Server::start_with(&JSON_LOG);
     let mut records = AuditReader::from_now(&server);
     send_ok(&server, "PUT", "/nacos/v3/admin/core/ops/log?logName=nacre::audit&logLevel=OFF");
-    records.expect(&json!({"object": "log/nacre::audit", "detail": "level=OFF"}));
+    records.check_one(&json!({"object": "log/nacre::audit", "detail": "level=OFF"}));
 }
 
 #[test]
@@ -310,7 +313,7 @@ fn denied_write_flood_is_rate_limited_but_allowed_writes_are_recorded() {
         send(&auth.server, "DELETE", &format!("{CONFIGS}&accessToken={}", auth.admin_token)).status,
         200
     );
-    records.expect(&json!({"operation": "config.delete", "user": "nacos"}));
+    records.check_one(&json!({"operation": "config.delete", "user": "nacos"}));
 }
 
 #[test]

@@ -124,7 +124,7 @@ fn grpc_and_http_enforce_permissions() {
 }
 
 #[test]
-fn per_request_password_authenticates() {
+fn username_and_password_in_a_request_authenticate_it_without_a_token() {
     let auth = AuthServer::start();
     let server = &auth.server;
     auth.create_user("dev", "dev:*:*", "rw");
@@ -275,7 +275,7 @@ fn any_login_succeeds_if_authentication_is_disabled() {
 }
 
 #[test]
-fn long_polls_and_row_ids_are_authorized_per_config() {
+fn each_config_in_a_long_poll_or_named_by_row_id_is_authorized_separately() {
     let auth = AuthServer::start();
     let dev = auth.create_user("dev", "dev:*:*", "rw");
     let AuthServer { server, admin_token: admin } = &auth;

@@ -413,7 +413,7 @@ impl IsolationFixture {
 
 /// A user cannot read another namespace, however its name is spelled (see Nacos 3.2.3).
 #[test]
-fn namespaces_are_isolated() {
+fn user_cannot_read_another_namespace_however_it_is_spelled() {
     let mut fixture = IsolationFixture::start();
     for namespace in ["prod", " prod", "prod ", "PROD", "dev:prod", "dev/../prod", "*", "pro*", ""]
     {

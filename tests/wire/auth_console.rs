@@ -108,7 +108,7 @@ fn users_see_only_readable_namespaces() {
 }
 
 #[test]
-fn cloning_requires_permissions_on_both_namespaces() {
+fn cloning_configs_requires_permissions_on_both_namespaces() {
     let auth = AuthServer::start();
     auth.create_namespaces(&["from", "to"]);
     let path = "cs/config?dataId=d&groupName=G&namespaceId=from&content=x";

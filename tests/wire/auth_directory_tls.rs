@@ -161,7 +161,7 @@ fn start_tls_never_falls_back_to_plaintext() {
 }
 
 #[test]
-fn referrals_are_followed_only_to_listed_servers_over_tls() {
+fn ldap_referrals_are_followed_only_to_listed_servers_over_tls() {
     let ca = TestCa::for_names("IP:127.0.0.1");
     let Some(secure) = Slapd::start_with("ldap", &(ca.slapd_settings() + TLS_ONLY)) else {
         return;

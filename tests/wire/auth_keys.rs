@@ -115,7 +115,7 @@ fn weak_or_published_keys_prevent_startup() {
 }
 
 #[test]
-fn token_cache_returns_the_same_token() {
+fn token_cache_gives_a_user_the_same_token_on_every_core() {
     let cached = "nacos.core.auth.plugin.nacos.token.cache.enable=true";
     let auth = AuthServer::start_with(&["-D", cached]);
     let login = || {

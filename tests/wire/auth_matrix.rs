@@ -44,7 +44,7 @@ fn caller_tokens(auth: &AuthServer) -> [(Caller, String); 5] {
     })
 }
 
-fn is_allowed(caller: Caller, writes: bool) -> bool {
+fn may_use_dev(caller: Caller, writes: bool) -> bool {
     match caller {
         Caller::Anonymous | Caller::OtherNamespace => false,
         Caller::ReadOnly => !writes,
@@ -54,7 +54,7 @@ fn is_allowed(caller: Caller, writes: bool) -> bool {
 
 /// Returns a request type's client module, a body for namespace `dev`, and whether it writes. Every
 /// new request type must be added here.
-fn grpc_case(kind: Kind) -> Option<(&'static str, Value, bool)> {
+fn grpc_request_sample(kind: Kind) -> Option<(&'static str, Value, bool)> {
     let naming = json!({
         "namespace": "dev", "groupName": "G", "serviceName": "s", "type": "registerInstance",
         "subscribe": true, "pageNo": 1, "pageSize": 9,
@@ -103,14 +103,18 @@ fn every_grpc_request_checks_its_permission() {
         .map(|module| (module, client_as(&auth.server, Profile::module(module))));
     let mut checked = 0;
     for kind in Kind::ALL.into_iter().filter(|kind| kind.has_handler()) {
-        let Some((module, body, writes)) = grpc_case(kind) else { continue };
+        let Some((module, body, writes)) = grpc_request_sample(kind) else { continue };
         let name = kind.name();
         let (_, client) = clients.iter().find(|entry| entry.0 == module).expect("a module");
         for (caller, token) in &tokens {
             checked += 1;
             let response = grpc(client, name, &body, &[("accessToken", token)]);
             let is_denied = response["errorCode"] == 403;
-            assert_eq!(!is_denied, is_allowed(*caller, writes), "{name} by {caller:?}: {response}");
+            assert_eq!(
+                !is_denied,
+                may_use_dev(*caller, writes),
+                "{name} by {caller:?}: {response}"
+            );
             if !is_denied {
                 assert_ne!(response["resultCode"], 500, "{name} by {caller:?}: {response}");
             }
@@ -153,7 +157,7 @@ fn is_public(path: &str) -> bool {
 }
 
 /// Whether a route has a dedicated resource (`auth.md` 3.1), which no namespace permission covers.
-fn is_outside_namespaces(path: &str) -> bool {
+fn is_route_without_namespace(path: &str) -> bool {
     const PARTS: [&str; 15] = [
         "/auth/",
         "/v1/console/",
@@ -199,7 +203,7 @@ fn needs_only_login(path: &str) -> bool {
     path.strip_prefix("/v3/console/").is_some_and(|path| CONSOLE_PATHS.contains(&path))
 }
 
-fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
+fn should_allow_caller(row: &Route, method: &str, caller: Caller) -> bool {
     let is_own_password = ["/v1/auth", "/v1/auth/users", "/v3/auth/user"].contains(&row.path);
     if is_public(row.path) || caller == Caller::Administrator {
         return true;
@@ -217,9 +221,9 @@ fn should_allow(row: &Route, method: &str, caller: Caller) -> bool {
     match row.access {
         // Nacos requires no login for these routes; nacre requires a login, but no permission.
         None if method == "GET" && !row.path.contains("/auth") => true,
-        _ if is_outside_namespaces(row.path) => false,
-        Some((Action::Read, _)) => is_allowed(caller, false),
-        _ => is_allowed(caller, true),
+        _ if is_route_without_namespace(row.path) => false,
+        Some((Action::Read, _)) => may_use_dev(caller, false),
+        _ => may_use_dev(caller, true),
     }
 }
 
@@ -258,7 +262,7 @@ fn every_http_route_checks_its_permission() {
                     assert_eq!(response.status, 410, "{method} {target} is internal");
                     continue;
                 }
-                let allowed = should_allow(row, method, *caller);
+                let allowed = should_allow_caller(row, method, *caller);
                 let got = format!("{} {}", response.status, response.text_lossy());
                 assert_eq!(
                     !is_denied(&response),

@@ -97,7 +97,7 @@ fn hung_oidc_provider_times_out_and_local_logins_work() {
 }
 
 #[test]
-fn panic_in_the_oidc_client_fails_one_request() {
+fn panic_in_the_oidc_client_fails_only_one_request() {
     let (listener, port) = start_hung_service();
     let server = start_with_failpoint("oidc", &oidc_settings(port));
     until("the panic is logged", || server.log_tail().contains("internal error in oidc"));

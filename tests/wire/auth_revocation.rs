@@ -1,8 +1,8 @@
 //! Revocation, isolation between groups and well-known passwords on the built-in store.
 
 use crate::wire::tool::{data_dir, run_tool_with};
-use nacre_testkit::auth_checks::revocation::{self, is_accepted, is_revoked};
-use nacre_testkit::auth_checks::{AuthNode, matrix, unbound_token};
+use nacre_testkit::auth_checks::revocation::{self, is_token_accepted, is_token_revoked};
+use nacre_testkit::auth_checks::{AuthNode, legacy_token, matrix};
 use nacre_testkit::server::{Directory, Server};
 
 #[test]
@@ -28,7 +28,7 @@ fn reader_of_one_group_cannot_see_other_groups() {
 #[test]
 fn revocations_survive_backup_and_restore() {
     let node = AuthNode::start(&[]);
-    let revoked = [node.create_user("bob", "dev:*:*", "r"), unbound_token("bob")];
+    let revoked = [node.create_user("bob", "dev:*:*", "r"), legacy_token("bob")];
     run_tool_with(&data_dir(&node.server), &["user", "password", "bob"], "second-secret\n")
         .expect_ok();
     let valid = node.login("bob", "second-secret");
@@ -40,19 +40,22 @@ fn revocations_survive_backup_and_restore() {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let restored =
         AuthNode { server: Server::start_in(home, &arguments, &[]), admin_token: node.admin_token };
-    assert!(revoked.iter().all(|token| is_revoked(&restored, "bob", token)));
-    assert!(is_accepted(&restored, &valid) && is_accepted(&restored, &unbound_token("nacos")));
+    assert!(revoked.iter().all(|token| is_token_revoked(&restored, "bob", token)));
+    assert!(
+        is_token_accepted(&restored, &valid)
+            && is_token_accepted(&restored, &legacy_token("nacos"))
+    );
 }
 
 #[test]
-fn unbound_tokens_setting_accepts_or_rejects_all_such_tokens() {
+fn setting_accepts_or_rejects_all_tokens_without_a_credential_claim() {
     for (setting, expected) in [("accept", true), ("reject", false)] {
         let node =
             AuthNode::start(&["-D".to_owned(), format!("nacre.auth.unbound-tokens={setting}")]);
         let bound = node.create_user("bob", "dev:*:*", "r");
-        assert_eq!(is_accepted(&node, &unbound_token("bob")), expected);
+        assert_eq!(is_token_accepted(&node, &legacy_token("bob")), expected);
         node.admin_ok("PUT", "/v3/auth/user?username=bob&newPassword=second-secret");
-        assert_eq!(is_accepted(&node, &unbound_token("bob")), expected);
-        assert!(is_revoked(&node, "bob", &bound));
+        assert_eq!(is_token_accepted(&node, &legacy_token("bob")), expected);
+        assert!(is_token_revoked(&node, "bob", &bound));
     }
 }

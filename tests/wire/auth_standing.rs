@@ -33,7 +33,7 @@ fn publish(writer: &Client, token: &str, data_id: &str, content: &str) {
     assert_eq!(response["resultCode"], 200, "{response}");
 }
 
-fn listen(client: &Client, token: &str, data_id: &str, md5: &str) -> Value {
+fn listen_to_config(client: &Client, token: &str, data_id: &str, md5: &str) -> Value {
     let context = json!({"tenant": "dev", "group": "G", "dataId": data_id, "md5": md5});
     let body = json!({"listen": true, "configListenContexts": [context]});
     grpc(client, "ConfigBatchListenRequest", &body, &[("accessToken", token)])
@@ -44,7 +44,7 @@ fn pushed_port(push: &Push) -> Option<i64> {
     body["serviceInfo"]["hosts"][0]["port"].as_i64()
 }
 
-fn wait_for_port(client: &Client, port: i64) {
+fn wait_for_pushed_port(client: &Client, port: i64) {
     let is_match = |push: &Push| push.kind == SERVICE_PUSH && pushed_port(push) == Some(port);
     client
         .wait_push(WAIT, SERVICE_PUSH, is_match)
@@ -106,14 +106,14 @@ fn subscribers_are_notified_only_while_permitted() {
         let response =
             grpc(client, "SubscribeServiceRequest", &service_body("s"), &[("accessToken", token)]);
         assert_eq!(response["resultCode"], 200, "{response}");
-        wait_for_port(client, 1);
+        wait_for_pushed_port(client, 1);
     };
     readers.iter().for_each(|reader| subscribe(reader, &fixture.reader));
     subscribe(&permitted, &fixture.writer);
 
     fixture.set_read_permission(false);
     register(&writer, &fixture.writer, "s", 2);
-    wait_for_port(&permitted, 2);
+    wait_for_pushed_port(&permitted, 2);
     assert_no_push(&readers, &[SERVICE_PUSH]);
     let rejected = grpc(
         &readers[0],
@@ -125,9 +125,9 @@ fn subscribers_are_notified_only_while_permitted() {
 
     // Once read permission is restored, the missed change is pushed without a new request.
     fixture.set_read_permission(true);
-    readers.iter().for_each(|reader| wait_for_port(reader, 2));
+    readers.iter().for_each(|reader| wait_for_pushed_port(reader, 2));
     register(&writer, &fixture.writer, "s", 3);
-    readers.iter().for_each(|reader| wait_for_port(reader, 3));
+    readers.iter().for_each(|reader| wait_for_pushed_port(reader, 3));
 
     // A deleted user gets no more pushes either.
     let deleted = fixture.auth.send(
@@ -138,7 +138,7 @@ fn subscribers_are_notified_only_while_permitted() {
     );
     assert_eq!(deleted.status, 200, "{}", deleted.text());
     register(&writer, &fixture.writer, "s", 4);
-    wait_for_port(&permitted, 4);
+    wait_for_pushed_port(&permitted, 4);
     assert_no_push(&readers, &[SERVICE_PUSH]);
     until_metric(&fixture.auth.server, "nacre_standing_withheld_total", 2.0 * CONNECTIONS as f64);
 }
@@ -151,14 +151,14 @@ fn listeners_are_notified_only_while_permitted() {
     let readers = connect_clients(&fixture.auth, "config");
     let all_readers = || readers.iter().map(|reader| (reader, &fixture.reader));
     for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
-        assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
+        assert_eq!(listen_to_config(client, token, "d", "")["resultCode"], 200);
     }
     publish(&writer, &fixture.writer, "d", "one");
     readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));
     wait_for_push(&permitted, CONFIG_PUSH);
     // Listen again, because the server otherwise repeats the notification.
     for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
-        assert_eq!(listen(client, token, "d", "")["resultCode"], 200);
+        assert_eq!(listen_to_config(client, token, "d", "")["resultCode"], 200);
     }
 
     fixture.set_read_permission(false);
@@ -166,7 +166,7 @@ fn listeners_are_notified_only_while_permitted() {
     publish(&writer, &fixture.writer, "d", "two");
     wait_for_push(&permitted, CONFIG_PUSH);
     assert_no_push(&readers, &[CONFIG_PUSH]);
-    assert_eq!(listen(&readers[0], &fixture.reader, "d", "")["errorCode"], 403);
+    assert_eq!(listen_to_config(&readers[0], &fixture.reader, "d", "")["errorCode"], 403);
 
     fixture.set_read_permission(true);
     readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));

@@ -107,7 +107,7 @@ const NAME_PARAMS: [&str; 22] = [
     "tag",
 ];
 
-fn query_with(names: &[&str], value: &str) -> String {
+fn uniform_query(names: &[&str], value: &str) -> String {
     names.iter().map(|name| format!("&{name}={value}")).collect()
 }
 
@@ -119,12 +119,12 @@ fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
     let words = format!(
         "{named}{}{}{}&protectThreshold=NaN\
          &entry=pushCacheMillis&value=x",
-        query_with(&NUMBER_PARAMS, "x"),
-        query_with(&FLAG_PARAMS, "maybe"),
-        query_with(&STRUCTURED_PARAMS, "x")
+        uniform_query(&NUMBER_PARAMS, "x"),
+        uniform_query(&FLAG_PARAMS, "maybe"),
+        uniform_query(&STRUCTURED_PARAMS, "x")
     );
     let numbers = |value| {
-        format!("{named}{}&entry=pushCacheMillis&value=x", query_with(&NUMBER_PARAMS, value))
+        format!("{named}{}&entry=pushCacheMillis&value=x", uniform_query(&NUMBER_PARAMS, value))
     };
     let all_names: Vec<&str> = NAME_PARAMS
         .into_iter()
@@ -135,7 +135,7 @@ fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
     let long = "x".repeat(2_000);
     let mut all = vec![
         (BadInput::NoParams, String::new()),
-        (BadInput::Blank, query_with(&all_names, "%20")),
+        (BadInput::Blank, uniform_query(&all_names, "%20")),
         (BadInput::Repeated, format!("{words}&{VALID_PARAMS}")),
         (BadInput::WrongTypes, words),
         (BadInput::Overflow, numbers("99999999999999999999")),
@@ -144,12 +144,12 @@ fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
             BadInput::IllegalChars,
             format!(
                 "{VALID_PARAMS}{}&content=x",
-                query_with(&NAME_PARAMS, "a%20%2F%40%40%E4%BD%A0")
+                uniform_query(&NAME_PARAMS, "a%20%2F%40%40%E4%BD%A0")
             ),
         ),
         (
             BadInput::LongNames,
-            format!("{VALID_PARAMS}{}&content=x", query_with(&NAME_PARAMS, &long)),
+            format!("{VALID_PARAMS}{}&content=x", uniform_query(&NAME_PARAMS, &long)),
         ),
     ];
     let valid = format!("{NAMING_PARAMS}&{CONFIG_PARAMS}&{VALID_PARAMS}&content=x");
@@ -167,7 +167,7 @@ fn bad_queries(method: &str) -> Vec<(BadInput, String)> {
     all
 }
 
-fn is_valid_for(row: &Route, method: &str, input: BadInput) -> bool {
+fn route_accepts_input(row: &Route, method: &str, input: BadInput) -> bool {
     if input == BadInput::MalformedForm {
         return false;
     }
@@ -280,7 +280,7 @@ fn is_rejection_in_body(row: &Route, response: &Response) -> bool {
 
 /// Whether the response gives an error reason in one of the formats of `http-api.md` 1.3: a line of
 /// text, a JSON envelope, or the web framework's own error.
-fn has_reason(response: &Response) -> bool {
+fn has_error_reason(response: &Response) -> bool {
     let kind = response.header("content-type").unwrap_or_default();
     if kind.starts_with("text/plain") {
         return !response.body.is_empty() && !response.text_lossy().contains("panicked");
@@ -358,7 +358,7 @@ impl SeededServer {
         state
     }
 
-    fn wait_for_release(&self) {
+    fn wait_for_buffers_released(&self) {
         for (series, left) in [
             // The connection that reads the metrics stays open.
             ("nacre_http_connections", 1.0),
@@ -399,9 +399,9 @@ fn find_problem(row: &Route, method: &str, input: BadInput, response: &Response)
     let is_rejected = (400..500).contains(&response.status) || is_off;
     let is_ok = match is_rejected {
         true if row.label == CompatibilityLabel::Inner => response.status == 410,
-        true => has_reason(response),
+        true => has_error_reason(response),
         false => {
-            response.status == 200 && is_valid_for(row, method, input)
+            response.status == 200 && route_accepts_input(row, method, input)
                 || is_rejection_in_body(row, response)
         }
     };
@@ -422,16 +422,16 @@ fn every_route_rejects_every_kind_of_bad_input() {
     assert!(problems.is_empty(), "{} of {requests}:\n{}", problems.len(), problems.join("\n"));
     assert!(requests > 200 * 15, "{requests}");
     assert_unchanged(&before, &seeded.snapshot());
-    seeded.wait_for_release();
-    let size = seeded.server.anonymous_bytes();
+    seeded.wait_for_buffers_released();
+    let size = seeded.server.anonymous_rss_bytes();
     let logged = stable_metric(&seeded.server, "nacre_store_commands_total");
     let problems = send_bad_bodies(&seeded.server);
     assert!(problems.is_empty(), "{}:\n{}", problems.len(), problems.join("\n"));
     assert_unchanged(&before, &seeded.snapshot());
     let commands = stable_metric(&seeded.server, "nacre_store_commands_total");
     assert_eq!(commands, logged, "rejected requests must not reach the Raft log");
-    seeded.wait_for_release();
-    let grown = seeded.server.anonymous_bytes().saturating_sub(size);
+    seeded.wait_for_buffers_released();
+    let grown = seeded.server.anonymous_rss_bytes().saturating_sub(size);
     assert!(grown < GROWTH_BYTES_MAX, "memory grew by {grown} bytes");
 }
 
@@ -453,7 +453,7 @@ fn unsupported_methods_are_rejected_with_an_allow_header() {
             let response = http.request_with(method, &path, "", b"");
             let status = if row.path.starts_with("/v1/ns/") { 501 } else { 405 };
             assert_eq!(response.status, status, "{method} {path}: {response:?}");
-            assert!(has_reason(&response), "{method} {path}: {response:?}");
+            assert!(has_error_reason(&response), "{method} {path}: {response:?}");
             assert!(response.header("allow").is_some_and(|allow| allow.ends_with("OPTIONS")));
         }
         let options = http.request("OPTIONS", &path);

@@ -25,7 +25,7 @@ fn send_json(node: &AuthNode, method: &str, target: &str, token: &str, body: &Va
     request.headers(&headers).body(body.to_string()).send()
 }
 
-fn set_policy(node: &AuthNode) {
+fn set_approval_policy(node: &AuthNode) {
     let policy = json!({ "name": "p", "exemptUsers": ["robot"] });
     send_json(node, "PUT", POLICY, &node.admin_token, &policy).data();
 }
@@ -84,7 +84,7 @@ fn every_write_path_enforces_the_approval_policy() {
     let beta = request(&node.server, "POST", &format!("/nacos{CONFIG}&content=beta"));
     beta.headers(&[("accessToken", &*node.admin_token), ("betaIps", "127.0.0.8")]).send_ok();
     let archive = node.admin_ok("GET", "/v3/admin/cs/config/export?namespaceId=dev").body;
-    set_policy(&node);
+    set_approval_policy(&node);
     let history = || node.admin_ok("GET", &CONFIG.replace("config?", "history/list?")).data();
     let (before, mut checked, mut unchecked) = (history(), 0, Vec::new());
     for route in all_routes().iter().filter(|route| route.operation.module == Some(Module::Config))
@@ -141,7 +141,7 @@ fn a_change_is_reviewed_published_and_reverted_with_webhook_events() {
     let enabled = "nacos.core.config.plugin.webhook.enabled=true";
     let node = AuthNode::start(&["-D", enabled, "-D", &url].map(str::to_owned));
     node.admin_ok("POST", &format!("{CONFIG}&content=0"));
-    set_policy(&node);
+    set_approval_policy(&node);
     let author = node.create_user("ann", "dev:g:*", "rw");
     let outsider = node.create_user("bo", "dev:other:*", "rw");
     let key = Some(typed::Key { group: "g".into(), data_id: "a".into(), ..Default::default() });

@@ -176,7 +176,7 @@ fn tls_settings_from_the_nacos_guide_take_effect() {
 }
 
 #[test]
-fn the_variables_of_nacos_images_are_used_or_reported() {
+fn environment_variables_of_nacos_images_are_used_or_reported() {
     let environment = [
         ("NACOS_SERVERS", "127.0.0.1:8848\n127.0.0.2:8848\n127.0.0.3:8848\n"),
         ("MEMBER_LIST", ""),
@@ -231,7 +231,7 @@ fn a_cluster_replaces_a_well_known_token_key_with_a_generated_one() {
 
 #[test]
 #[cfg(feature = "sql")]
-fn plugin_keys_of_nacos_3_3_take_precedence() {
+fn nacos_3_3_plugin_keys_take_precedence_over_older_keys() {
     let lines = [
         "datasource-dialect.type=mysql",
         "datasource.db.url.0=jdbc:mysql://new/n",
@@ -253,7 +253,7 @@ fn plugin_keys_of_nacos_3_3_take_precedence() {
 
 #[test]
 #[cfg(feature = "sql")]
-fn variables_without_the_expected_effect_cause_warnings() {
+fn environment_variables_without_the_expected_effect_cause_warnings() {
     let postgres = "spring.sql.init.platform=postgresql\ndb.url=jdbc:postgresql://h/n";
     for (properties, variable) in [
         ("", ("CUSTOM_SEARCH_LOCATIONS", "file:/conf/")),

@@ -26,12 +26,12 @@ fn publish(client: &Client, data_id: &str, content: &str, extra_fields: Value) -
     call_json(client, "ConfigPublishRequest", body)
 }
 
-fn query(client: &Client, data_id: &str) -> Value {
+fn query_config(client: &Client, data_id: &str) -> Value {
     call_json(client, "ConfigQueryRequest", json!({"dataId": data_id, "group": "G", "tenant": ""}))
 }
 
 fn query_content(client: &Client, data_id: &str) -> Option<String> {
-    let response = query(client, data_id);
+    let response = query_config(client, data_id);
     match response["errorCode"].as_i64() {
         Some(0) => Some(response["content"].as_str().expect("content").to_owned()),
         Some(300) => None,
@@ -39,7 +39,7 @@ fn query_content(client: &Client, data_id: &str) -> Option<String> {
     }
 }
 
-fn remove(client: &Client, data_id: &str, tag: Option<&str>) -> Value {
+fn remove_config(client: &Client, data_id: &str, tag: Option<&str>) -> Value {
     let body = json!({"dataId": data_id, "group": "G", "tenant": "", "tag": tag});
     call_json(client, "ConfigRemoveRequest", body)
 }
@@ -65,20 +65,20 @@ fn next_push_body(client: &Client, kind: &'static str) -> Value {
 fn query_returns_the_published_config() {
     let server = shared_server();
     let (writer, reader) = (config_client(&server), config_client(&server));
-    assert_eq!(query(&reader, "found")["message"], "config data not exist");
+    assert_eq!(query_config(&reader, "found")["message"], "config data not exist");
     let yaml = json!({"additionMap": {"type": "yaml", "encryptedDataKey": "", "tag": null}});
     publish(&writer, "found", "a: v1 é\n", yaml);
-    let found = query(&reader, "found");
+    let found = query_config(&reader, "found");
     assert_eq!(found["content"], "a: v1 é\n");
     assert_eq!(found["md5"], "c32ab5951a0460cb3dd1724bdc4f00f2");
     assert_eq!((&found["contentType"], &found["encryptedDataKey"]), (&json!("yaml"), &json!("")));
     assert!(found["lastModified"].as_i64().expect("a number") > 1_700_000_000_000);
     assert_eq!((&found["beta"], &found["success"]), (&json!(false), &json!(true)));
     publish_config(&writer, "found", "plain");
-    assert_eq!(query(&reader, "found")["contentType"], "text");
-    assert_eq!(remove(&writer, "found", None)["resultCode"], 200);
-    assert_eq!(query(&reader, "found")["errorCode"], 300);
-    assert_eq!(remove(&writer, "found", None)["resultCode"], 200, "removal is idempotent");
+    assert_eq!(query_config(&reader, "found")["contentType"], "text");
+    assert_eq!(remove_config(&writer, "found", None)["resultCode"], 200);
+    assert_eq!(query_config(&reader, "found")["errorCode"], 300);
+    assert_eq!(remove_config(&writer, "found", None)["resultCode"], 200, "removal is idempotent");
 }
 
 #[test]
@@ -96,11 +96,11 @@ fn acknowledged_publish_is_visible_to_all_clients() {
 }
 
 #[test]
-fn listeners_are_notified_only_of_changes() {
+fn listeners_are_notified_only_when_a_config_changes() {
     let server = shared_server();
     let (writer, listener) = (config_client(&server), config_client(&server));
     publish_config(&writer, "heard", "1");
-    let md5 = query(&listener, "heard")["md5"].as_str().expect("md5").to_owned();
+    let md5 = query_config(&listener, "heard")["md5"].as_str().expect("md5").to_owned();
     let changed = json!([{"dataId": "heard", "group": "G", "tenant": "public"}]);
     assert_eq!(listen(&listener, "heard", json!("public"), "0"), changed, "the md5 is stale");
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), json!([]), "the md5 is current");
@@ -110,10 +110,10 @@ fn listeners_are_notified_only_of_changes() {
     publish_config(&writer, "heard", "2");
     let (push, body) = next_notification(&listener);
     assert_eq!((&body["dataId"], &body["tenant"]), (&json!("heard"), &json!("public")));
-    query(&listener, "heard");
+    query_config(&listener, "heard");
     listener.ack(&push).expect("the stream is there");
     assert!(listener.next_push(QUIET).is_err(), "an acknowledged push is not repeated");
-    remove(&writer, "heard", None);
+    remove_config(&writer, "heard", None);
     next_notification(&listener);
     assert_eq!(listen(&listener, "heard", json!("public"), &md5), changed);
     let off = json!({"dataId": "heard", "group": "G", "tenant": "public", "md5": ""});
@@ -125,7 +125,7 @@ fn listeners_are_notified_only_of_changes() {
 
 /// The server waits 3 s for the ack, then resends with a backoff of 2 s, 4 s, and so on.
 #[test]
-fn an_unacknowledged_notification_is_resent() {
+fn an_unacknowledged_config_notification_is_resent() {
     let server = shared_server();
     let (writer, listener) = (config_client(&server), config_client(&server));
     listener.set_ack_mode(AckMode::Manual);
@@ -135,14 +135,14 @@ fn an_unacknowledged_notification_is_resent() {
     next_notification(&listener);
     let (second, _) = next_notification(&listener);
     assert_elapsed(second.at - started_at, Duration::from_millis(4_900));
-    query(&listener, "unacked");
+    query_config(&listener, "unacked");
     listener.ack(&second).expect("the stream is there");
     assert!(listener.next_push(QUIET).is_err());
 }
 
 /// The tenants `""` and `public` name the same namespace. Clients listen before the config exists.
 #[test]
-fn default_tenant_is_echoed_in_the_form_that_each_client_sent() {
+fn default_tenant_is_echoed_as_empty_or_public_as_each_client_sent_it() {
     let server = shared_server();
     let writer = config_client(&server);
     let (blank, named) = (config_client(&server), config_client(&server));
@@ -169,7 +169,7 @@ fn cas_publish_requires_a_matching_md5() {
     let client = config_client(&server);
     let cas = |content: &str, md5: &str| publish(&client, "cas", content, json!({"casMd5": md5}));
     assert_eq!(cas("1", "c32ab5951a0460cb3dd1724bdc4f00f2")["resultCode"], 200, "absent: inserts");
-    let md5 = query(&client, "cas")["md5"].as_str().expect("md5").to_owned();
+    let md5 = query_config(&client, "cas")["md5"].as_str().expect("md5").to_owned();
     assert_eq!(cas("2", &md5)["resultCode"], 200);
     let lost = cas("3", &md5);
     assert_eq!((&lost["resultCode"], &lost["errorCode"]), (&json!(500), &json!(500)));
@@ -179,33 +179,33 @@ fn cas_publish_requires_a_matching_md5() {
 }
 
 #[test]
-fn beta_is_served_only_to_listed_addresses() {
+fn beta_config_is_served_only_to_listed_addresses() {
     let server = shared_server();
     let writer = config_client(&server);
     let (listed, other) =
         (client_with_ip(&server, "192.0.2.77"), client_with_ip(&server, "192.0.2.78"));
     publish_config(&writer, "beta", "formal");
-    let md5 = query(&listed, "beta")["md5"].as_str().expect("md5").to_owned();
+    let md5 = query_config(&listed, "beta")["md5"].as_str().expect("md5").to_owned();
     listen(&listed, "beta", json!(""), &md5);
     let beta = json!({"additionMap": {"betaIps": "192.0.2.1,192.0.2.77"}});
     assert_eq!(publish(&writer, "beta", "for some", beta)["resultCode"], 200);
     next_notification(&listed);
     assert_ne!(listen(&listed, "beta", json!(""), &md5), json!([]));
-    let seen = query(&listed, "beta");
+    let seen = query_config(&listed, "beta");
     assert_eq!((&seen["content"], &seen["beta"]), (&json!("for some"), &json!(true)));
     assert_eq!(seen.get("encryptedDataKey"), None);
     assert_eq!(query_content(&other, "beta").as_deref(), Some("formal"));
     assert_eq!(listen(&other, "beta", json!(""), &md5), json!([]));
     // Stopping the beta restores the regular content; stopping it again succeeds.
     for _ in 0..2 {
-        assert_eq!(remove(&writer, "beta", Some("beta"))["resultCode"], 200);
+        assert_eq!(remove_config(&writer, "beta", Some("beta"))["resultCode"], 200);
     }
     next_notification(&listed);
     assert_eq!(query_content(&listed, "beta").as_deref(), Some("formal"));
 }
 
 #[test]
-fn unknown_tag_does_not_fall_back_to_formal_content() {
+fn query_with_an_unknown_tag_does_not_fall_back_to_the_main_content() {
     let server = shared_server();
     let client = config_client(&server);
     publish_config(&client, "tagged", "formal");
@@ -228,7 +228,7 @@ fn unknown_tag_does_not_fall_back_to_formal_content() {
 fn errors_use_nacos_response_types_and_messages() {
     let server = shared_server();
     let client = config_client(&server);
-    let rejected = |body: Value| outcome(&call(&client, "ConfigPublishRequest", &body));
+    let rejected = |body: Value| summary(&call(&client, "ConfigPublishRequest", &body));
     let publish =
         |result, code, text: &str| expected_outcome("ConfigPublishResponse", result, code, text);
     assert_eq!(
@@ -252,7 +252,7 @@ fn errors_use_nacos_response_types_and_messages() {
 }
 
 #[test]
-fn content_and_capacity_limits_are_configurable() {
+fn config_size_and_capacity_limits_are_configurable() {
     let settings = ["-D", "maxContent=100", "-D", "isCapacityLimitCheck=true"];
     let quotas = ["-D", "defaultMaxSize=50", "-D", "defaultTenantQuota=2"];
     let server = Server::start_with(&[settings, quotas].concat());
@@ -266,12 +266,12 @@ fn content_and_capacity_limits_are_configurable() {
     assert_eq!(code("b", 1), 0);
     assert_eq!(code("c", 1), 5033);
     assert_eq!(code("b", 2), 0, "an update does not count against the quota");
-    remove(&client, "a", None);
+    remove_config(&client, "a", None);
     assert_eq!(code("c", 1), 0);
 }
 
 #[test]
-fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
+fn fuzzy_watch_sends_initial_names_in_batches_and_then_reports_completion() {
     let server = shared_server();
     let (writer, watcher) = (config_client(&server), config_client(&server));
     for number in 0..45 {
@@ -306,7 +306,7 @@ fn fuzzy_watch_syncs_in_batches_and_then_finishes() {
     );
     publish_config(&writer, "fw-new", "2");
     assert!(watcher.next_push(QUIET).is_err(), "a content change does not notify fuzzy watchers");
-    remove(&writer, "fw-new", None);
+    remove_config(&writer, "fw-new", None);
     assert_eq!(next_push_body(&watcher, FUZZY_CHANGE)["changeType"], "DELETE_CONFIG");
     assert_eq!(watch("CANCEL_WATCH"), 200);
     publish_config(&writer, "fw-new", "3");
@@ -324,12 +324,12 @@ fn acknowledged_configs_survive_kill_9() {
                 assert_eq!(query_content(&writer, &format!("kept-{number}")), Some(expected));
             }
             assert_eq!(query_content(&writer, "gone"), None);
-            assert_eq!(query(&client_with_ip(&server, "192.0.2.9"), "gray")["beta"], true);
+            assert_eq!(query_config(&client_with_ip(&server, "192.0.2.9"), "gray")["beta"], true);
         }
         let beta = json!({"additionMap": {"betaIps": "192.0.2.9"}});
         assert_eq!(publish(&writer, "gray", &format!("{round}"), beta)["resultCode"], 200);
         publish_config(&writer, "gone", "x");
-        remove(&writer, "gone", None);
+        remove_config(&writer, "gone", None);
         for number in 0..40 {
             publish_config(&writer, &format!("kept-{number}"), &format!("{round} of {number}"));
         }
@@ -375,7 +375,7 @@ fn nacos_metric_names_are_exported() {
     let server = Server::start();
     let client = config_client(&server);
     publish_config(&client, "measured", "1");
-    query(&client, "measured");
+    query_config(&client, "measured");
     listen(&client, "measured", json!(""), "");
     let has = |name: &str, value: &str| {
         let series = format!("nacos_monitor{{module=\"config\",name=\"{name}\"}} {value}");

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 const ADMIN: &str = "/nacos/v3/admin/cs";
 
-fn get(server: &Server, path: &str) -> Value {
+fn get_json(server: &Server, path: &str) -> Value {
     send_ok(server, "GET", path).json()
 }
 
@@ -60,7 +60,7 @@ fn client_metrics_are_requested_and_merged() {
     });
     std::thread::scope(|scope| {
         let path = "/nacos/v1/cs/metrics/current?ip=203.0.113.7";
-        let response = scope.spawn(|| get(&server, path));
+        let response = scope.spawn(|| get_json(&server, path));
         assert_eq!(respond(&one, json!({"listenConfigSize": 4})), json!([]));
         assert_eq!(response.join().expect("answered"), json!({"listenConfigSize": 4}));
     });
@@ -71,14 +71,14 @@ fn client_metrics_are_requested_and_merged() {
 
 /// Uses the queries sent by Python's `get_configs` and the Go SDK's `SearchConfig`.
 #[test]
-fn lists_are_searched_and_paged() {
+fn config_lists_are_searched_and_paged() {
     let server = shared_server();
     for number in 0..5 {
         let more = format!("type=yaml&config_tags=red,t{number}&appName=shop");
         publish_ok(&server, "lists", &format!("app-{number}"), &format!("c{number}"), &more);
     }
     publish_ok(&server, "lists", "other", "find+me", "");
-    let v1 = |query: &str| get(&server, &format!("{CONFIGS}?tenant=lists&{query}"));
+    let v1 = |query: &str| get_json(&server, &format!("{CONFIGS}?tenant=lists&{query}"));
     let page = v1("search=blur&dataId=app-*&group=&pageNo=2&pageSize=2");
     assert_eq!(data_ids(&page), ["app-2", "app-3"]);
     let counts = ["totalCount", "pageNumber", "pagesAvailable"].map(|key| page[key].clone());
@@ -109,7 +109,7 @@ fn lists_are_searched_and_paged() {
     assert_eq!(data_ids(&v3("type=text")), ["other"]);
     let path =
         "/nacos/v2/cs/config/searchDetail?tenant=lists&dataId=other&group=G&config_detail=me";
-    let bare = get(&server, &format!("{path}&{paging}"));
+    let bare = get_json(&server, &format!("{path}&{paging}"));
     assert_eq!(data_ids(&bare), ["other"]);
     for (query, status) in [
         ("search=blur&dataId=&group=&pageNo=0&pageSize=1", 400),
@@ -128,7 +128,7 @@ fn config_details_are_returned_and_configs_are_deleted_by_id() {
     publish_ok(&server, "details", "d1", "%7B%7D", more);
     publish_ok(&server, "details", "d2", "two", "");
     let path = format!("{CONFIGS}?show=all&dataId=d1&group=G&tenant=details");
-    let all = get(&server, &path);
+    let all = get_json(&server, &path);
     for (key, value) in [
         ("content", "{}"),
         ("desc", "about"),
@@ -145,7 +145,7 @@ fn config_details_are_returned_and_configs_are_deleted_by_id() {
     let absent = format!("{CONFIGS}?show=all&dataId=none&group=G&tenant=details");
     assert_eq!(send_ok(&server, "GET", &absent).text(), "");
     let path = format!("{CONFIGS}/catalog?dataId=d1&group=G&tenant=details");
-    assert_eq!(get(&server, &path)["data"]["desc"], "about");
+    assert_eq!(get_json(&server, &path)["data"]["desc"], "about");
     for (prefix, batch) in [(ADMIN, "batch"), ("/v3/console/cs", "batchDelete")] {
         let path = format!("{prefix}/config?dataId=d1&groupName=G&namespaceId=details");
         publish_ok(&server, "details", "d1", "%7B%7D", more);
@@ -181,7 +181,7 @@ fn beta_releases_can_be_read_and_stopped() {
     publish_ok(&server, "betas", "b", "for+all", "");
     let name = "dataId=b&group=G&groupName=G&tenant=betas&namespaceId=betas";
     let beta = format!("{CONFIGS}?{name}&content=for+you");
-    let none = get(&server, &format!("{CONFIGS}?beta=true&{name}"));
+    let none = get_json(&server, &format!("{CONFIGS}?beta=true&{name}"));
     assert_eq!((&none["message"], &none["data"]), (&json!("query beta ok"), &Value::Null));
     assert_eq!(
         status_and_code(&send(&server, "GET", &format!("{ADMIN}/config/beta?{name}"))),
@@ -190,7 +190,7 @@ fn beta_releases_can_be_read_and_stopped() {
     for _ in 0..2 {
         let response = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
         assert_eq!(response.text(), "true");
-        let detail = get(&server, &format!("{CONFIGS}?beta=true&{name}"))["data"].clone();
+        let detail = get_json(&server, &format!("{CONFIGS}?beta=true&{name}"))["data"].clone();
         assert_eq!(
             (&detail["betaIps"], &detail["content"]),
             (&json!("10.0.0.1"), &json!("for you"))
@@ -231,14 +231,14 @@ fn history_records_previous_versions() {
     publish_ok(&server, namespace, "other", "x", "");
     let name = format!("dataId=h&group=G&groupName=G&tenant={namespace}&namespaceId={namespace}");
     let v1 = "/nacos/v1/cs/history";
-    let page = get(&server, &format!("{v1}?search=accurate&{name}"));
+    let page = get_json(&server, &format!("{v1}?search=accurate&{name}"));
     let items = page["pageItems"].as_array().expect("rows");
     let ops: Vec<&str> = items.iter().map(|row| row["opType"].as_str().expect("text")).collect();
     assert_eq!(ops, ["D         ", "U         ", "I         "]);
     assert_eq!((&page["totalCount"], &page["pageItems"][0]["content"]), (&json!(3), &Value::Null));
     let row = |at: usize| {
         let nid = page["pageItems"][at]["id"].as_str().expect("an id");
-        get(&server, &format!("{v1}?nid={nid}&{name}"))
+        get_json(&server, &format!("{v1}?nid={nid}&{name}"))
     };
     let (removed, updated, inserted) = (row(0), row(1), row(2));
     let contents = [&removed, &updated, &inserted].map(|row| row["content"].clone());
@@ -276,7 +276,7 @@ fn history_records_previous_versions() {
     let unknown = send(&server, "GET", &format!("{v1}?nid=999999999&{name}"));
     assert_eq!((unknown.status, unknown.text()), (200, ""));
     assert_eq!(send(&server, "GET", &format!("{v1}?nid=x&{name}")).status, 400);
-    let configs = get(&server, &format!("{v1}/configs?tenant={namespace}"));
+    let configs = get_json(&server, &format!("{v1}/configs?tenant={namespace}"));
     assert_eq!((&configs[0]["dataId"], &configs[0]["content"]), (&json!("other"), &Value::Null));
     // A gray release has separate history rows, which include its rule.
     publish_ok(&server, namespace, "other", "tagged", "tag=t1");
@@ -332,8 +332,8 @@ fn grpc_and_http_listeners_are_listed() {
     let mut pending = send_poll(&server, &format!("who-listens%02G%02{md5}%01"), LONG_POLL);
     let path = format!("{CONFIGS}/listener?dataId=who-listens&group=G");
     let expected = json!({"192.0.2.99": md5, "127.0.0.1": md5});
-    until("both listeners", || get(&server, &path)["lisentersGroupkeyStatus"] == expected);
-    assert_eq!(get(&server, &path)["collectStatus"], 200);
+    until("both listeners", || get_json(&server, &path)["lisentersGroupkeyStatus"] == expected);
+    assert_eq!(get_json(&server, &path)["collectStatus"], 200);
     for api in [&format!("{ADMIN}/config/listener"), "/v3/console/cs/config/listener"] {
         let listeners = get_data(&server, &format!("{api}?dataId=who-listens&groupName=G"));
         assert_eq!(
@@ -342,7 +342,7 @@ fn grpc_and_http_listeners_are_listed() {
         );
     }
     let path = "/nacos/v1/cs/listener?ip=192.0.2.99";
-    assert_eq!(get(&server, path)["lisentersGroupkeyStatus"], json!({"who-listens+G": md5}));
+    assert_eq!(get_json(&server, path)["lisentersGroupkeyStatus"], json!({"who-listens+G": md5}));
     for api in [&format!("{ADMIN}/listener"), "/v3/console/cs/config/listener/ip"] {
         let listeners = get_data(&server, &format!("{api}?ip=192.0.2.99"));
         let expected = json!({"who-listens+G+public": md5});
@@ -362,7 +362,7 @@ fn capacity_api_sets_and_returns_quotas() {
     let server = shared_server();
     publish_ok(&server, "quota", "q", "x", "");
     let path = "/nacos/v1/cs/capacity?tenant=quota";
-    let capacity = get(&server, path)["data"].clone();
+    let capacity = get_json(&server, path)["data"].clone();
     let numbers = ["quota", "usage", "maxSize", "maxAggrCount", "maxAggrSize"];
     let values = |capacity: &Value| numbers.map(|name| capacity[name].as_i64().expect("a number"));
     assert_eq!(values(&capacity), [200, 1, 102_400, 10_000, 1_024]);
@@ -380,11 +380,11 @@ fn capacity_api_sets_and_returns_quotas() {
         (400, 20_002)
     );
     assert_eq!(send(&server, "GET", "/nacos/v1/cs/capacity").status, 400);
-    assert_eq!(get(&server, "/nacos/v1/cs/capacity?group=G")["data"]["groupName"], "G");
+    assert_eq!(get_json(&server, "/nacos/v1/cs/capacity?group=G")["data"]["groupName"], "G");
 }
 
 #[test]
-fn exceeded_quota_has_its_own_error_code() {
+fn exceeded_config_quota_returns_a_quota_error_code() {
     let limits = ["-D", "isCapacityLimitCheck=true", "-D", "defaultMaxSize=10"];
     let server = Server::start_with(&limits);
     let path = format!("{ADMIN}/config?dataId=d&groupName=G&content=");
@@ -396,7 +396,7 @@ fn exceeded_quota_has_its_own_error_code() {
 }
 
 #[test]
-fn namespaces_are_managed_through_v1_v2_and_v3() {
+fn namespaces_are_managed_through_http_api_v1_v2_and_v3() {
     let server = shared_server();
     let v1 = "/nacos/v1/console/namespaces";
     let create = format!("{v1}?customNamespaceId=space1&namespaceName=Space&namespaceDesc=d");
@@ -407,8 +407,8 @@ fn namespaces_are_managed_through_v1_v2_and_v3() {
     publish_ok(&server, "space1", "d", "x", "");
     let expected = json!({"namespace": "space1", "namespaceShowName": "Space", "namespaceDesc": "d",
                           "quota": 200, "configCount": 1, "type": 1});
-    assert_eq!(get(&server, &format!("{v1}?show=all&namespaceId=space1")), expected);
-    let all = get(&server, v1);
+    assert_eq!(get_json(&server, &format!("{v1}?show=all&namespaceId=space1")), expected);
+    let all = get_json(&server, v1);
     assert_eq!((&all["code"], &all["data"][0]["namespace"]), (&json!(200), &json!("public")));
     assert!(all["data"].as_array().expect("a list").contains(&expected));
     let exists = |id: &str| {

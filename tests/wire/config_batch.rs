@@ -41,7 +41,7 @@ fn get_content(server: &Server, data_id: &str) -> Option<String> {
 }
 
 #[test]
-fn a_rejected_item_prevents_all_writes() {
+fn a_rejected_batch_item_prevents_all_writes_of_the_batch() {
     let server = Server::start_with(&[
         "-D",
         "nacos.core.config.plugin.fileformatcheck.enabled=true",
@@ -90,7 +90,7 @@ fn a_rejected_item_prevents_all_writes() {
 }
 
 #[test]
-fn each_item_is_handled_like_a_single_write() {
+fn each_batch_item_is_handled_like_a_single_write() {
     let server = Server::start_with(&["-D", "nacre.log=warn,nacre::audit=info"]);
     let names = ["a", "b", "cipher-aes-c"];
     assert_eq!(send_batch(&server, "", &names.map(|name| item(name, "", "1"))).status, 200);

@@ -28,7 +28,7 @@ fn cluster_version(server: &Server) -> Value {
 }
 
 #[test]
-fn comments_survive_history_trimming_restart_and_restore() {
+fn publish_comments_survive_history_trimming_restart_and_restore() {
     let mut server = Server::start_with(&["-D", "nacre.config.history.max-entries=4"]);
     let text = "扩容 \"pool\"\n😀";
     publish(&server, "1", "trimmed");
@@ -53,7 +53,7 @@ fn comments_survive_history_trimming_restart_and_restore() {
 }
 
 #[test]
-fn only_an_accepted_comment_raises_the_cluster_version() {
+fn only_an_accepted_publish_with_a_comment_raises_the_cluster_version() {
     let server = Server::start();
     publish(&server, "1", " ");
     let rejected =

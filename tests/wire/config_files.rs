@@ -53,7 +53,7 @@ pub fn config_key(data_id: &str) -> Value {
 }
 
 #[test]
-fn export_is_imported_with_each_conflict_policy() {
+fn exported_configs_can_be_imported_with_each_conflict_policy() {
     let server = shared_server();
     for id in ["files-from", "files-to"] {
         create_namespace(&server, id);
@@ -121,13 +121,13 @@ fn large_export_is_streamed_and_can_be_imported() {
         assert_eq!(http.request_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
     }
     let export = format!("{ADMIN}/export?namespaceId=files-long");
-    let before = server.anonymous_bytes();
+    let before = server.anonymous_rss_bytes();
     let file = send_ok(&server, "GET", &export);
     assert_eq!(file.header("transfer-encoding"), Some("chunked"));
     assert_eq!(file.header("content-length"), None);
     assert!(file.body.len() > 2_000_000, "{}", file.body.len());
     // Allow for the current chunk, the zip library's buffers, and pages the allocator retains.
-    let grown = server.anonymous_bytes().saturating_sub(before);
+    let grown = server.anonymous_rss_bytes().saturating_sub(before);
     assert!(grown < 16 * 1024 * 1024, "{grown} bytes");
     let path = format!("{ADMIN}/import?namespaceId=files-long-to&policy=ABORT");
     let result = code_and_data(&import(&server, &path, &file.body));
@@ -184,7 +184,7 @@ fn slow_export_readers_do_not_block_searches() {
 }
 
 #[test]
-fn v1_and_console_routes_export_and_import() {
+fn configs_are_exported_and_imported_through_v1_and_console_routes() {
     let server = shared_server();
     for id in ["files-v1", "files-v1-to"] {
         create_namespace(&server, id);

@@ -13,7 +13,7 @@ const FORM: &str = "content-type: application/x-www-form-urlencoded;charset=GBK\
 const POLL: &str = "/nacos/v1/cs/configs/listener";
 const SAMPLE_MD5: &str = "c32ab5951a0460cb3dd1724bdc4f00f2";
 
-fn target(data_id: &str, more: &str) -> String {
+fn url_path(data_id: &str, more: &str) -> String {
     format!("{CONFIGS}?dataId={data_id}&group=G{more}")
 }
 
@@ -32,8 +32,8 @@ fn publish_ok(server: &Server, data_id: &str, content: &str) {
     assert_eq!((response.status, response.text()), (200, "true"));
 }
 
-fn get_content(server: &Server, data_id: &str) -> Option<String> {
-    let response = send(server, "GET", &target(data_id, ""));
+fn get_config_content(server: &Server, data_id: &str) -> Option<String> {
+    let response = send(server, "GET", &url_path(data_id, ""));
     match response.status {
         200 => Some(response.text().to_owned()),
         404 => None,
@@ -63,11 +63,11 @@ fn poll_once(server: &Server, records: &str, headers: &str) -> Response {
 #[test]
 fn java_1_4_8_requests_publish_read_and_remove_a_config() {
     let server = shared_server();
-    let missing = send(&server, "GET", &target("http_life", ""));
+    let missing = send(&server, "GET", &url_path("http_life", ""));
     assert_eq!((missing.status, missing.text()), (404, "config data not exist\n"));
     let response = publish(&server, "http_life", "a: v1 \u{e9}\n", "type=yaml&appName=&tenant=");
     assert_eq!((response.status, response.text()), (200, "true"));
-    let found = send_ok(&server, "GET", &target("http_life", "&tenant="));
+    let found = send_ok(&server, "GET", &url_path("http_life", "&tenant="));
     assert_eq!(found.text(), "a: v1 \u{e9}\n");
     for (name, value) in [
         ("content-md5", SAMPLE_MD5),
@@ -83,15 +83,15 @@ fn java_1_4_8_requests_publish_read_and_remove_a_config() {
     assert_eq!(found.header("isbeta"), None);
     // A publish without a type resets it to text; with type JSON, the content type is JSON.
     publish_ok(&server, "http_life", "plain");
-    let found = send_ok(&server, "GET", &target("http_life", ""));
+    let found = send_ok(&server, "GET", &url_path("http_life", ""));
     assert_eq!(found.header("config-type"), Some("text"));
     publish(&server, "http_life", "{}", "type=json");
-    let found = send_ok(&server, "GET", &target("http_life", ""));
+    let found = send_ok(&server, "GET", &url_path("http_life", ""));
     assert_eq!(found.header("content-type"), Some("application/json;charset=UTF-8"));
     for _ in 0..2 {
-        let removed = send_ok(&server, "DELETE", &target("http_life", ""));
+        let removed = send_ok(&server, "DELETE", &url_path("http_life", ""));
         assert_eq!(removed.text(), "true", "deleting an absent config succeeds");
-        assert_eq!(get_content(&server, "http_life"), None);
+        assert_eq!(get_config_content(&server, "http_life"), None);
     }
 }
 
@@ -99,11 +99,11 @@ fn java_1_4_8_requests_publish_read_and_remove_a_config() {
 #[test]
 fn python_and_npm_request_styles_are_accepted() {
     let server = shared_server();
-    let path = target("http_ways", "&content=v1+%C3%A9");
+    let path = url_path("http_ways", "&content=v1+%C3%A9");
     assert_eq!(send_ok(&server, "POST", &path).text(), "true");
-    assert_eq!(get_content(&server, "http_ways").as_deref(), Some("v1 \u{e9}"));
+    assert_eq!(get_config_content(&server, "http_ways").as_deref(), Some("v1 \u{e9}"));
     publish_ok(&server, "http_ways", "v2");
-    assert_eq!(get_content(&server, "http_ways").as_deref(), Some("v2"));
+    assert_eq!(get_config_content(&server, "http_ways").as_deref(), Some("v2"));
     let slash = format!("{CONFIGS}/?dataId=http_ways&group=G");
     assert_eq!(send_ok(&server, "GET", &slash).text(), "v2");
 }
@@ -136,7 +136,7 @@ fn v2_and_v3_responses_use_envelopes() {
 fn cas_publish_returns_false_on_md5_mismatch() {
     let server = shared_server();
     let cas = |md5: &str, content: &str| {
-        let path = target("http_cas", &format!("&content={content}"));
+        let path = url_path("http_cas", &format!("&content={content}"));
         send_with(&server, "POST", &path, &format!("casMd5: {md5}\r\n"), b"")
     };
     assert_eq!(cas("0123456789abcdef0123456789abcdef", "one").text(), "true", "config absent");
@@ -144,7 +144,7 @@ fn cas_publish_returns_false_on_md5_mismatch() {
     assert_eq!(cas(one, "two").text(), "true");
     let lost = cas(one, "three");
     assert_eq!((lost.status, lost.text()), (500, "false"));
-    assert_eq!(get_content(&server, "http_cas").as_deref(), Some("two"));
+    assert_eq!(get_config_content(&server, "http_cas").as_deref(), Some("two"));
     let path = "/nacos/v2/cs/config?dataId=http_cas&group=G&content=three";
     let lines = format!("casMd5: {one}\r\n");
     let lost = send_with(&server, "POST", path, &lines, b"");
@@ -156,10 +156,10 @@ fn cas_publish_returns_false_on_md5_mismatch() {
 fn gray_releases_match_by_address_and_tag() {
     let server = shared_server();
     publish_ok(&server, "http_gray", "for all");
-    let path = target("http_gray", "&content=for+you");
+    let path = url_path("http_gray", "&content=for+you");
     let beta = send_with(&server, "POST", &path, "betaIps: 127.0.0.1\r\n", b"");
     assert_eq!((beta.status, beta.text()), (200, "true"));
-    let seen = send_ok(&server, "GET", &target("http_gray", ""));
+    let seen = send_ok(&server, "GET", &url_path("http_gray", ""));
     assert_eq!((seen.text(), seen.header("isbeta")), ("for you", Some("true")));
     // The gRPC client reports an IP outside the beta list, so it gets the regular (formal) content.
     let profile = Profile { client_ip: "192.0.2.7".to_owned(), ..Profile::module("config") };
@@ -167,20 +167,20 @@ fn gray_releases_match_by_address_and_tag() {
     let query = json!({"dataId": "http_gray", "group": "G", "tenant": ""});
     let found = call(&elsewhere, "ConfigQueryRequest", &query).json().expect("JSON");
     assert_eq!(found["content"], "for all");
-    let removed = send_ok(&server, "DELETE", &target("http_gray", "&tag=beta"));
+    let removed = send_ok(&server, "DELETE", &url_path("http_gray", "&tag=beta"));
     assert_eq!(removed.text(), "true");
-    assert_eq!(get_content(&server, "http_gray").as_deref(), Some("for all"));
+    assert_eq!(get_config_content(&server, "http_gray").as_deref(), Some("for all"));
 
     publish(&server, "http_gray", "for the tag", "tag=t1");
-    let tagged = send_ok(&server, "GET", &target("http_gray", "&tag=t1"));
+    let tagged = send_ok(&server, "GET", &url_path("http_gray", "&tag=t1"));
     assert_eq!((tagged.text(), tagged.header("tag")), ("for the tag", Some("t1")));
     let labelled = |tag: &str| {
         let line = format!("Vipserver-Tag: {tag}\r\n");
-        send_with(&server, "GET", &target("http_gray", ""), &line, b"")
+        send_with(&server, "GET", &url_path("http_gray", ""), &line, b"")
     };
     assert_eq!(labelled("t1").text(), "for the tag");
     assert_eq!(labelled("t2").text(), "for all", "an unknown tag header falls back");
-    let unknown = send(&server, "GET", &target("http_gray", "&tag=t2"));
+    let unknown = send(&server, "GET", &url_path("http_gray", "&tag=t2"));
     assert_eq!((unknown.status, unknown.header("vipserver-tag")), (404, Some("t2")));
 }
 
@@ -208,10 +208,10 @@ fn long_poll_returns_immediately_or_on_change() {
     publish_ok(&server, "http_poll_2", "new");
     let response = pending.response().expect("a push");
     assert_eq!(response.text(), "http_poll_2%02G%01\n", "only the changed config is listed");
-    assert_eq!(pending.request("GET", &target("http_poll_2", "")).text(), "new");
+    assert_eq!(pending.request("GET", &url_path("http_poll_2", "")).text(), "new");
     let mut pending = send_poll(&server, &current, LONG_POLL);
     until_metric(&server, LONG_POLLS_GAUGE, 1.0);
-    send_ok(&server, "DELETE", &target("http_poll", ""));
+    send_ok(&server, "DELETE", &url_path("http_poll", ""));
     assert_eq!(
         pending.response().expect("a push").text(),
         "http_poll%02G%01\n",
@@ -274,10 +274,10 @@ fn http_and_grpc_share_the_same_configs() {
     let body = json!({"dataId": "http_both", "group": "G", "tenant": "", "content": "over gRPC"});
     call(&client, "ConfigPublishRequest", &body);
     assert_eq!(pending.response().expect("a push").text(), "http_both%02G%02public%01\n");
-    assert_eq!(get_content(&server, "http_both").as_deref(), Some("over gRPC"));
+    assert_eq!(get_config_content(&server, "http_both").as_deref(), Some("over gRPC"));
     let body = json!({"dataId": "http_both", "group": "G", "tenant": ""});
     call(&client, "ConfigRemoveRequest", &body);
-    assert_eq!(get_content(&server, "http_both"), None);
+    assert_eq!(get_config_content(&server, "http_both"), None);
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn acknowledged_write_is_visible_on_every_core() {
         let value = format!("round {round}");
         publish_ok(&server, "http_own", &value);
         for reader in &mut readers {
-            assert_eq!(reader.request("GET", &target("http_own", "")).text(), value);
+            assert_eq!(reader.request("GET", &url_path("http_own", "")).text(), value);
         }
     }
 }
@@ -302,22 +302,26 @@ fn bad_input_is_rejected_with_nacos_messages() {
         assert_eq!((response.status, response.text()), (400, text), "{method} {path}");
     };
     let suffix = "illegal characters should not appear in the param.\r\n";
-    rejected("GET", &target("d%C3%A9j%C3%A0", ""), &format!("Param 'dataId' is illegal, {suffix}"));
-    rejected("DELETE", &target("a%20b", ""), &format!("Param 'dataId' is illegal, {suffix}"));
-    let tenant = target("a", "&tenant=a.b&content=x");
+    rejected(
+        "GET",
+        &url_path("d%C3%A9j%C3%A0", ""),
+        &format!("Param 'dataId' is illegal, {suffix}"),
+    );
+    rejected("DELETE", &url_path("a%20b", ""), &format!("Param 'dataId' is illegal, {suffix}"));
+    let tenant = url_path("a", "&tenant=a.b&content=x");
     rejected("POST", &tenant, &format!("Param 'namespaceId/tenant' is illegal, {suffix}"));
-    let long = target(&"x".repeat(257), "");
+    let long = url_path(&"x".repeat(257), "");
     rejected(
         "GET",
         &long,
         "Param 'dataId' is illegal, the param length should not exceed 256.\r\n",
     );
-    rejected("GET", &target("%20", ""), "caused: invalid dataId :  ;");
-    rejected("POST", &target("a", "&content=%20%0A"), "caused: content is blank :  \n;");
-    rejected("GET", &target("a", "&tag=a%20b"), "caused: invalid tag : a b;");
-    let tag = target("a", "&content=x&tag=12345678901234567");
+    rejected("GET", &url_path("%20", ""), "caused: invalid dataId :  ;");
+    rejected("POST", &url_path("a", "&content=%20%0A"), "caused: content is blank :  \n;");
+    rejected("GET", &url_path("a", "&tag=a%20b"), "caused: invalid tag : a b;");
+    let tag = url_path("a", "&content=x&tag=12345678901234567");
     rejected("POST", &tag, "caused: too long tag, over 16;");
-    let tags = target("a", "&content=x&config_tags=1,2,3,4,5,6");
+    let tags = url_path("a", "&content=x&config_tags=1,2,3,4,5,6");
     rejected("POST", &tags, "caused: too much config_tags, over 5;");
     // Missing parameters get the error format of Spring, Nacos' web framework.
     for path in ["?group=G", "?dataId=a", "?dataId=a&group=G"] {
@@ -330,7 +334,7 @@ fn bad_input_is_rejected_with_nacos_messages() {
     assert_eq!((&response["message"], &response["path"]), (&json!(text), &json!(CONFIGS)));
     // Bad escapes, encodings, NUL characters, methods and content types are rejected.
     for path in ["a%", "a%zz", "a%ff", "a%00"] {
-        assert_eq!(status("GET", &target(path, "")), 400, "{path}");
+        assert_eq!(status("GET", &url_path(path, "")), 400, "{path}");
     }
     assert_eq!(status("PUT", CONFIGS), 405);
     let mut http = RawConnection::connect(&server);
@@ -338,15 +342,15 @@ fn bad_input_is_rejected_with_nacos_messages() {
     let response = http.request_with("POST", CONFIGS, json, br#"{"dataId":"a","group":"G"}"#);
     assert_eq!(response.status, 400, "a JSON body is not parsed as a form");
     // For duplicate parameters, the first wins.
-    let twice = target("http_first", "&content=1&content=2&dataId=http_second");
+    let twice = url_path("http_first", "&content=1&content=2&dataId=http_second");
     send_ok(&server, "POST", &twice);
-    assert_eq!(get_content(&server, "http_first").as_deref(), Some("1"));
-    assert_eq!(get_content(&server, "http_second"), None);
-    assert_eq!(get_content(&server, "a"), None, "rejected requests create no config");
+    assert_eq!(get_config_content(&server, "http_first").as_deref(), Some("1"));
+    assert_eq!(get_config_content(&server, "http_second"), None);
+    assert_eq!(get_config_content(&server, "a"), None, "rejected requests create no config");
 }
 
 #[test]
-fn invalid_polls_are_rejected() {
+fn invalid_config_long_polls_are_rejected_with_400() {
     let server = shared_server();
     for records in ["", "nonsense", "a%02G%01", "a%02G%02m%02t%02x%01", "%2525zz%01"] {
         let response = poll_once(&server, records, LONG_POLL);
@@ -371,7 +375,7 @@ fn content_is_limited_to_exactly_10_mib() {
     let mut body = format!("dataId=http_large&group=G&content={}", "x".repeat(MAX)).into_bytes();
     let response = http.request_with("POST", CONFIGS, FORM, &body);
     assert_eq!((response.status, response.text()), (200, "true"));
-    let found = http.request("GET", &target("http_large", ""));
+    let found = http.request("GET", &url_path("http_large", ""));
     assert_eq!(found.body.len(), MAX);
     body.push(b'x');
     let response = http.request_with("POST", CONFIGS, FORM, &body);
@@ -379,7 +383,7 @@ fn content_is_limited_to_exactly_10_mib() {
         (response.status, response.text()),
         (400, "caused: invalid content, over 10485760;")
     );
-    send_ok(&server, "DELETE", &target("http_large", ""));
+    send_ok(&server, "DELETE", &url_path("http_large", ""));
     // If `Content-Length` exceeds the limit, the request is rejected without reading the body.
     let head = format!("POST {CONFIGS} HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n");
     let mut http = RawConnection::connect(&server);
@@ -401,7 +405,7 @@ fn publish_keeps_omitted_tags_and_app_name_and_clears_empty_ones() {
     assert_eq!(attributes(), ["shop", "a,b", ""]);
     let request = json!({"dataId": "attributes", "group": "G", "content": "3"});
     let client = config_client(&server);
-    assert_eq!(outcome(&call(&client, "ConfigPublishRequest", &request)).1, 200);
+    assert_eq!(summary(&call(&client, "ConfigPublishRequest", &request)).1, 200);
     assert_eq!(attributes(), ["shop", "a,b", ""]);
     send_ok(&server, "POST", &format!("{config}&content=4&appName="));
     assert_eq!(attributes(), ["", "a,b", ""]);

@@ -42,16 +42,16 @@ fn connection_id_is_stable_and_unique() {
 }
 
 #[test]
-fn health_check_is_301_before_setup_and_success_after() {
+fn health_check_gets_code_301_before_connection_setup_and_succeeds_after() {
     let server = shared_server();
     let response = call(&unary_client(&server), "HealthCheckRequest", &json!({}));
     assert_eq!(
-        outcome(&response),
+        summary(&response),
         expected_outcome("ErrorResponse", 500, 301, "Connection is unregistered.")
     );
     assert_eq!(response.json().unwrap()["success"], false);
     let response = call(&client(&server), "HealthCheckRequest", &json!({}));
-    assert_eq!(outcome(&response), expected_outcome("HealthCheckResponse", 200, 0, ""));
+    assert_eq!(summary(&response), expected_outcome("HealthCheckResponse", 200, 0, ""));
     assert_eq!(response.json().unwrap()["success"], true);
 }
 
@@ -71,17 +71,17 @@ fn unknown_request_types_get_302_even_before_setup() {
         ] {
             let response = call(&client, kind, &json!({}));
             let expected = expected_outcome("ErrorResponse", 500, 302, "RequestHandler Not Found");
-            assert_eq!(outcome(&response), expected, "{kind:?}");
+            assert_eq!(summary(&response), expected, "{kind:?}");
         }
     }
 }
 
 #[test]
-fn unhandled_requests_get_302_and_only_implemented_abilities_are_listed() {
+fn unhandled_request_gets_code_302_and_server_lists_only_implemented_abilities() {
     let server = shared_server();
     let client = client(&server);
     for kind in ["LockNotificationRequest", "PushAckRequest"] {
-        assert_eq!(outcome(&call(&client, kind, &json!({}))).2, 302, "{kind}");
+        assert_eq!(summary(&call(&client, kind, &json!({}))).2, 302, "{kind}");
     }
     let abilities = client.server_abilities().unwrap();
     let named = |is_enabled: bool| {
@@ -114,7 +114,7 @@ fn cluster_requests_on_the_sdk_port_get_502() {
         ] {
             let response = call(&client, kind, &json!({}));
             let text = format!(" invoke {kind} from sdk is forbidden");
-            assert_eq!(outcome(&response), expected_outcome("ErrorResponse", 500, 502, &text));
+            assert_eq!(summary(&response), expected_outcome("ErrorResponse", 500, 502, &text));
         }
     }
     until_metric(&server, r#"nacre_refusals_total{class="cluster_only"}"#, 10.0);
@@ -128,17 +128,17 @@ fn malformed_json_gets_error_502() {
     for body in ["", "{", "[]x", "{\"instance\":7}", "\u{fffd}", "{\"serviceName\":\"\\x\"}", &deep]
     {
         let response = client.call_raw("InstanceRequest", body.as_bytes(), &[]).unwrap();
-        let (kind, result, error, _) = outcome(&response);
+        let (kind, result, error, _) = summary(&response);
         let prefix = &body[..body.len().min(40)];
         assert_eq!((kind.as_str(), result, error), ("ErrorResponse", 500, 502), "{prefix:?}");
     }
     let response = client.call_raw("InstanceRequest", b"null", &[]).unwrap();
-    assert_eq!(outcome(&response), expected_outcome("ErrorResponse", 500, 502, "Invalid request"));
+    assert_eq!(summary(&response), expected_outcome("ErrorResponse", 500, 502, "Invalid request"));
     until_metric(&server, r#"nacre_refusals_total{class="malformed"}"#, 8.0);
 }
 
 #[test]
-fn unknown_keys_numeric_strings_and_derived_keys_are_accepted() {
+fn request_json_may_have_unknown_keys_numeric_strings_and_derived_keys() {
     let server = shared_server();
     let client = client(&server);
     let body = json!({
@@ -150,7 +150,7 @@ fn unknown_keys_numeric_strings_and_derived_keys_are_accepted() {
             "instanceHeartBeatInterval": 1, "metadata": null, "clusterName": "", "instanceId": "",
         },
     });
-    let (kind, result, ..) = outcome(&call(&client, "InstanceRequest", &body));
+    let (kind, result, ..) = summary(&call(&client, "InstanceRequest", &body));
     assert_eq!((kind.as_str(), result), ("InstanceResponse", 200));
     let found = client.query(&service("conformance-lenient"), "", false).unwrap();
     let host = &found.hosts[0];
@@ -263,7 +263,7 @@ fn message_just_under_ten_mib_is_accepted() {
     let mut body = br#"{"serviceName":"conformance-large","groupName":"DEFAULT_GROUP"}"#.to_vec();
     body.resize(MESSAGE_BYTES_MAX - 256, b' ');
     let response = client.call_raw("ServiceQueryRequest", &body, &[]).unwrap();
-    assert_eq!(outcome(&response), expected_outcome("QueryServiceResponse", 200, 0, ""));
+    assert_eq!(summary(&response), expected_outcome("QueryServiceResponse", 200, 0, ""));
 }
 
 #[test]
@@ -303,7 +303,7 @@ fn invalid_parameters_get_400_with_nacos_messages() {
         *body.pointer_mut(path).unwrap() = value;
         let text = format!("Param check invalid:{reason}");
         let expected = expected_outcome("InstanceResponse", 500, 400, &text);
-        assert_eq!(outcome(&call(&client, "InstanceRequest", &body)), expected, "{path}");
+        assert_eq!(summary(&call(&client, "InstanceRequest", &body)), expected, "{path}");
     }
     until_metric(&server, r#"nacre_refusals_total{class="parameter"}"#, 13.0);
 }
@@ -325,13 +325,13 @@ fn parameter_error_has_the_response_type_of_its_request() {
         let mut body = body;
         body["groupName"] = json!("not a group");
         body["serviceName"] = json!("conformance-typed");
-        let (kind, result, error, _) = outcome(&call(&client, request, &body));
+        let (kind, result, error, _) = summary(&call(&client, request, &body));
         assert_eq!((kind.as_str(), result, error), (response, 500, 400), "{request}");
     }
 }
 
 #[test]
-fn unsupported_operation_gets_400() {
+fn unknown_operation_type_in_a_naming_request_gets_400() {
     let server = shared_server();
     let client = client(&server);
     let body = json!({
@@ -345,7 +345,7 @@ fn unsupported_operation_gets_400() {
         ("NamingFuzzyWatchRequest", "LOOK"),
     ] {
         let response = call(&client, request, &body);
-        let (_, result, error, text) = outcome(&response);
+        let (_, result, error, text) = summary(&response);
         assert!(result != 200 && error == 400, "{request}: {result} {error}");
         assert!(text.contains(&format!("Unsupported request type {operation}")), "{text}");
     }

@@ -15,7 +15,7 @@ fn encode_form(values: &[(&str, &str)]) -> String {
     values.iter().map(pair).collect::<Vec<_>>().join("&")
 }
 
-fn request_data(
+fn fetch_data(
     server: &Server,
     method: &str,
     path: &str,
@@ -35,14 +35,14 @@ fn request_data(
 fn publish(server: &Server, namespace: &str, data_id: &str, content: &str, token: &str) -> String {
     let name = [("namespaceId", namespace), ("groupName", "G"), ("dataId", data_id)];
     let values = [&name[..], &[("content", content), ("type", "yaml")]].concat();
-    assert_eq!(request_data(server, "POST", "/nacos/v3/console/cs/config", &values, token), true);
-    let config = request_data(server, "GET", "/nacos/v3/console/cs/config", &name, token);
+    assert_eq!(fetch_data(server, "POST", "/nacos/v3/console/cs/config", &values, token), true);
+    let config = fetch_data(server, "GET", "/nacos/v3/console/cs/config", &name, token);
     config["md5"].as_str().expect("an md5").to_owned()
 }
 
 fn review(server: &Server, data_id: &str, more: &[(&str, &str)]) -> Value {
     let name = [("namespaceId", "public"), ("groupName", "G"), ("dataId", data_id)];
-    request_data(server, "POST", &format!("{ROUTE_PREFIX}/review"), &[&name[..], more].concat(), "")
+    fetch_data(server, "POST", &format!("{ROUTE_PREFIX}/review"), &[&name[..], more].concat(), "")
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn gray_release_is_merged_with_later_publishes() {
     let name = [("namespaceId", "public"), ("groupName", "G"), ("dataId", "promoted")];
     let release = |content| {
         let values = [&name[..], &[("content", content), ("tag", "t")]].concat();
-        request_data(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
+        fetch_data(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
     };
     let merged = |content| {
         review(&server, "promoted", &[("content", content), ("grayName", "tag_t")])["merge"].take()
@@ -169,7 +169,7 @@ fn config_names(rows: &Value) -> Vec<String> {
 fn search_covers_only_readable_configs() {
     let (auth, reader) = start_with_two_namespaces();
     let find = |values: &[(&str, &str)], token: &str| {
-        request_data(&auth.server, "GET", &format!("{ROUTE_PREFIX}/find"), values, token)
+        fetch_data(&auth.server, "GET", &format!("{ROUTE_PREFIX}/find"), values, token)
     };
     let all = find(&[("text", "PAY")], &auth.admin_token);
     assert_eq!(config_names(&all["configs"]), ["here/pay.yaml", "there/pay.yaml"]);
@@ -215,7 +215,7 @@ fn namespace_comparison_lists_differing_configs() {
     let (mut found, mut same) = (Vec::new(), 0);
     loop {
         let values = [&sides[..], &[("pageSize", "1"), ("from", &*from)]].concat();
-        let part = request_data(&auth.server, "GET", &path, &values, &auth.admin_token);
+        let part = fetch_data(&auth.server, "GET", &path, &values, &auth.admin_token);
         found.extend(part["items"].as_array().expect("rows").iter().map(state));
         same += part["same"].as_u64().expect("a number");
         match part["next"].as_str() {
@@ -248,12 +248,12 @@ fn deleted_config_is_listed_until_it_is_recreated() {
     }
     let deleted = || {
         let values = [("namespaceId", "public"), ("opType", "D")];
-        request_data(&server, "GET", "/nacos/v3/console/cs/history/recent", &values, "")
+        fetch_data(&server, "GET", "/nacos/v3/console/cs/history/recent", &values, "")
     };
     assert_eq!(config_names(&deleted()), ["public/two", "public/one"]);
     let nid = deleted()[1]["id"].as_str().expect("a number").to_owned();
     let values = [("groupName", "G"), ("dataId", "one"), ("nid", &*nid)];
-    let detail = request_data(&server, "GET", "/nacos/v3/console/cs/history/detail", &values, "");
+    let detail = fetch_data(&server, "GET", "/nacos/v3/console/cs/history/detail", &values, "");
     assert_eq!(
         (&detail["originalContent"], &detail["updatedContent"]),
         (&json!("kept"), &Value::Null)
@@ -286,7 +286,7 @@ fn config_filters_are_case_sensitive_unless_ignore_case_is_set() {
     let server = Server::start();
     let config = [("groupName", "Shop"), ("dataId", "OrderQuery.yaml"), ("content", "Pool: 1")];
     let values = [&config[..], &[("appName", "Orders"), ("configTags", "EU,hot")]].concat();
-    request_data(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
+    fetch_data(&server, "POST", "/nacos/v3/console/cs/config", &values, "");
     publish(&server, "public", "other", "x", "");
     for filter in [
         &[("dataId", "*orderquery*")][..],
@@ -300,7 +300,7 @@ fn config_filters_are_case_sensitive_unless_ignore_case_is_set() {
         let search = |ignore_case| {
             let values = [filter, &[("search", "blur"), ("ignoreCase", ignore_case)]].concat();
             config_names(
-                &request_data(&server, "GET", "/nacos/v3/console/cs/config/list", &values, "")["pageItems"],
+                &fetch_data(&server, "GET", "/nacos/v3/console/cs/config/list", &values, "")["pageItems"],
             )
         };
         assert_eq!(search("true"), ["public/OrderQuery.yaml"], "{filter:?}");
@@ -321,7 +321,7 @@ fn gray_releases_of_deleted_configs_are_listed() {
     let list = format!("{CONFIG}/list");
     let orphans = |more: &[(&str, &str)]| {
         let values = [&[("namespaceId", "here"), ("orphanedGrays", "true")], more].concat();
-        request_data(&auth.server, "GET", &list, &values, &reader)["pageItems"].take()
+        fetch_data(&auth.server, "GET", &list, &values, &reader)["pageItems"].take()
     };
     let expected = json!([{ "groupName": "G", "dataId": "same", "grayNames": ["tag_t"] }]);
     assert_eq!(orphans(&[]), expected);
@@ -385,7 +385,7 @@ fn list_compare_and_export_include_only_readable_configs() {
     assert_eq!(get("configs?namespaceId=other").status, 403);
 
     let path = format!("{ROUTE_PREFIX}/configs");
-    let all = request_data(&auth.server, "GET", &path, &[], &auth.admin_token);
+    let all = fetch_data(&auth.server, "GET", &path, &[], &auth.admin_token);
     let ids = [0, 1, 2, 3].map(|row| all["pageItems"][row]["id"].as_str().expect("an id"));
     let by_ids = format!("configs/export?ids={}", ids.join(","));
     for target in ["configs/export", by_ids.as_str(), "compare?with=prod"] {

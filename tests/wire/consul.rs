@@ -24,11 +24,11 @@ pub fn start_with_consul(settings: &[&str]) -> Server {
 }
 
 /// Disables health checks, so instances start and stay healthy.
-fn disable_checks(server: &Server) {
+fn disable_health_checks(server: &Server) {
     set_switch(server, "check", "false");
 }
 
-fn shorten_check_interval(server: &Server) {
+fn shorten_health_check_interval(server: &Server) {
     set_switch(server, "httpHealthParams", "%7B%22max%22:3000,%22min%22:500,%22factor%22:0%7D");
 }
 
@@ -110,7 +110,7 @@ fn consul_api_is_off_by_default_and_without_the_naming_module() {
 fn http_check_result_sets_health_and_wakes_blocking_queries() {
     let (server, sidecar, application) =
         (start_with_consul(&[]), StatusServer::start(500), Port::closed());
-    shorten_check_interval(&server);
+    shorten_health_check_interval(&server);
     register(&server, &registration_body("orders", application.number(), sidecar.port()));
     let target = health_state_path(&["orders", "unknown"]);
     let mut latest = send_ok(&server, "GET", &target);
@@ -137,7 +137,7 @@ fn http_check_result_sets_health_and_wakes_blocking_queries() {
 #[test]
 fn blocking_query_returns_only_when_its_result_changes() {
     let server = start_with_consul(&[]);
-    disable_checks(&server);
+    disable_health_checks(&server);
     let target = health_state_path(&["orders"]);
     let empty = send_ok(&server, "GET", &target);
     let started_at = Instant::now();
@@ -177,7 +177,7 @@ fn blocking_query_returns_only_when_its_result_changes() {
 #[test]
 fn consul_writes_do_not_change_instances_of_other_apis_or_hosts() {
     let server = start_with_consul(&[]);
-    disable_checks(&server);
+    disable_health_checks(&server);
     let nacos = |method: &str, more: &str| {
         let query = format!("serviceName=orders&ip=127.0.0.1&ephemeral=false&{more}");
         send_ok(&server, method, &format!("/nacos/v1/ns/instance?{query}"));
@@ -209,7 +209,7 @@ fn consul_writes_do_not_change_instances_of_other_apis_or_hosts() {
 }
 
 #[test]
-fn bad_input_is_rejected_and_stores_nothing() {
+fn consul_api_rejects_bad_input_and_stores_nothing() {
     let (server, sidecar) = (start_with_consul(&[]), Port::closed());
     let port = sidecar.number();
     let valid = registration_body("orders", 1, port);
@@ -334,7 +334,7 @@ fn consul_api_checks_permissions_and_ownership_and_is_audited() {
 fn instance_quota_and_watch_limits_are_enforced() {
     let arguments = [ENABLED, ["-D", "nacre.quota.instances=*=1"], ["--cores", "0"]];
     let server = Server::start_with(&arguments.concat());
-    disable_checks(&server);
+    disable_health_checks(&server);
     register(&server, &registration_body("orders", 1, 2));
     let second = registration_body("orders", 3, 4).to_string();
     assert_response(&send(&server, "PUT", REGISTER, "", &second), 503, "nacre.quota.instances");
@@ -356,9 +356,9 @@ fn instance_quota_and_watch_limits_are_enforced() {
 }
 
 #[test]
-fn cluster_names_of_unused_health_check_ports_are_reused() {
+fn consul_reuses_generated_cluster_names_once_their_check_port_is_unused() {
     let server = start_with_consul(&[]);
-    disable_checks(&server);
+    disable_health_checks(&server);
     register(&server, &registration_body("orders", 1, 1));
     let mut names = BTreeSet::new();
     for check_port in 2..280 {
@@ -374,9 +374,9 @@ fn cluster_names_of_unused_health_check_ports_are_reused() {
 }
 
 #[test]
-fn only_dead_sidecars_are_removed() {
+fn consul_cleanup_removes_only_dead_or_replaced_sidecars() {
     let server = start_with_consul(&["nacre.consul.remove-after-seconds=1"]);
-    shorten_check_interval(&server);
+    shorten_health_check_interval(&server);
     let (healthy, failing, dead) =
         (StatusServer::start(204), StatusServer::start(500), Port::closed());
     let foreign = format!("serviceName=orders&ip=127.0.0.1&port={}", dead.number());
@@ -399,9 +399,9 @@ fn only_dead_sidecars_are_removed() {
 }
 
 #[test]
-fn registrations_checks_and_indexes_survive_a_restart() {
+fn consul_registrations_health_checks_and_indexes_survive_a_restart() {
     let (mut server, sidecar) = (start_with_consul(&[]), StatusServer::start(500));
-    shorten_check_interval(&server);
+    shorten_health_check_interval(&server);
     register(&server, &registration_body("orders", 1, sidecar.port()));
     let target = health_state_path(&["orders"]);
     let latest = send_ok(&server, "GET", &target);
@@ -428,7 +428,7 @@ fn every_node_of_a_cluster_serves_the_same_registrations() {
         body["Checks"][0]["Status"] = json!("passing");
         with_field(body, "/ID", json!(format!("orders-{port}")))
     };
-    disable_checks(&nodes[0]);
+    disable_health_checks(&nodes[0]);
     let mut watcher = watch(&nodes[2], &target, &send_ok(&nodes[1], "GET", &target), "");
     register(&nodes[0], &passing(1));
     let latest = watcher.response().expect("a response");

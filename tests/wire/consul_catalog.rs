@@ -20,7 +20,7 @@ fn add_instance(server: &Server, query: &str) {
     send_ok(server, "POST", &format!("/nacos/v1/ns/instance?ip=127.0.0.1&{query}"));
 }
 
-fn collect_field(rows: &Value, pointer: &str) -> Value {
+fn json_field_of_rows(rows: &Value, pointer: &str) -> Value {
     let rows = rows.as_array().expect("a list").iter();
     rows.map(|row| row.pointer(pointer).expect("a member").clone()).collect()
 }
@@ -49,7 +49,7 @@ fn nacos_instances_are_listed_with_tags_and_metadata() {
         "Port": 1, "Meta": meta, "Weights": {"Passing": 3, "Warning": 1},
     });
     assert_eq!(health[0]["Service"], expected);
-    assert_eq!(collect_field(&health, "/Checks/0/Status"), json!(["passing", "critical"]));
+    assert_eq!(json_field_of_rows(&health, "/Checks/0/Status"), json!(["passing", "critical"]));
     let expected = json!({
         "ID": health[0]["Node"]["ID"], "Node": "127.0.0.1", "Address": "127.0.0.1",
         "Datacenter": "public", "ServiceID": "orders-127.0.0.1-1", "ServiceName": "orders",
@@ -67,11 +67,11 @@ fn nacos_instances_are_listed_with_tags_and_metadata() {
     ] {
         for (route, pointer) in [("health", "/Service/Port"), ("catalog", "/ServicePort")] {
             let rows = get_json(&server, &format!("/v1/{route}/service/{query}"));
-            assert_eq!(collect_field(&rows, pointer), ports, "{route} {query}");
+            assert_eq!(json_field_of_rows(&rows, pointer), ports, "{route} {query}");
         }
     }
     let ids = json!(["orders-127.0.0.1-1", "orders-127.0.0.1-2", "shop@@orders-127.0.0.1-5"]);
-    assert_eq!(collect_field(&get_json(&server, CHECKS), "/ServiceID"), ids);
+    assert_eq!(json_field_of_rows(&get_json(&server, CHECKS), "/ServiceID"), ids);
     assert_eq!(get_json(&server, "/v1/agent/self")["Config"]["Datacenter"], "public");
     assert_eq!(get_json(&server, "/v1/status/leader"), server.address());
 
@@ -102,10 +102,11 @@ fn dapr_sees_only_instances_with_a_sidecar() {
         ("curl/8", "mixed?passing", json!([1, 2])),
     ] {
         let rows = get(agent, &format!("/v1/health/service/{query}"));
-        assert_eq!(collect_field(&rows, "/Service/Port"), ports, "{agent} {query}");
+        assert_eq!(json_field_of_rows(&rows, "/Service/Port"), ports, "{agent} {query}");
     }
-    let names =
-        |agent| collect_field(&get(agent, &health_state_path(&["mixed", "plain"])), "/ServiceName");
+    let names = |agent| {
+        json_field_of_rows(&get(agent, &health_state_path(&["mixed", "plain"])), "/ServiceName")
+    };
     assert_eq!(
         (names(go), names("curl/8")),
         (json!(["mixed"]), json!(["mixed", "mixed", "plain"]))
@@ -126,7 +127,7 @@ fn namespace_wide_queries_block_until_their_result_changes() {
     add_instance(&server, "serviceName=other&port=1&namespaceId=dev");
     client.register(&orders, &instance("127.0.0.1", 2, &[])).expect("register");
     let checks = checks.response().expect("a response").json();
-    assert_eq!(collect_field(&checks, "/ServiceID"), json!(["orders-127.0.0.1-2"]));
+    assert_eq!(json_field_of_rows(&checks, "/ServiceID"), json!(["orders-127.0.0.1-2"]));
     drop(client);
     assert_eq!(services.response().expect("a response").text(), "{}");
 }
@@ -173,7 +174,7 @@ fn each_user_sees_only_the_services_that_it_may_read() {
     }
     assert_eq!(get(SERVICES, &auth.admin_token).json().as_object().expect("an object").len(), 3);
     assert_eq!(get(SERVICES, &reader).json(), json!({"orders": []}));
-    assert_eq!(collect_field(&get(CHECKS, &reader).json(), "/ServiceName"), json!(["orders"]));
+    assert_eq!(json_field_of_rows(&get(CHECKS, &reader).json(), "/ServiceName"), json!(["orders"]));
     for service in ["billing", "shop@@orders"] {
         let target = format!("/v1/catalog/service/{service}");
         assert_response(&get(&target, &auth.admin_token), 200, service);

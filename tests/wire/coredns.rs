@@ -39,7 +39,7 @@ fn coredns_plugin_gets_service_names_and_instances() {
 }
 
 #[test]
-fn plugin_sees_only_readable_services() {
+fn coredns_plugin_sees_only_readable_services() {
     let auth = AuthServer::start();
     for service in ["a", "b"] {
         let instance = format!("serviceName={service}&ip=10.0.0.1&port=80");

@@ -19,7 +19,7 @@ enum ExpectedResponse {
 use ExpectedResponse::{Json, Rejection, Text};
 
 /// A `curl` command and its expected response. The examples of one list are run in order.
-type Example = (&'static str, ExpectedResponse);
+type CurlExample = (&'static str, ExpectedResponse);
 
 type StatusAndBody = (u16, String);
 
@@ -70,7 +70,7 @@ fn assert_reply(example: &str, (status, body): &StatusAndBody, expected: &Expect
 }
 
 /// The config examples from <https://nacos.io/docs/v1/open-api>.
-fn v1_config_examples() -> Vec<Example> {
+fn v1_config_examples() -> Vec<CurlExample> {
     vec![
         (
             "curl -X GET 'http://127.0.0.1:8848/nacos/v1/cs/configs?dataId=nacos.example&\
@@ -122,7 +122,7 @@ fn v1_config_examples() -> Vec<Example> {
     ]
 }
 
-fn v1_instance_examples() -> Vec<Example> {
+fn v1_instance_examples() -> Vec<CurlExample> {
     vec![
         (
             "curl -X POST 'http://127.0.0.1:8848/nacos/v1/ns/instance?port=8848&healthy=true&\
@@ -187,7 +187,7 @@ fn v1_instance_examples() -> Vec<Example> {
     ]
 }
 
-fn v1_service_examples() -> Vec<Example> {
+fn v1_service_examples() -> Vec<CurlExample> {
     vec![
         (
             "curl -X POST '127.0.0.1:8848/nacos/v1/ns/service?serviceName=nacos.test.4&\
@@ -251,7 +251,7 @@ fn v1_service_examples() -> Vec<Example> {
 }
 
 /// The config examples from <https://nacos.io/docs/v2/guide/user/open-api>.
-fn v2_config_examples() -> Vec<Example> {
+fn v2_config_examples() -> Vec<CurlExample> {
     let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
         (
@@ -282,7 +282,7 @@ fn v2_config_examples() -> Vec<Example> {
     ]
 }
 
-fn v2_naming_examples() -> Vec<Example> {
+fn v2_naming_examples() -> Vec<CurlExample> {
     let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     let success = || Json(json!({"code": 0, "message": "success", "data": true}));
     vec![
@@ -340,7 +340,7 @@ fn v2_naming_examples() -> Vec<Example> {
 }
 
 /// Examples from <https://nacos.io/docs/v3.0/quickstart/quick-start> and from the v3 admin API.
-fn v3_examples() -> Vec<Example> {
+fn v3_examples() -> Vec<CurlExample> {
     let ok = || Json(json!({"code": 0, "message": "success", "data": "ok"}));
     vec![
         (
@@ -397,7 +397,7 @@ fn v3_examples() -> Vec<Example> {
     ]
 }
 
-fn examples_without_auth() -> Vec<Example> {
+fn examples_without_auth() -> Vec<CurlExample> {
     vec![
         (
             "curl -X GET '127.0.0.1:8848/nacos/v1/ns/operator/metrics'",
@@ -411,7 +411,7 @@ fn examples_without_auth() -> Vec<Example> {
     ]
 }
 
-fn examples_requiring_auth() -> Vec<Example> {
+fn examples_requiring_auth() -> Vec<CurlExample> {
     [
         v1_config_examples(),
         v1_instance_examples(),

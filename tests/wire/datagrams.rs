@@ -48,7 +48,7 @@ fn send_ack(socket: &UdpSocket, last_ref_time: u64) {
     socket.send(text.as_bytes()).expect("send an ack");
 }
 
-fn register(server: &Server, service: &str, last_octet: usize) {
+fn register_instance(server: &Server, service: &str, last_octet: usize) {
     send_ok(
         server,
         "POST",
@@ -57,7 +57,7 @@ fn register(server: &Server, service: &str, last_octet: usize) {
 }
 
 #[test]
-fn polling_client_is_notified_of_changes() {
+fn polling_client_is_notified_of_changes_by_udp() {
     let server = Server::start();
     let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
@@ -70,7 +70,7 @@ fn polling_client_is_notified_of_changes() {
     send_ack(&client, last_ref_time);
     // The list becomes long enough to be compressed.
     for last in 1..=5 {
-        register(&server, "udp_told", last);
+        register_instance(&server, "udp_told", last);
         loop {
             let (last_ref_time, hosts) = next_datagram(&client).expect("a push per change");
             send_ack(&client, last_ref_time);
@@ -91,7 +91,7 @@ fn only_clients_that_support_udp_push_get_datagrams() {
         poll_instances(&server, "udp_unknown", port, agent);
     }
     poll_instances(&server, "udp_unknown", 0, JAVA_AGENT);
-    register(&server, "udp_unknown", 1);
+    register_instance(&server, "udp_unknown", 1);
     client.set_read_timeout(Some(QUIET)).unwrap();
     assert_eq!(next_datagram(&client), None);
     assert_eq!(metric(&server, "nacre_pollers"), 0.0);
@@ -105,18 +105,18 @@ fn udp_push_ignores_a_spoofed_client_ip_parameter() {
     let port = victim.local_addr().unwrap().port();
     victim.set_read_timeout(Some(QUIET)).unwrap();
     poll_instances(&server, "udp_aimed", port, JAVA_AGENT);
-    register(&server, "udp_aimed", 1);
+    register_instance(&server, "udp_aimed", 1);
     assert_eq!(next_datagram(&victim), None);
 }
 
 #[test]
-fn datagrams_stop_without_acknowledgements() {
+fn udp_pushes_stop_when_the_client_does_not_acknowledge_them() {
     let server = Server::start();
     let client = bind_udp("127.0.0.1");
     let port = client.local_addr().unwrap().port();
     poll_instances(&server, "udp_mute", port, JAVA_AGENT);
     for last in 1..=60 {
-        register(&server, "udp_mute", last % 250);
+        register_instance(&server, "udp_mute", last % 250);
         std::thread::sleep(std::time::Duration::from_millis(50));
     }
     until_metric(&server, "nacre_pollers_given_up_total", 1.0);

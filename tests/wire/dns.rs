@@ -208,7 +208,7 @@ fn the_endpoints_of_a_private_mcp_server_are_not_resolved() {
 }
 
 #[test]
-fn name_variants_resolve_to_the_current_healthy_instances() {
+fn all_spellings_of_a_service_name_resolve_to_its_healthy_instances() {
     let node = DnsNode::start(&[]);
     node.register("Order.Service", "ip=10.0.0.1");
     node.register("Order.Service", "ip=10.0.0.2&healthy=false");

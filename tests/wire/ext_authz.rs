@@ -19,13 +19,13 @@ const DENIED: &str =
 const UNAVAILABLE: &str = "The policy service is unavailable, please try again later.";
 
 /// The requests that the policy server received: context extensions and the client's address.
-type CheckLog = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
+type PolicyRequestLog = Arc<Mutex<Vec<(BTreeMap<String, String>, String)>>>;
 
 /// Starts a policy server: anyone may read names starting with `open`, and `boss` may do anything.
-fn start_policy_server(port: u16) -> (GrpcServer, CheckLog) {
-    let checks = CheckLog::default();
+fn start_policy_server(port: u16) -> (GrpcServer, PolicyRequestLog) {
+    let checks = PolicyRequestLog::default();
     let log = checks.clone();
-    let server = GrpcServer::on_port(port, move |path, message| {
+    let server = GrpcServer::listen_on_port(port, move |path, message| {
         assert_eq!(path, CHECK);
         let request = CheckRequest::decode(message).expect("a CheckRequest");
         let attributes = request.attributes.expect("attributes");
@@ -67,7 +67,7 @@ fn publish_test_configs(client: &Client, token: &str) {
 }
 
 #[test]
-fn policy_applies_to_its_namespace_on_every_api() {
+fn authorization_policy_applies_to_its_namespace_on_every_api() {
     let port = free_port();
     let (_policy, checks) = start_policy_server(port);
     let auth = start_server(port, &[]);
@@ -135,7 +135,7 @@ fn policy_applies_to_its_namespace_on_every_api() {
 }
 
 #[test]
-fn on_failure_setting_applies_when_the_service_fails() {
+fn on_failure_setting_decides_access_when_policy_service_is_down() {
     let port = free_port();
     for (more, status) in [(vec![], 503), (vec!["nacre.auth.ext-authz.on-failure=allow"], 200)] {
         let overrides = ["nacre.auth.ext-authz.cache-ms=0", "nacre.auth.ext-authz.timeout-ms=2000"];
@@ -155,7 +155,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
         // A hanging policy service does not block requests to other namespaces.
         let is_called = Arc::new(AtomicBool::new(false));
         let called = is_called.clone();
-        let hanging = GrpcServer::on_port(port, move |_, _| {
+        let hanging = GrpcServer::listen_on_port(port, move |_, _| {
             called.store(true, Ordering::SeqCst);
             Reply::Never
         });
@@ -170,7 +170,7 @@ fn on_failure_setting_applies_when_the_service_fails() {
             assert!(!caller.is_finished(), "only the checked request is blocked");
         });
         drop(hanging);
-        let failing = GrpcServer::on_port(port, |_, _| Reply::Status(13));
+        let failing = GrpcServer::listen_on_port(port, |_, _| Reply::Status(13));
         assert_eq!(list("shop").status, status);
         drop(failing);
         // Authorization resumes when the policy service recovers, without a restart of nacre.
@@ -183,13 +183,13 @@ fn on_failure_setting_applies_when_the_service_fails() {
 }
 
 #[test]
-fn the_log_distinguishes_an_error_response_from_a_timeout() {
+fn log_distinguishes_a_policy_service_error_from_a_timeout() {
     for (responds, timeout_ms, expected) in [
         (true, 30_000, ["policy service responded with an error", "gRPC status 13"]),
         (false, 200, ["policy service is unavailable", "timed out after 200ms"]),
     ] {
         let port = free_port();
-        let _policy = GrpcServer::on_port(port, move |_, _| match responds {
+        let _policy = GrpcServer::listen_on_port(port, move |_, _| match responds {
             true => Reply::Status(13),
             false => Reply::Never,
         });

@@ -30,7 +30,7 @@ fn restart_in_mode(server: &mut Server, mode: &str) {
     server.start_again();
 }
 
-fn unprefixed_routes(disabled: &str) -> &'static [&'static str] {
+fn routes_without_module_prefix(disabled: &str) -> &'static [&'static str] {
     match disabled {
         "naming" => &[
             "/prometheus",
@@ -61,7 +61,8 @@ fn http_api_and_openapi_document_omit_the_disabled_module() {
             let is_described = document["paths"].get(route.path).is_some();
             if route.path.contains(kept) {
                 assert!(is_described, "{}", route.path);
-            } else if route.path.contains(part) || unprefixed_routes(disabled).contains(&route.path)
+            } else if route.path.contains(part)
+                || routes_without_module_prefix(disabled).contains(&route.path)
             {
                 assert!(!is_described, "{}", route.path);
                 let response = http.request(methods(route.verb)[0], &route.full_path("/nacos"));
@@ -82,7 +83,7 @@ fn grpc_has_no_handlers_for_the_disabled_module() {
         let server = start_in_mode(mode);
         let client = client_as(&server, Profile::module(mode));
         for kind in Kind::ALL.into_iter().filter(|kind| kind.has_handler()) {
-            let (_, _, code, text) = outcome(&call(&client, kind.name(), &json!({})));
+            let (_, _, code, text) = summary(&call(&client, kind.name(), &json!({})));
             assert_eq!(code == 302, kind.module() == disabled, "{}: {text}", kind.name());
         }
     }

@@ -43,7 +43,7 @@ fn next_change(client: &Client) -> String {
     format!("{} {}", change.changed_type, change.service_key)
 }
 
-fn expect_finish(client: &Client, pattern: &str) {
+fn expect_sync_finished(client: &Client, pattern: &str) {
     let sync = next_sync(client);
     assert_eq!(sync.sync_type, "FINISH_FUZZY_WATCH_INIT_NOTIFY");
     assert_eq!((sync.total_batch, sync.current_batch, sync.contexts.len()), (1, 1, 0));
@@ -76,7 +76,7 @@ fn initial_sync_of_23_services_sends_3_batches_and_a_finish_message() {
     assert_eq!(batches, BTreeSet::from([1, 2, 3]));
     let expected = (0..23).map(|number| format!("fw-init@@DEFAULT_GROUP@@order-{number}"));
     assert_eq!(keys, expected.collect());
-    expect_finish(&watcher, pattern);
+    expect_sync_finished(&watcher, pattern);
     assert_elapsed(started_at.elapsed(), SYNC_DELAY + FINISH_DELAY - Duration::from_millis(100));
     assert!(watcher.next_push(QUIET).is_err());
 }
@@ -87,7 +87,7 @@ fn watch_without_matches_finishes_immediately() {
     let watcher = client(&server);
     let pattern = "fw-empty>>*>>*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
-    expect_finish(&watcher, pattern);
+    expect_sync_finished(&watcher, pattern);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn service_changes_are_pushed_but_instance_changes_are_not() {
     let (publisher, watcher) = (client(&server), client(&server));
     let pattern = "fw-change>>*>>a*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
-    expect_finish(&watcher, pattern);
+    expect_sync_finished(&watcher, pattern);
     register_instance(&publisher, "fw-change", "abc");
     assert_eq!(next_change(&watcher), "ADD_SERVICE fw-change@@DEFAULT_GROUP@@abc");
     let other = client(&server);
@@ -141,14 +141,14 @@ fn cancelled_watch_gets_no_pushes() {
     let (publisher, watcher) = (client(&server), client(&server));
     let pattern = "fw-cancel>>*>>*";
     watcher.fuzzy_watch(pattern, &[], true).unwrap();
-    expect_finish(&watcher, pattern);
+    expect_sync_finished(&watcher, pattern);
     watcher.cancel_fuzzy_watch(pattern).unwrap();
     register_instance(&publisher, "fw-cancel", "unheard");
     assert!(watcher.next_push(QUIET).is_err());
 }
 
 #[test]
-fn an_unacknowledged_batch_is_sent_again() {
+fn unacknowledged_fuzzy_watch_sync_batch_is_sent_again() {
     let server = Server::start_with(&["-D", "nacos.naming.push.pushTaskTimeout=500"]);
     let (publisher, watcher) = (client(&server), client(&server));
     register_instance(&publisher, "public", "again");
@@ -164,11 +164,11 @@ fn an_unacknowledged_batch_is_sent_again() {
     assert_eq!(contents(&first), contents(&second));
     watcher.set_ack_mode(AckMode::Auto);
     watcher.ack(&second).unwrap();
-    expect_finish(&watcher, "public>>*>>*");
+    expect_sync_finished(&watcher, "public>>*>>*");
 }
 
 #[test]
-fn incomplete_pattern_returns_400() {
+fn incomplete_fuzzy_watch_pattern_returns_400() {
     let server = shared_server();
     let client = client(&server);
     for pattern in ["", "public", "public>>*", "public>>*>>"] {
@@ -208,7 +208,7 @@ fn too_many_matches_return_50311_and_a_partial_sync() {
 }
 
 #[test]
-fn match_limit_is_reached_at_500_services() {
+fn fuzzy_watch_returns_the_match_limit_error_at_500_services() {
     let server = Server::start();
     let (publisher, watcher) = (client(&server), client(&server));
     for number in 0..499 {
@@ -222,7 +222,7 @@ fn match_limit_is_reached_at_500_services() {
         assert_eq!(sync.total_batch, 50);
         keys.extend(sync.contexts.into_iter().map(|context| context.service_key));
     }
-    expect_finish(&watcher, "public>>*>>s*");
+    expect_sync_finished(&watcher, "public>>*>>s*");
     register_instance(&publisher, "public", "s499");
     assert_eq!(next_change(&watcher), "ADD_SERVICE public@@DEFAULT_GROUP@@s499");
     // At the limit the matches may be incomplete: the watch gets an error but is still served.

@@ -33,14 +33,14 @@ fn query(client: &Client, data_id: &str) -> Value {
 }
 
 /// Listens to the config, and returns whether `md5` is outdated.
-fn listen(client: &Client, data_id: &str, md5: &Value) -> bool {
+fn listen_reports_change(client: &Client, data_id: &str, md5: &Value) -> bool {
     let context = json!({"dataId": data_id, "group": "g", "md5": md5});
     let request = json!({"listen": true, "configListenContexts": [context]});
     call(client, "ConfigBatchListenRequest", &request).json().unwrap()["changedConfigs"]
         != json!([])
 }
 
-fn wait_notified(client: &Client) {
+fn wait_for_change_notification(client: &Client) {
     let kind = "ConfigChangeNotifyRequest";
     client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
 }
@@ -53,11 +53,13 @@ fn gray_release_reaches_listeners_with_matching_labels() {
     let south = labelled_client(&server, &[("app_zone", "south"), ("zone", "north")]);
     publish_formal(&server, id);
     let formal = query(&north, id)["md5"].clone();
-    assert!(!listen(&north, id, &formal));
+    assert!(!listen_reports_change(&north, id, &formal));
 
     assert_eq!(publish_gray(&server, id, "north", "zone=north", 0).json()["data"], true);
-    wait_notified(&north);
-    assert!(listen(&north, id, &formal) && !listen(&south, id, &formal));
+    wait_for_change_notification(&north);
+    assert!(
+        listen_reports_change(&north, id, &formal) && !listen_reports_change(&south, id, &formal)
+    );
     let up_to_date = || {
         let path = format!("/nacos/v3/console/cs/config/delivery?groupName=g&dataId={id}");
         send_ok(&server, "GET", &path).json()["data"]["haveNewest"].take()
@@ -66,18 +68,18 @@ fn gray_release_reaches_listeners_with_matching_labels() {
     let gray = query(&north, id);
     let fields = ["content", "contentType", "beta", "tag"].map(|key| gray[key].clone());
     assert_eq!(fields, [json!("north"), json!("yaml"), json!(false), Value::Null]);
-    assert!(!listen(&north, id, &gray["md5"]));
+    assert!(!listen_reports_change(&north, id, &gray["md5"]));
 
     // Changing only the gray rule moves the gray content from one client to the other.
     assert_eq!(publish_gray(&server, id, "north", "zone=south", 0).status, 200);
     assert_eq!(up_to_date(), 0, "each client has the content of the other");
-    wait_notified(&south);
+    wait_for_change_notification(&south);
     assert_eq!(query(&south, id)["content"], "north");
     assert_eq!(query(&north, id)["content"], "formal");
     assert_eq!(up_to_date(), 2);
 
     send_ok(&server, "DELETE", &format!("{GRAY}&dataId={id}&grayName=north"));
-    wait_notified(&south);
+    wait_for_change_notification(&south);
     assert_eq!(query(&south, id)["content"], "formal");
     let history = format!("/nacos/v3/admin/cs/history/list?groupName=g&dataId={id}");
     let history = send_ok(&server, "GET", &history).json();

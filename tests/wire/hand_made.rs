@@ -98,7 +98,7 @@ fn import_of_the_old_format_infers_types_from_file_extensions() {
 }
 
 #[test]
-fn every_export_keeps_tags_and_every_import_reads_them() {
+fn config_tags_survive_every_export_and_import_route() {
     let server = shared_server();
     for id in ["hand-tags", "hand-tags-to"] {
         create_namespace(&server, id);
@@ -165,7 +165,7 @@ fn invalid_import_file_is_rejected_with_reason_and_location() {
 
 /// Tools written for Nacos match on the exact text of these error messages.
 #[test]
-fn missing_import_items_use_nacos_messages() {
+fn import_reports_unmatched_files_and_metadata_with_nacos_messages() {
     let server = shared_server();
     create_namespace(&server, "hand-words");
     let listed = b"metadata:\n- {dataId: gone, group: G, type: text}\n\

@@ -81,7 +81,7 @@ fn http_check_expects_200_on_the_cluster_port() {
 }
 
 #[test]
-fn unchecked_instances_keep_their_health_and_are_counted() {
+fn instances_that_cannot_be_probed_keep_their_health_and_are_counted() {
     // Loopback addresses are checked only if the server listens only on loopback, as it does here.
     // 0.0.0.0 is never checked, although it also reaches this host.
     let server = Server::start();
@@ -118,7 +118,7 @@ fn invalid_checker_is_rejected() {
 #[test]
 fn a_panic_in_a_grpc_check_fails_only_that_check() {
     let port = nacre_testkit::server::free_port();
-    let _peer = GrpcServer::on_port(port, |_, _| {
+    let _peer = GrpcServer::listen_on_port(port, |_, _| {
         Reply::Message(HealthCheckResponse::new(ServingStatus::Serving).encode_to_vec())
     });
     let server = crate::wire::jobs::server_with_failpoint("probe", &[]);

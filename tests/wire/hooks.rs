@@ -27,7 +27,7 @@ struct WebhookEvent {
 }
 
 impl WebhookReceiver {
-    fn with_node(more: &[&str]) -> (Self, Server) {
+    fn with_server(more: &[&str]) -> (Self, Server) {
         let receiver = Self(Port::open());
         let url = format!("http://127.0.0.1:{}/hook?token=t", receiver.0.number());
         let url = format!("nacos.core.config.plugin.webhook.url={url}");
@@ -75,7 +75,7 @@ fn event_summary(event: &Value) -> (&str, bool, &str) {
 
 #[test]
 fn ai_records_and_private_resources_trigger_no_webhook() {
-    let (receiver, server) = WebhookReceiver::with_node(&[]);
+    let (receiver, server) = WebhookReceiver::with_server(&[]);
     for (method, operation) in [
         ("POST", "draft?template=secret"),
         ("PUT", "scope?scope=PRIVATE"),
@@ -88,9 +88,9 @@ fn ai_records_and_private_resources_trigger_no_webhook() {
 }
 
 #[test]
-fn every_change_sends_an_event_with_nacos_fields() {
+fn every_config_change_sends_a_webhook_event_with_nacos_fields() {
     let limit = "nacos.core.config.plugin.webhook.contentMaxCapacity=8";
-    let (receiver, server) = WebhookReceiver::with_node(&["-D", limit]);
+    let (receiver, server) = WebhookReceiver::with_server(&["-D", limit]);
     let more = "&content=%22%0A%7B%C3%A9%7D+and+more&type=yaml&desc=d&appName=shop&config_tags=a,b";
     send_ok(&server, "POST", &config_url("a", more));
     let event = receiver.accept_event();
@@ -140,8 +140,8 @@ fn every_change_sends_an_event_with_nacos_fields() {
 }
 
 #[test]
-fn missed_events_are_delivered_later_in_order() {
-    let (mut receiver, mut server) = WebhookReceiver::with_node(&[]);
+fn missed_webhook_events_are_delivered_later_in_order() {
+    let (mut receiver, mut server) = WebhookReceiver::with_server(&[]);
     let publish = |server: &Server, number: usize| {
         send_ok(server, "POST", &config_url("kept", &format!("&content=v{number}")));
     };
@@ -169,7 +169,7 @@ fn missed_events_are_delivered_later_in_order() {
 
 #[test]
 fn rejected_webhook_event_does_not_block_later_events() {
-    let (receiver, server) = WebhookReceiver::with_node(&[]);
+    let (receiver, server) = WebhookReceiver::with_server(&[]);
     for (data_id, status) in [("a", 400), ("b", 302), ("c", 200)] {
         send_ok(&server, "POST", &config_url(data_id, "&content=x"));
         let event = receiver.accept_event();
@@ -181,7 +181,7 @@ fn rejected_webhook_event_does_not_block_later_events() {
 
 #[test]
 fn webhook_skips_1xx_responses_and_reads_the_final_status() {
-    let (receiver, server) = WebhookReceiver::with_node(&[]);
+    let (receiver, server) = WebhookReceiver::with_server(&[]);
     let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
     for (count, interim) in [
         (1.0, "HTTP/1.1 100 Continue\r\n\r\n"),
@@ -198,7 +198,7 @@ fn webhook_skips_1xx_responses_and_reads_the_final_status() {
 }
 
 #[test]
-fn webhook_request_matches_the_url_and_ignores_proxy_variables() {
+fn webhook_uses_url_host_and_path_and_ignores_proxy_variables() {
     for (host, rest, expected) in [
         ("127.0.0.1", "?token=t", "/?token=t"),
         ("localhost", "/a%2Fb?token=t#fragment", "/a%2Fb?token=t"),
@@ -235,8 +235,8 @@ fn webhook_event_is_resent_after_a_panic() {
 }
 
 #[test]
-fn endless_response_does_not_block_the_next_event() {
-    let (receiver, server) = WebhookReceiver::with_node(&[]);
+fn endless_webhook_response_does_not_block_the_next_event() {
+    let (receiver, server) = WebhookReceiver::with_server(&[]);
     for data_id in ["a", "b"] {
         send_ok(&server, "POST", &config_url(data_id, "&content=x"));
     }
@@ -247,10 +247,10 @@ fn endless_response_does_not_block_the_next_event() {
 }
 
 #[test]
-fn cloud_events_are_signed() {
+fn webhook_cloud_events_are_signed() {
     let secret = format!("nacre.webhook.secret={SECRET}");
     let (receiver, server) =
-        WebhookReceiver::with_node(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
+        WebhookReceiver::with_server(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
     send_ok(&server, "POST", &config_url("signed", "&content=x"));
     let event = receiver.accept_event();
     let content_type = event.header("content-type");
@@ -270,7 +270,7 @@ fn cloud_events_are_signed() {
 
 /// Another node serves as the webhook receiver, since any 2xx response is enough.
 #[test]
-fn https_receiver_needs_a_trusted_certificate() {
+fn https_webhook_receiver_needs_a_trusted_certificate() {
     let (trusted, untrusted) = (Certificates::generate(), Certificates::generate());
     let receiver = Server::spawn_on(free_port(), &as_strs(&trusted.http_arguments()));
     let port = receiver.http_port();
@@ -296,7 +296,7 @@ fn https_receiver_needs_a_trusted_certificate() {
 }
 
 #[test]
-fn import_accepts_only_allowed_types() {
+fn config_import_skips_file_types_that_are_not_allowlisted() {
     let types = "nacos.core.config.plugin.whitelist.suffixs=yaml,json";
     let on = "nacos.core.config.plugin.whitelist.enabled=true";
     let server = Server::start_with(&["-D", on, "-D", types]);
@@ -340,7 +340,7 @@ fn format_check_rejects_content_that_does_not_match_its_type() {
     // gRPC publishes are not checked, as in Nacos.
     let sent = json!({"dataId": "x.json", "group": "G", "tenant": "", "content": "{",
                       "additionMap": {"type": "json"}});
-    assert_eq!(outcome(&call(&client, "ConfigPublishRequest", &sent)).1, 200);
+    assert_eq!(summary(&call(&client, "ConfigPublishRequest", &sent)).1, 200);
     // The format of long content is validated on a worker thread instead of the core's thread.
     let long = "x".repeat(100_000);
     let form = "content-type: application/x-www-form-urlencoded\r\n";

@@ -70,7 +70,7 @@ fn metadata_is_updated_and_deleted_in_batches() {
 }
 
 #[test]
-fn health_can_be_set_manually_only_without_a_checker() {
+fn instance_health_can_be_set_manually_only_if_its_cluster_has_no_health_checker() {
     let server = shared_server();
     let address = "serviceName=by_hand&ip=10.0.0.1&port=80";
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&ephemeral=false"));

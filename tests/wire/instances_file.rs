@@ -30,7 +30,7 @@ pub fn listed_addresses(server: &Server, name: &str) -> Vec<String> {
 }
 
 #[test]
-fn a_change_in_a_large_service_appends_one_publication() {
+fn change_in_a_large_service_appends_only_that_publication_to_the_file() {
     let mut server = Server::start();
     // Register enough instances that a rewrite, even of one service, cannot look like an append.
     let (bulk, changing) = (client(&server), client(&server));
@@ -52,7 +52,7 @@ fn a_change_in_a_large_service_appends_one_publication() {
 }
 
 #[test]
-fn removals_are_saved_and_a_corrupt_tail_loses_only_the_last_record() {
+fn instances_file_saves_removals_and_a_corrupt_tail_loses_only_one_record() {
     let mut server = Server::start();
     let (stays, leaves) = (client(&server), client(&server));
     let http = "/nacos/v1/ns/instance?serviceName=s&ip=127.0.0.4&port=80";
@@ -83,7 +83,7 @@ fn removals_are_saved_and_a_corrupt_tail_loses_only_the_last_record() {
 }
 
 #[test]
-fn the_file_is_compacted_when_changes_outgrow_the_snapshot() {
+fn instances_file_is_compacted_when_appended_changes_outgrow_the_snapshot() {
     let mut server = Server::start();
     let provider = client(&server);
     let metadata = "x".repeat(1_000);

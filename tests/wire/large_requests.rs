@@ -71,7 +71,7 @@ fn a_response_above_the_grpc_limit_fails_only_its_call() {
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let client = client(&server);
     let query = json!({"tenant": "a", "group": "g", "dataId": "c"});
-    let (kind, _, code, text) = outcome(&call(&client, "ConfigQueryRequest", &query));
+    let (kind, _, code, text) = summary(&call(&client, "ConfigQueryRequest", &query));
     assert_eq!((&*kind, code), ("ConfigQueryResponse", 500));
     assert!(text.contains("gRPC responses are limited"), "{text}");
     client.health_check().unwrap();
@@ -106,7 +106,7 @@ fn a_request_above_the_memory_limit_gets_a_non_retryable_error() {
     let status = typed_registration(&server, [("key".into(), "x".repeat(9 * MB))].into_iter());
     assert!(status.starts_with("8 ") && status.contains(TOO_LARGE), "{status}");
     let body = json!({"serviceName": "s", "instance": {"ip": ",".repeat(9 * MB)}});
-    let (_, _, code, text) = outcome(&call(&client(&server), "InstanceRequest", &body));
+    let (_, _, code, text) = summary(&call(&client(&server), "InstanceRequest", &body));
     assert!(code == 400 && text.contains(TOO_LARGE), "{code} {text}");
     let target = "/nacos/v1/cs/configs?dataId=d&group=g&content=x";
     let form = request(&server, "POST", target)

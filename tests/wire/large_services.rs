@@ -37,7 +37,7 @@ fn paused_subscriber(server: &Server, services: &[ServiceName]) -> Client {
     subscriber
 }
 
-fn is_large(push: &Push) -> bool {
+fn is_large_push(push: &Push) -> bool {
     push.body.len() > 1 << 20
 }
 
@@ -70,7 +70,7 @@ fn a_subscriber_of_many_large_services_catches_up() {
     }
     subscriber.resume_reading();
     for _ in &services {
-        subscriber.wait_push(WAIT, "a large list", is_large).unwrap();
+        subscriber.wait_push(WAIT, "a large list", is_large_push).unwrap();
     }
     subscriber.health_check().unwrap();
 }

@@ -19,7 +19,7 @@ const PER_CONNECTION_MAX: usize = 50_000;
 const FUZZY_WATCHES_MAX: usize = 64;
 const REFUSED_STREAM: u32 = 7;
 
-fn limit_metric(name: &str) -> String {
+fn limit_metric_name(name: &str) -> String {
     format!("nacre_limit_reached_total{{limit=\"{name}\"}}")
 }
 
@@ -35,7 +35,7 @@ fn connections_over_the_limit_are_closed_and_counted() {
     // The rejection is counted under the node limit, or under a core's full connection table.
     let rejections = || {
         let full = r#"nacre_connections_refused_total{reason="table_full"}"#;
-        metric(&server, &limit_metric("connections")) + metric(&server, full)
+        metric(&server, &limit_metric_name("connections")) + metric(&server, full)
     };
     let before = rejections();
     let rejected = Client::connect(server.grpc_address(), Profile::default());
@@ -61,7 +61,7 @@ fn streams_over_the_limit_are_refused_and_counted() {
     let over = 2 * STREAMS_MAX + 1;
     let reset = peer.expect(WAIT, |frame| frame.head.kind == kind::RST_STREAM).unwrap();
     assert_eq!((reset.head.stream, reset.error_code()), (over, Some(REFUSED_STREAM)));
-    until_metric(&server, &limit_metric("streams"), 1.0);
+    until_metric(&server, &limit_metric_name("streams"), 1.0);
     // The connection stays open, and a completed stream frees a slot.
     let mut message = Vec::new();
     envelope::encode_message("ServerCheckRequest", "", &[], b"{}", &mut message);
@@ -79,7 +79,7 @@ fn oversized_message_returns_resource_exhausted() {
     let client = client(&server);
     let error = client.call_raw("HealthCheckRequest", &[b' '; 2_048], &[]).unwrap_err();
     assert!(matches!(error, ClientError::Grpc { status: 8, .. }), "{error}");
-    until_metric(&server, &limit_metric("message_bytes"), 1.0);
+    until_metric(&server, &limit_metric_name("message_bytes"), 1.0);
     client.health_check().unwrap();
 }
 
@@ -92,7 +92,7 @@ fn oversized_header_list_gets_431_and_keeps_the_connection() {
     assert!(block.len() <= frame::FRAME_BYTES_MAX);
     peer.send_frame(kind::HEADERS, flag::END_HEADERS | flag::END_STREAM, 1, &block).unwrap();
     assert_eq!(peer.read_response(1, WAIT).unwrap().header(":status"), Some("431"));
-    until_metric(&server, &limit_metric("header_list"), 1.0);
+    until_metric(&server, &limit_metric_name("header_list"), 1.0);
     peer.send_unary(3, "ServerCheckRequest", b"{}").unwrap();
     assert_eq!(peer.read_response(3, WAIT).unwrap().header("grpc-status"), Some("0"));
 }
@@ -109,7 +109,7 @@ fn oversized_metadata_returns_400() {
 }
 
 #[test]
-fn subscriptions_of_one_connection_are_bounded() {
+fn subscriptions_over_the_per_connection_limit_are_rejected() {
     let server = Server::start();
     let mut caller = BatchCaller::new(&server);
     let subscribe = |number: usize| {
@@ -123,7 +123,7 @@ fn subscriptions_of_one_connection_are_bounded() {
     assert_eq!(result_codes(&last), (200, 0));
     let over = caller.call_many("SubscribeServiceRequest", 1, |_| subscribe(PER_CONNECTION_MAX));
     assert_eq!(result_codes(&over), (500, 503), "{over}");
-    until_metric(&server, &limit_metric("subscriptions_per_connection"), 1.0);
+    until_metric(&server, &limit_metric_name("subscriptions_per_connection"), 1.0);
     let repeated = caller.call_many("SubscribeServiceRequest", 1, subscribe);
     assert_eq!(result_codes(&repeated), (200, 0), "resubscribing does not count");
 }
@@ -137,14 +137,14 @@ fn registration_body(number: usize) -> String {
 }
 
 #[test]
-fn publications_of_one_connection_are_bounded() {
+fn publications_over_the_per_connection_limit_are_rejected() {
     let server = Server::start();
     let mut caller = BatchCaller::new(&server);
     let last = caller.call_many("InstanceRequest", PER_CONNECTION_MAX, registration_body);
     assert_eq!(result_codes(&last), (200, 0));
     let over = caller.call_many("InstanceRequest", 1, |_| registration_body(PER_CONNECTION_MAX));
     assert_eq!(result_codes(&over), (500, 503), "{over}");
-    until_metric(&server, &limit_metric("publications_per_connection"), 1.0);
+    until_metric(&server, &limit_metric_name("publications_per_connection"), 1.0);
     let gauge = stable_metric(&server, r#"nacos_monitor{module="naming",name="serviceCount"}"#);
     assert_eq!(gauge, PER_CONNECTION_MAX as f64, "the rejected service is not counted");
 }
@@ -211,7 +211,7 @@ impl BatchCaller {
 }
 
 #[test]
-fn fuzzy_watches_of_one_connection_are_bounded() {
+fn fuzzy_watches_over_the_per_connection_limit_are_rejected() {
     let key = "nacos.naming.fuzzy.watch.max.pattern.count=100";
     let server = Server::start_with(&["-D", key]);
     let client = client(&server);
@@ -220,13 +220,13 @@ fn fuzzy_watches_of_one_connection_are_bounded() {
     }
     let error = client.fuzzy_watch("public>>*>>one-more", &[], true).unwrap_err();
     assert_eq!(error.error_code(), Some(503), "{error}");
-    until_metric(&server, &limit_metric("fuzzy_watches_per_connection"), 1.0);
+    until_metric(&server, &limit_metric_name("fuzzy_watches_per_connection"), 1.0);
     client.cancel_fuzzy_watch("public>>*>>p0").unwrap();
     client.fuzzy_watch("public>>*>>one-more", &[], true).unwrap();
 }
 
 #[test]
-fn rejection_at_a_limit_is_delayed_by_a_second() {
+fn response_to_a_request_over_a_limit_is_delayed_by_a_second() {
     let key = "nacos.naming.fuzzy.watch.max.pattern.count=100";
     let server = Server::start_with(&["-D", key]);
     let client = client(&server);
@@ -241,7 +241,7 @@ fn rejection_at_a_limit_is_delayed_by_a_second() {
 }
 
 #[test]
-fn oversized_strings_are_rejected_in_requests_and_dropped_in_setup() {
+fn oversized_strings_fail_requests_but_are_dropped_in_connection_setup() {
     let server = shared_server();
     let client = client(&server);
     let clusters = vec!["cluster"; 2_000].join(",");

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=limited&group=G&content=x";
 
-fn start_with_rules() -> (Server, Directory) {
+fn start_with_rule_directory() -> (Server, Directory) {
     let rules = Directory::new("rules");
     let directory = format!("nacos.plugin.control.rule.local.basedir={}", rules.path().display());
     let on = "nacos.plugin.control.manager.type=nacos";
@@ -36,14 +36,14 @@ fn write_point_rule(rules: &Directory, name: &str, max: i64, kind: &str) {
 
 fn query_outcome(client: &Client) -> (String, i64, i64, String) {
     let body = json!({"dataId": "absent", "group": "G", "tenant": ""});
-    outcome(&call(client, "ConfigQueryRequest", &body))
+    summary(&call(client, "ConfigQueryRequest", &body))
 }
 
 const OVER_LIMIT: &str = "Tps Flow restricted:tps over limit :0";
 
 #[test]
 fn rate_limit_applies_to_grpc_and_http_until_its_rule_is_removed() {
-    let (server, rules) = start_with_rules();
+    let (server, rules) = start_with_rule_directory();
     let client = config_client(&server);
     assert_eq!(query_outcome(&client).2, 300);
     write_point_rule(&rules, "ConfigQuery", 0, "intercept");
@@ -79,7 +79,7 @@ fn rate_limit_applies_to_grpc_and_http_until_its_rule_is_removed() {
 fn rate_limit_holds_across_all_cores() {
     const RATE_MAX: f64 = 100.0;
     const PERIODS: u64 = 5;
-    let (server, rules) = start_with_rules();
+    let (server, rules) = start_with_rule_directory();
     write_point_rule(&rules, "ConfigPublish", RATE_MAX as i64, "intercept");
     let passed = "nacre_rule_requests_total{point=\"ConfigPublish\",outcome=\"passed\"}";
     until("the rule is read", || {
@@ -88,8 +88,8 @@ fn rate_limit_holds_across_all_cores() {
     });
     let measure_utilization = || {
         // Wait for a new rate limit period, so that earlier requests do not count in it.
-        until("a new second", || wall_clock().subsec_millis() < 100);
-        let (first_second, started_at) = (wall_clock().as_secs(), Instant::now());
+        until("a new second", || time_since_unix_epoch().subsec_millis() < 100);
+        let (first_second, started_at) = (time_since_unix_epoch().as_secs(), Instant::now());
         let before = metric(&server, passed);
         let end = Duration::from_millis(PERIODS * 1_000 - 300);
         std::thread::scope(|scope| {
@@ -106,7 +106,7 @@ fn rate_limit_holds_across_all_cores() {
         });
         let count = metric(&server, passed) - before;
         // A request that was sent in time may be handled in a later period.
-        let periods = wall_clock().as_secs() - first_second + 1;
+        let periods = time_since_unix_epoch().as_secs() - first_second + 1;
         assert!(count <= 1.05 * RATE_MAX * periods as f64, "{count} requests in {periods} periods");
         count / (RATE_MAX * PERIODS as f64)
     };
@@ -114,13 +114,13 @@ fn rate_limit_holds_across_all_cores() {
     until("throughput reaches the limit", || measure_utilization() >= 0.95);
 }
 
-fn wall_clock() -> Duration {
+fn time_since_unix_epoch() -> Duration {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970")
 }
 
 #[test]
 fn connection_over_the_rule_limit_is_closed() {
-    let (server, rules) = start_with_rules();
+    let (server, rules) = start_with_rule_directory();
     write_rule(&rules, "connection/limitRule", "{\"countLimit\": 2, \"monitorIpList\": []}");
     until("the rule is read", || {
         server
@@ -143,7 +143,7 @@ const LIMITS: &str = "/nacos/v3/console/nacre/limits";
 
 #[test]
 fn rate_limit_rules_are_read_and_changed_over_http() {
-    let (mut server, rules) = start_with_rules();
+    let (mut server, rules) = start_with_rule_directory();
     let change = |server: &Server, method: &str, rest: &str| {
         let response = send(server, method, &format!("{LIMITS}{rest}"));
         (response.status, response.json()["data"].clone())

@@ -154,7 +154,7 @@ fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
     until("all are deleted", || {
         let calls: Vec<_> = (0..escaped).map(remove).collect();
         let codes: Vec<_> =
-            calls.iter().map(|it| outcome(&it.recv().unwrap().unwrap()).2).collect();
+            calls.iter().map(|it| summary(&it.recv().unwrap().unwrap()).2).collect();
         assert!(codes.iter().all(|code| [0, 503].contains(code)), "{codes:?}");
         codes.iter().all(|code| *code == 0)
     });

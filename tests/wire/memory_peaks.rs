@@ -16,7 +16,7 @@ use nacre_testkit::server::Server;
 use serde_json::json;
 use std::net::TcpListener;
 
-fn start_config_call<R: nacre_proto::standard::Message + Default>(
+fn start_config_grpc_call<R: nacre_proto::standard::Message + Default>(
     server: &Server,
     method: &str,
 ) -> GrpcStream<R> {
@@ -45,12 +45,12 @@ fn send_concurrently(count: usize, request: impl Fn(usize) -> u16 + Sync) {
 }
 
 #[test]
-fn typed_readers_of_a_large_config_fit_in_memory() {
+fn concurrent_typed_grpc_reads_of_a_large_config_fit_in_memory() {
     let server = memory_limited_server();
     let content = format!("\n{}", "y".repeat(5 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let mut readers: Vec<GrpcStream<GetConfigResponse>> =
-        (0..60).map(|_| start_config_call(&server, "GetConfig")).collect();
+        (0..60).map(|_| start_config_grpc_call(&server, "GetConfig")).collect();
     readers.iter_mut().for_each(|reader| reader.half_close().unwrap());
     assert_eq!(publish(&server, "b", "c", "x").status, 200);
     std::thread::scope(|scope| {
@@ -102,7 +102,7 @@ fn small_requests_that_copy_a_large_config_fit_in_memory() {
 }
 
 #[test]
-fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
+fn typed_grpc_read_is_rejected_if_the_config_exceeds_free_memory() {
     let mut server = Server::start();
     // Each control character is stored as a six-byte escape, so a second copy exceeds the limit.
     assert_eq!(publish(&server, "a", "c", &"\u{1}".repeat(8 * MB)).status, 200);
@@ -112,7 +112,7 @@ fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
     let provider = client(&server);
     let rejected = r#"nacre_memory_rejected_total{kind="buffer"}"#;
     let before = metric(&server, rejected);
-    let mut reader = start_config_call::<GetConfigResponse>(&server, "GetConfig");
+    let mut reader = start_config_grpc_call::<GetConfigResponse>(&server, "GetConfig");
     reader.half_close().unwrap();
     let status = reader.wait_status(WAIT).unwrap();
     assert!(status.starts_with("14 not enough memory"), "{status}");
@@ -121,7 +121,7 @@ fn a_typed_read_of_a_config_that_does_not_fit_is_rejected() {
 }
 
 #[test]
-fn full_node_survives_concurrent_catalog_requests() {
+fn node_at_its_memory_limit_survives_concurrent_catalog_requests() {
     let server = memory_limited_server();
     let provider = client(&server);
     fill_with_instances(&provider);
@@ -131,7 +131,7 @@ fn full_node_survives_concurrent_catalog_requests() {
 }
 
 #[test]
-fn pushes_with_a_filter_per_subscriber_fit_in_memory() {
+fn pushes_to_many_differently_filtered_subscribers_fit_in_memory() {
     let server = memory_limited_server();
     let (provider, service) = (client(&server), service_in("a", "s"));
     let register = |fill: &str| {
@@ -170,7 +170,7 @@ fn history_of_deleted_configs_leaves_memory_for_other_namespaces() {
             client.start_call(kind, body.to_string().as_bytes()).unwrap()
         };
         let calls: Vec<_> = (0..50).map(call).collect();
-        calls.iter().filter(|it| outcome(&it.recv().unwrap().unwrap()).2 != 0).count() == 0
+        calls.iter().filter(|it| summary(&it.recv().unwrap().unwrap()).2 != 0).count() == 0
     };
     let is_rejected = |round| {
         let is_published = all_succeed("ConfigPublishRequest", round);

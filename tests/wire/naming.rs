@@ -105,7 +105,7 @@ fn second_batch_registration_replaces_the_first() {
 }
 
 #[test]
-fn deregister_ignores_the_address_and_always_succeeds() {
+fn deregister_ignores_the_given_address_and_always_succeeds() {
     let server = shared_server();
     let (mine, other) = (client(&server), client(&server));
     let service = service("naming-deregister");
@@ -117,7 +117,7 @@ fn deregister_ignores_the_address_and_always_succeeds() {
 }
 
 #[test]
-fn instances_of_two_clients_are_merged_only_if_identical() {
+fn instances_of_two_clients_are_merged_only_if_they_are_identical() {
     let server = shared_server();
     let clients = [client(&server), client(&server)];
     let service = service("naming-twins");
@@ -225,7 +225,7 @@ fn service_list_returns_pages_of_names_from_one_group() {
 }
 
 #[test]
-fn cluster_names_with_underscore_and_short_timeouts_return_400() {
+fn underscore_in_cluster_name_or_too_short_timeout_returns_400() {
     let server = shared_server();
     let client = client(&server);
     let service = service("naming-extra-checks");

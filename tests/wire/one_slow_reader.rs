@@ -27,7 +27,7 @@ fn one_paused_subscriber_does_not_affect_the_others() {
     let padding = "x".repeat(900);
     let (slow, others) = all.split_last().unwrap();
     let run_round = |number: u16, subscribers: &[Arc<Client>]| {
-        let before = server.anonymous_bytes();
+        let before = server.anonymous_rss_bytes();
         let last = number * CHANGES_PER_ROUND;
         for port in last - CHANGES_PER_ROUND + 1..=last {
             let instance = instance("10.0.0.1", port, &[("p", &padding)]);
@@ -35,7 +35,7 @@ fn one_paused_subscriber_does_not_affect_the_others() {
         }
         let started_at = Instant::now();
         wait_for_push_with_port(subscribers, last);
-        let growth = server.anonymous_bytes().saturating_sub(before);
+        let growth = server.anonymous_rss_bytes().saturating_sub(before);
         println!("{SUBSCRIBERS}: {:?} after the last change, {growth} bytes", started_at.elapsed());
         growth
     };

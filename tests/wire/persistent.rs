@@ -20,7 +20,7 @@ fn call_persistent(
     operation: &str,
     ip: &str,
 ) -> (String, i64, i64, String) {
-    outcome(&call(client, "PersistentInstanceRequest", &request_body(name, operation, ip)))
+    summary(&call(client, "PersistentInstanceRequest", &request_body(name, operation, ip)))
 }
 
 fn success() -> (String, i64, i64, String) {
@@ -53,13 +53,13 @@ fn persistent_instances_survive_a_disconnect_and_a_restart() {
 }
 
 #[test]
-fn service_is_either_persistent_or_ephemeral() {
+fn a_service_cannot_mix_persistent_and_ephemeral_instances() {
     let server = shared_server();
     let client = client(&server);
     let name = service("persistent_kind");
     assert_eq!(call_persistent(&client, &name, "registerInstance", "10.0.0.1"), success());
     let response =
-        outcome(&call(&client, "InstanceRequest", &request_body(&name, "registerInstance", "1")));
+        summary(&call(&client, "InstanceRequest", &request_body(&name, "registerInstance", "1")));
     let text = "errCode: 400, errMsg: Current service DEFAULT_GROUP@@persistent_kind is persistent \
                 service, can't register ephemeral instance. ";
     assert_eq!(response, expected_outcome("ErrorResponse", 400, 400, text), "Nacos' text");

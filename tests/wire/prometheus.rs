@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 const INSTANCE: &str = "/nacos/v1/ns/instance";
 
-fn register(server: &Server, namespace: &str, service: &str, ip: &str, more: &str) {
+fn register_instance(server: &Server, namespace: &str, service: &str, ip: &str, more: &str) {
     let name = format!("namespaceId={namespace}&serviceName={service}");
     send_ok(server, "POST", &format!("{INSTANCE}?{name}&ip={ip}&port=80{more}"));
 }
@@ -33,10 +33,10 @@ fn sorted_targets(response: &Response) -> Vec<String> {
 fn discovery_lists_all_targets_or_filters_by_namespace_and_service() {
     let server = Server::start();
     assert_eq!(sorted_targets(&send(&server, "GET", "/nacos/prometheus")), [""; 0]);
-    register(&server, "dev", "shop", "10.0.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
-    register(&server, "dev", "G2@@shop", "10.0.0.2", "&healthy=false&enabled=false");
-    register(&server, "dev", "other", "10.0.0.3", "&clusterName=c1&ephemeral=false");
-    register(&server, "prod", "shop", "10.0.0.4", "");
+    register_instance(&server, "dev", "shop", "10.0.0.1", "&metadata=%7B%22a.b/c%22:%22x%22%7D");
+    register_instance(&server, "dev", "G2@@shop", "10.0.0.2", "&healthy=false&enabled=false");
+    register_instance(&server, "dev", "other", "10.0.0.3", "&clusterName=c1&ephemeral=false");
+    register_instance(&server, "prod", "shop", "10.0.0.4", "");
     let client = client(&server);
     client
         .register(&ServiceName::public("grpc"), &instance("10.0.0.5", 81, &[("1st", "y")]))
@@ -83,7 +83,7 @@ fn discovery_lists_all_targets_or_filters_by_namespace_and_service() {
 }
 
 #[test]
-fn discovery_can_be_disabled() {
+fn prometheus_discovery_can_be_disabled() {
     let server = Server::start_with(&["-D", "nacos.prometheus.metrics.enabled=false"]);
     for path in ["", "/namespaceId/public", "/namespaceId/public/service/s"] {
         assert_eq!(send(&server, "GET", &format!("/nacos/prometheus{path}")).status, 404);
@@ -92,7 +92,7 @@ fn discovery_can_be_disabled() {
 }
 
 #[test]
-fn discovery_lists_only_readable_instances() {
+fn prometheus_discovery_lists_only_instances_that_the_user_may_read() {
     let auth = AuthServer::start();
     for namespace in ["dev", "prod"] {
         let target = format!("{INSTANCE}?namespaceId={namespace}&serviceName=s&ip=10.0.0.1");
@@ -118,7 +118,7 @@ fn start_with_console_port(more: &[&str]) -> (Server, u16) {
     (Server::start_with(&[&merged[..], &["-D", &key], more].concat()), port)
 }
 
-fn get_status(port: u16, path: &str) -> u16 {
+fn get_http_status(port: u16, path: &str) -> u16 {
     send(port, "GET", path).status
 }
 
@@ -138,19 +138,19 @@ fn console_has_its_own_port() {
         ("/nacos/v3/console/server/state", 404),
         ("/prometheus", 404),
     ] {
-        assert_eq!(get_status(port, path), status, "{path}");
+        assert_eq!(get_http_status(port, path), status, "{path}");
     }
     let response = send(port, "GET", "/v3/console/server/state");
     let policy = response.header("content-security-policy").unwrap_or_default();
     assert!(policy.starts_with("script-src 'self'"), "{response:?}");
     // The main port also serves the console routes, with and without its context path.
     let main = server.http_port();
-    assert_eq!(get_status(main, "/nacos/v3/console/server/state"), 200);
-    assert_eq!(get_status(main, "/v3/console/server/state"), 200);
+    assert_eq!(get_http_status(main, "/nacos/v3/console/server/state"), 200);
+    assert_eq!(get_http_status(main, "/v3/console/server/state"), 200);
     // The port can be bound again after a kill and after a stop.
     server.kill();
     server.start_again();
-    assert_eq!(get_status(port, "/v3/console/server/state"), 200);
+    assert_eq!(get_http_status(port, "/v3/console/server/state"), 200);
     assert!(server.terminate().success());
 }
 
@@ -166,16 +166,16 @@ fn console_port_uses_the_console_auth_setting() {
         "/v3/console/cs/config/beta?dataId=d&groupName=G",
         "/v3/console/cs/config?dataId=d&groupName=G",
     ] {
-        assert_eq!(get_status(port, path), 403, "{path}");
+        assert_eq!(get_http_status(port, path), 403, "{path}");
     }
-    assert_eq!(get_status(port, "/v1/console/namespaces"), 200, "public, as in Nacos");
+    assert_eq!(get_http_status(port, "/v1/console/namespaces"), 200, "public, as in Nacos");
     let path = "/nacos/v2/console/namespace?namespaceId=public";
-    assert_eq!(get_status(server.http_port(), path), 200);
+    assert_eq!(get_http_status(server.http_port(), path), 200);
 }
 
 #[test]
 fn console_has_its_own_context_path() {
     let (_server, port) = start_with_console_port(&["-D", "nacos.console.contextPath=/ui"]);
-    assert_eq!(get_status(port, "/ui/v3/console/server/state"), 200);
-    assert_eq!(get_status(port, "/ui/v3/admin/core/state"), 404);
+    assert_eq!(get_http_status(port, "/ui/v3/console/server/state"), 200);
+    assert_eq!(get_http_status(port, "/ui/v3/admin/core/state"), 404);
 }

@@ -170,7 +170,7 @@ fn changes_are_coalesced_for_a_slow_subscriber() {
         })
         .collect();
     for response in responses {
-        assert_eq!(outcome(&response.recv_timeout(WAIT).unwrap().unwrap()).1, 200);
+        assert_eq!(summary(&response.recv_timeout(WAIT).unwrap().unwrap()).1, 200);
     }
     let took = started_at.elapsed();
     let mut pushes = 0;

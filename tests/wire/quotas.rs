@@ -116,7 +116,7 @@ fn concurrent_publishes_do_not_exceed_the_quota() {
         client.start_call("ConfigPublishRequest", body.to_string().as_bytes()).unwrap()
     };
     let calls: Vec<_> = (0..50).map(start).collect();
-    let stored = calls.iter().filter(|call| outcome(&call.recv().unwrap().unwrap()).2 == 0).count();
+    let stored = calls.iter().filter(|call| summary(&call.recv().unwrap().unwrap()).2 == 0).count();
     assert!((1..=5).contains(&stored), "{stored}");
 }
 
@@ -145,7 +145,7 @@ fn fuzzy_patterns_are_limited_for_each_namespace() {
             let pattern = format!("{namespace}>>g>>{prefix}{number}*");
             let body =
                 json!({"groupKeyPattern": pattern, "watchType": "WATCH", "initializing": true});
-            outcome(&call(&client, kind, &body)).2
+            summary(&call(&client, kind, &body)).2
         };
         assert!((0..20).all(|number| watch("a", number) == 0));
         assert_eq!((watch("a", 20), watch("b", 0)), (50_310, 0), "{kind}");

@@ -29,7 +29,7 @@ fn sdks_get_uncompressed_http_responses() {
     let instances: Vec<_> = (1..=100).map(|port| instance("127.0.0.9", port, &[])).collect();
     publisher.batch_register(&service("cpp"), &instances).unwrap();
     let config = json!({"dataId": "cpp", "group": "G", "content": "x".repeat(100_000)});
-    assert_eq!(outcome(&call(&publisher, "ConfigPublishRequest", &config)).1, 200);
+    assert_eq!(summary(&call(&publisher, "ConfigPublishRequest", &config)).1, 200);
     let mut http = RawConnection::connect(&server);
     for path in [
         "/nacos/v1/ns/instance/list?serviceName=cpp",
@@ -61,7 +61,7 @@ struct CSharpListener {
 
 impl CSharpListener {
     /// Repeats listen and query requests until no change is reported. Returns any new content.
-    fn synchronize(&mut self) -> Option<Value> {
+    fn listen_until_unchanged(&mut self) -> Option<Value> {
         let mut content = None;
         loop {
             let mut config = json!({"dataId": "csharp", "group": "G", "tenant": ""});
@@ -96,19 +96,19 @@ fn a_dropped_config_notification_is_repeated() {
     let mut listener =
         CSharpListener { client: connect_as_sdk(&server, CSHARP, "config"), md5: "".into() };
     listener.client.set_ack_mode(AckMode::Manual);
-    assert_eq!(listener.synchronize(), None);
+    assert_eq!(listener.listen_until_unchanged(), None);
     publish("dropped");
     listener.client.ack(&listener.wait_notification()).unwrap();
 
     let repeated = listener.wait_notification();
-    assert_eq!(listener.synchronize(), Some(json!("dropped")));
+    assert_eq!(listener.listen_until_unchanged(), Some(json!("dropped")));
     listener.client.ack(&repeated).unwrap();
     until_metric(&server, r#"nacre_config_notifications_total{outcome="repeated"}"#, 1.0);
 }
 
 /// The Java and C# SDKs cache a subscribe response even if a newer push was processed before it.
 #[test]
-fn a_push_that_overtakes_the_subscribe_response_is_repeated() {
+fn push_that_overtakes_the_subscribe_response_is_sent_again() {
     let server = shared_server();
     let publisher = client(&server);
     for (at, version) in ["Nacos-Java-Client:v3.2.1", CSHARP].into_iter().enumerate() {

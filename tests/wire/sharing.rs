@@ -145,7 +145,7 @@ impl SharingFixture {
 }
 
 #[test]
-fn only_client_reads_follow_links_and_only_to_exported_names() {
+fn only_client_reads_follow_namespace_links_and_only_to_exported_names() {
     let tenants = SharingFixture::start();
     assert_eq!(Vec::from_iter(tenants.routes_that_expose("lent")), CLIENT_READS);
     assert_eq!(tenants.routes_that_expose("kept"), BTreeSet::new());
@@ -211,7 +211,7 @@ fn sources_api_shows_the_source_namespace_of_each_instance() {
 }
 
 #[test]
-fn xds_lists_linked_services() {
+fn xds_lists_services_linked_from_another_namespace() {
     const ADS: &str =
         "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
     let server = Server::start();

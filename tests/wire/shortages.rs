@@ -42,7 +42,7 @@ fn node_reports_the_open_file_limit_and_keeps_serving() {
     until_metric(&server, OPEN_FILES_SERIES, (256 - served) as f64);
 }
 
-fn assert_writes_not_blocked(server: &Server, uploads: impl Sized) {
+fn assert_uploads_do_not_block_writes(server: &Server, uploads: impl Sized) {
     until_metric(server, UPLOADS_SERIES, 1.0);
     assert_eq!(publish(server, "other", "small", &"x".repeat(2_000)).status, 200);
     let registration = instance("127.0.0.1", 1, &[]);
@@ -58,7 +58,7 @@ fn unfinished_http_uploads_do_not_block_other_writes() {
     let request = [head.as_bytes(), &vec![b'x'; MB]].concat();
     let mut uploads: Vec<_> = (0..160).map(|_| RawConnection::connect(&server)).collect();
     uploads.iter_mut().for_each(|upload| upload.try_send(&request));
-    assert_writes_not_blocked(&server, uploads);
+    assert_uploads_do_not_block_writes(&server, uploads);
 }
 
 #[test]
@@ -83,5 +83,5 @@ fn unfinished_grpc_uploads_do_not_block_other_writes() {
         request.iter().for_each(|part| socket.write_all(part).expect("send the frames"));
         socket
     };
-    assert_writes_not_blocked(&server, Vec::from_iter((0..40).map(upload)));
+    assert_uploads_do_not_block_writes(&server, Vec::from_iter((0..40).map(upload)));
 }

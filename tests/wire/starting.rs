@@ -40,7 +40,7 @@ fn starting_shard() -> (Shard, Effects) {
 }
 
 /// Returns the response's type and body if the request is rejected before reaching the shard.
-fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
+fn startup_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
     let mut bytes = Vec::new();
     envelope::encode(kind, "", &[], b"{}", &mut bytes);
     match unary::translate(conn(0), 1, shard.is_started(), shard.function_mode(), DENY_ALL, &bytes)
@@ -54,22 +54,22 @@ fn early_response(shard: &Shard, kind: &str) -> Option<(&'static str, String)> {
 }
 
 #[test]
-fn every_unary_call_returns_300_during_startup() {
+fn every_unary_call_returns_error_code_300_during_startup() {
     let (shard, _) = starting_shard();
     for kind in ["ServerCheckRequest", "HealthCheckRequest", "InstanceRequest", "NoSuchRequest"] {
-        let (response, json) = early_response(&shard, kind).expect("an early rejection");
+        let (response, json) = startup_response(&shard, kind).expect("an early rejection");
         assert_eq!(response, "ErrorResponse", "{kind}");
         let json: serde_json::Value = serde_json::from_str(&json).unwrap();
         assert_eq!(json["errorCode"], 300, "{kind}");
         assert_eq!(json["message"], "Server is starting,please try later.");
     }
     // Request types for cluster peers get error 502, before the "still starting" check.
-    let (_, json) = early_response(&shard, "DistroDataRequest").unwrap();
+    let (_, json) = startup_response(&shard, "DistroDataRequest").unwrap();
     assert!(json.contains("502"), "{json}");
 }
 
 #[test]
-fn only_sdk_setups_are_rejected_during_startup() {
+fn only_connection_setups_from_sdks_are_rejected_during_startup() {
     for (source, rejected) in [(r#""source":"sdk","#, true), ("", false)] {
         let (mut shard, mut effects) = starting_shard();
         let json = format!(r#"{{"labels":{{{source}"module":"naming"}},"abilityTable":{{}}}}"#);
@@ -89,7 +89,7 @@ fn only_sdk_setups_are_rejected_during_startup() {
 fn requests_are_served_after_startup() {
     let (mut shard, mut effects) = starting_shard();
     shard.handle(NOW, Message::Started, &mut effects);
-    assert!(early_response(&shard, "ServerCheckRequest").is_none(), "passed to the shard");
+    assert!(startup_response(&shard, "ServerCheckRequest").is_none(), "passed to the shard");
 }
 
 /// An early rejection is costly: the Rust and Java SDKs wait several seconds before they retry.

@@ -65,7 +65,7 @@ pub fn service(name: &str) -> ServiceName {
 }
 
 /// A response's type, `resultCode`, `errorCode` and message.
-pub fn outcome(response: &CallResponse) -> (String, i64, i64, String) {
+pub fn summary(response: &CallResponse) -> (String, i64, i64, String) {
     let body = response.json().expect("a JSON response");
     let number = |key: &str| body[key].as_i64().expect("a number");
     let text = body["message"].as_str().unwrap_or_default().to_owned();

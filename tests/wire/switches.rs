@@ -120,7 +120,7 @@ fn overridden_status_blocks_v1_calls_until_it_is_cleared() {
 }
 
 #[test]
-fn checker_types_are_listed() {
+fn health_checker_types_are_listed() {
     let server = shared_server();
     let bare = send_ok(&server, "GET", "/nacos/v1/ns/health/checkers").json();
     assert_eq!(bare["HTTP"]["expectedResponseCode"], 200);

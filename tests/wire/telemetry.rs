@@ -50,7 +50,7 @@ fn acknowledge_late(client: &Client, kind: &str) {
 }
 
 #[test]
-fn histogram_exports_count_all_requests_and_are_comparable() {
+fn histogram_exports_count_all_requests_and_can_be_compared() {
     let server = Server::start_with(&["-D", "nacre.shards=4"]);
     let counts = |run: &Run| {
         ["grpc.ServiceQueryRequest", "http.instance_list"].map(|name| count_and_max(run, name).0)

@@ -16,7 +16,7 @@ fn get(server: &Server, target: &str) -> (u16, String) {
 }
 
 #[test]
-fn beta_addresses_are_normalized_or_rejected() {
+fn beta_release_ip_lists_are_normalized_or_rejected() {
     let server = Server::start();
     let target = "/nacos/v3/admin/cs/config/gray?dataId=a&groupName=G&grayName=beta";
     let release = |addresses| {

@@ -23,7 +23,7 @@ fn no_api_response_runs_scripts_in_a_browser() {
 }
 
 #[test]
-fn a_log_event_is_one_line_without_control_characters() {
+fn untrusted_text_is_logged_on_one_line_without_control_characters() {
     for format in ["nacre.log.format=text", "nacre.log.format=json"] {
         let server = Server::start_with(&["-D", "nacre.log=info", "-D", format]);
         let hostile = "config-%0AFORGED%0D%1B%5B2J%C2%9B%7F%E2%80%AEx";

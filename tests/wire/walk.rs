@@ -35,7 +35,7 @@ const QUERY: &str = "serviceName=walk&dataId=walk&group=G&groupName=G&ip=192.0.2
                      &pageNo=1&pageSize=1&username=walker&role=walk&resource=walk&action=r";
 
 impl SpecRoute {
-    fn target(&self) -> String {
+    fn url_path(&self) -> String {
         let path = self.path.replace("{key}", "public%23%23walk");
         let path = path.replace("{namespaceId}", "public").replace("{service}", "walk");
         let path = path.replace("{id}", "walk");
@@ -51,7 +51,7 @@ impl SpecRoute {
     }
 }
 
-fn is_unhandled(response: &Response) -> bool {
+fn has_no_handler(response: &Response) -> bool {
     let text = response.text_lossy();
     response.status == 405
         || text.contains("unknown path: ")
@@ -68,10 +68,14 @@ fn every_nacos_route_has_a_handler() {
     let mut statuses: BTreeMap<u16, usize> = BTreeMap::new();
     for row in &rows {
         for method in row.methods() {
-            let response = http.request(method, &row.target());
-            let got =
-                format!("{method} {}: {} {}", row.target(), response.status, response.text_lossy());
-            assert!(!is_unhandled(&response), "{got}");
+            let response = http.request(method, &row.url_path());
+            let got = format!(
+                "{method} {}: {} {}",
+                row.url_path(),
+                response.status,
+                response.text_lossy()
+            );
+            assert!(!has_no_handler(&response), "{got}");
             assert_eq!(response.status == 410, row.label == "INNER", "{got}");
             assert!(response.status != 500 && response.status != 503, "{got}");
             *statuses.entry(response.status).or_default() += 1;
@@ -82,7 +86,7 @@ fn every_nacos_route_has_a_handler() {
 }
 
 #[test]
-fn compatibility_switches_disable_labelled_routes() {
+fn disabling_api_compatibility_makes_legacy_routes_return_410() {
     let off = ["client", "admin", "console"]
         .map(|api| format!("nacos.core.api.compatibility.{api}.enabled=false"));
     let arguments: Vec<&str> = off.iter().flat_map(|setting| ["-D", setting.as_str()]).collect();
@@ -92,8 +96,13 @@ fn compatibility_switches_disable_labelled_routes() {
     for row in &rows {
         let labelled = row.label != "-";
         for method in row.methods() {
-            let response = http.request(method, &row.target());
-            assert_eq!(response.status == 410, labelled, "{method} {}: {response:?}", row.target());
+            let response = http.request(method, &row.url_path());
+            assert_eq!(
+                response.status == 410,
+                labelled,
+                "{method} {}: {response:?}",
+                row.url_path()
+            );
         }
     }
 }
@@ -107,7 +116,7 @@ fn protected_routes_reject_anonymous_requests() {
     let mut checked = 0;
     for row in rows.iter().filter(is_protected).filter(|row| row.label != "INNER") {
         for method in row.methods() {
-            let response = http.request(method, &row.target());
+            let response = http.request(method, &row.url_path());
             let rejected = response.status == 403 && response.text_lossy().contains("Code: 40");
             // The metrics route is deliberately public, because it reports that a node is up.
             let is_public = row.path.ends_with("/ns/ops/metrics");
@@ -115,7 +124,7 @@ fn protected_routes_reject_anonymous_requests() {
                 rejected,
                 !is_public,
                 "{method} {}: {}",
-                row.target(),
+                row.url_path(),
                 response.text_lossy()
             );
             checked += 1;

@@ -63,7 +63,7 @@ impl<R: Message + Default> XdsStream<R> {
         self.0.send(message).expect("send");
     }
 
-    fn next_within(&mut self, timeout: Duration) -> Option<R> {
+    fn next_response_within(&mut self, timeout: Duration) -> Option<R> {
         match self.0.next(timeout) {
             Ok(response) => Some(response),
             Err(RawError::Timeout) => None,
@@ -71,8 +71,8 @@ impl<R: Message + Default> XdsStream<R> {
         }
     }
 
-    fn next(&mut self) -> R {
-        self.next_within(WAIT).expect("a response")
+    fn recv(&mut self) -> R {
+        self.next_response_within(WAIT).expect("a response")
     }
 
     fn final_status(&mut self) -> String {
@@ -136,7 +136,7 @@ fn cluster_names(response: &DiscoveryResponse) -> Vec<String> {
 /// The (port, weight) pairs of each cluster's endpoints, by cluster name.
 type Endpoints = BTreeMap<String, Vec<(u32, u32)>>;
 
-fn add_endpoints(seen: &mut Endpoints, content: &[u8]) {
+fn decode_endpoints_into(seen: &mut Endpoints, content: &[u8]) {
     let assignment = ClusterLoadAssignment::decode(content).expect("endpoints");
     let endpoints = assignment.endpoints.into_iter().flat_map(|item| item.lb_endpoints);
     let ports = endpoints.map(|item| {
@@ -151,7 +151,7 @@ fn add_endpoints(seen: &mut Endpoints, content: &[u8]) {
 
 fn endpoints(response: &DiscoveryResponse) -> Endpoints {
     let mut seen = Endpoints::new();
-    response.resources.iter().for_each(|any| add_endpoints(&mut seen, &any.value));
+    response.resources.iter().for_each(|any| decode_endpoints_into(&mut seen, &any.value));
     seen
 }
 
@@ -163,23 +163,23 @@ fn proxy_gets_all_clusters_and_the_requested_endpoints() {
     let [orders, users] = [cluster_name("orders", 8080), cluster_name("users", 9090)];
     let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
-    let first = stream.next();
+    let first = stream.recv();
     assert_eq!(cluster_names(&first), [orders.clone(), users.clone()]);
     stream.ack(&first, &[]);
     stream.subscribe(ENDPOINTS, &[&orders]);
-    let response = stream.next();
+    let response = stream.recv();
     assert_eq!(endpoints(&response), Endpoints::from([(orders.clone(), vec![(8080, 2)])]));
     stream.ack(&response, &[&orders]);
     // Only requested resources are sent, and only if they have changed.
     register(&server, "users", 9091, "");
     register(&server, "orders", 8081, "");
-    let response = stream.next();
+    let response = stream.recv();
     let both = vec![(8080, 2), (8081, 1)];
     assert_eq!(endpoints(&response), Endpoints::from([(orders.clone(), both)]));
     stream.ack(&response, &[&orders, &users]);
-    assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [users]);
+    assert_eq!(endpoints(&stream.recv()).into_keys().collect::<Vec<_>>(), [users]);
     register(&server, "stock", 7070, "");
-    let response = stream.next();
+    let response = stream.recv();
     assert_eq!((response.type_url.as_str(), cluster_names(&response).len()), (CLUSTERS, 3));
 }
 
@@ -211,14 +211,14 @@ fn sotw_and_delta_converge_to_the_same_state() {
     ]);
     let (mut from_sotw, mut from_delta) = (Endpoints::new(), Endpoints::new());
     while from_sotw != last {
-        let response = sotw.next();
+        let response = sotw.recv();
         from_sotw.extend(endpoints(&response));
         sotw.ack(&response, &names);
     }
     while from_delta != last {
-        let response: DeltaDiscoveryResponse = delta.next();
+        let response: DeltaDiscoveryResponse = delta.recv();
         for resource in response.resources {
-            add_endpoints(&mut from_delta, &resource.resource.expect("content").value);
+            decode_endpoints_into(&mut from_delta, &resource.resource.expect("content").value);
         }
     }
 }
@@ -234,9 +234,9 @@ fn delta_stream_resends_and_removes_nothing_after_a_server_restart() {
     };
     let mut stream: XdsStream<DeltaDiscoveryResponse> = XdsStream::open(&server, DELTA);
     stream.send(&delta_request(BTreeMap::new()));
-    let mut first = stream.next();
+    let mut first = stream.recv();
     while first.resources.is_empty() {
-        first = stream.next();
+        first = stream.recv();
     }
     let resource = &first.resources[0];
     // Also report an unknown cluster, which must not be removed: its instances may re-register.
@@ -248,11 +248,11 @@ fn delta_stream_resends_and_removes_nothing_after_a_server_restart() {
     server.start_again();
     let mut stream: XdsStream<DeltaDiscoveryResponse> = XdsStream::open(&server, DELTA);
     stream.send(&delta_request(versions.into()));
-    let again = stream.next();
+    let again = stream.recv();
     assert_eq!((again.resources.len(), again.removed_resources.len()), (0, 0), "{again:?}");
-    assert_eq!(stream.next_within(QUIET), None);
+    assert_eq!(stream.next_response_within(QUIET), None);
     register(&server, "late", 80, "");
-    let late = stream.next();
+    let late = stream.recv();
     assert_eq!(late.resources[0].name, cluster_name("late", 80), "a new cluster is pushed");
 }
 
@@ -263,7 +263,7 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
     let name = cluster_name("orders", 8081);
     let mut sotw = XdsStream::open(&server, SOTW);
     sotw.subscribe(CLUSTERS, &[]);
-    let first = sotw.next();
+    let first = sotw.recv();
     assert_eq!(cluster_names(&first), [name.as_str()]);
     register(&server, "orders", 8080, "");
     server.kill();
@@ -271,10 +271,10 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
     let mut sotw: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
     sotw.send(&DiscoveryRequest { version_info: first.version_info, ..request(CLUSTERS, &[]) });
     sotw.subscribe(ENDPOINTS, &[&name]);
-    let response = std::iter::repeat_with(|| sotw.next()).find(|it| it.type_url == CLUSTERS);
+    let response = std::iter::repeat_with(|| sotw.recv()).find(|it| it.type_url == CLUSTERS);
     assert_eq!(cluster_names(&response.expect("clusters")), [name.as_str()]);
     sotw.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
-    let response = std::iter::repeat_with(|| sotw.next()).find(|it| it.type_url == ROUTES);
+    let response = std::iter::repeat_with(|| sotw.recv()).find(|it| it.type_url == ROUTES);
     assert_eq!(route_targets(&response.expect("routes")), [name.as_str()]);
     let mut delta: XdsStream<DeltaDiscoveryResponse> = XdsStream::open(&server, DELTA);
     delta.send(&DeltaDiscoveryRequest {
@@ -282,7 +282,7 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
         initial_resource_versions: [(name.clone(), "1".to_owned())].into(),
         ..DeltaDiscoveryRequest::default()
     });
-    let response = delta.next();
+    let response = delta.recv();
     assert_eq!((&response.resources[0].name, response.removed_resources.len()), (&name, 0));
 }
 
@@ -293,10 +293,10 @@ fn request_with_explicit_names_ends_a_wildcard_subscription() {
     register(&server, "users", 80, "");
     let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
-    let all = stream.next();
+    let all = stream.recv();
     assert_eq!(cluster_names(&all).len(), 2);
     stream.ack(&all, &["orders"]);
-    assert_eq!(cluster_names(&stream.next()), ["orders"]);
+    assert_eq!(cluster_names(&stream.recv()), ["orders"]);
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn similarly_named_services_get_distinct_xds_names() {
     let mut stream: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
     stream.subscribe(ENTRIES, &[]);
     let mut ports = BTreeMap::new();
-    for any in stream.next().resources {
+    for any in stream.recv().resources {
         let body = istio::Resource::decode(&any.value[..]).expect("a resource").body;
         let entry = ServiceEntry::decode(&body.expect("a body").value[..]).expect("an entry");
         ports.insert(entry.hosts[0].to_ascii_lowercase(), entry.ports[0].number);
@@ -318,9 +318,9 @@ fn similarly_named_services_get_distinct_xds_names() {
     assert_eq!((ports.len(), port("orders"), port("order-api")), (5, 1, 3));
     let name = "outbound|5||orders.DEFAULT%2DGROUP.public.nacos";
     stream.subscribe(CLUSTERS, &[]);
-    assert!(cluster_names(&stream.next()).iter().any(|it| it == name));
+    assert!(cluster_names(&stream.recv()).iter().any(|it| it == name));
     stream.subscribe(ENDPOINTS, &[name]);
-    assert_eq!(endpoints(&stream.next())[name], [(5, 1)]);
+    assert_eq!(endpoints(&stream.recv())[name], [(5, 1)]);
 }
 
 #[test]
@@ -335,7 +335,7 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
     }
     let mut missing = BTreeSet::from(ISTIOD_TYPES);
     while !missing.is_empty() {
-        let response = stream.next();
+        let response = stream.recv();
         assert!(missing.remove(&*response.type_url), "{} was not missing", response.type_url);
         assert!(!response.nonce.is_empty());
         stream.ack(&response, &[]);
@@ -348,13 +348,13 @@ fn istiod_gets_service_entries_and_empty_lists_for_other_types() {
         assert_user_api_entry(&any.value);
     }
     register(&server, "other", 80, "");
-    let response = stream.next();
+    let response = stream.recv();
     assert_eq!((&*response.type_url, response.resources.len()), (ENTRIES, 2), "full resend");
 
     let mut older: XdsStream<Resources> = XdsStream::open(&server, MCP);
     let collection = "istio/networking/v1alpha3/serviceentries".to_owned();
     older.send(&RequestResources { collection, ..RequestResources::default() });
-    let response = older.next();
+    let response = older.recv();
     assert_eq!(response.resources.len(), 2);
     let is_user_api = |bytes: &&bytes::Bytes| {
         let resource = istio::Resource::decode(&bytes[..]).expect("a resource");
@@ -397,16 +397,16 @@ fn stream_requires_a_login_and_shows_only_readable_services() {
     assert!(status.starts_with("16 "), "{status}");
     let mut stream = XdsStream::open_as(&auth.server, SOTW, &[("accesstoken", &dev)]);
     stream.subscribe(CLUSTERS, &[]);
-    let response = stream.next();
+    let response = stream.recv();
     let cluster_in =
         |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
     assert_eq!(cluster_names(&response), [cluster_in("dev")]);
     stream.ack(&response, &[]);
     stream.subscribe(ENDPOINTS, &[&cluster_in("prod"), &cluster_in("dev")]);
-    assert_eq!(endpoints(&stream.next()).into_keys().collect::<Vec<_>>(), [cluster_in("dev")]);
+    assert_eq!(endpoints(&stream.recv()).into_keys().collect::<Vec<_>>(), [cluster_in("dev")]);
     // A new permission takes effect without a change of the service.
     auth.admin_ok("POST", "/nacos/v3/auth/permission", "role=of-dev&resource=prod:*:*&action=r");
-    let mut responses = (stream.next(), stream.next());
+    let mut responses = (stream.recv(), stream.recv());
     if responses.0.type_url != CLUSTERS {
         responses = (responses.1, responses.0);
     }
@@ -438,9 +438,9 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     create_private_mcp_endpoint(&auth);
     let name = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
     let mut anonymous = subscribe(&auth, &[]);
-    assert_eq!(cluster_names(&anonymous.next()), [name("dev")]);
+    assert_eq!(cluster_names(&anonymous.recv()), [name("dev")]);
     anonymous.subscribe(ENDPOINTS, &[&name("prod"), &name("dev")]);
-    assert_eq!(endpoints(&anonymous.next()).into_keys().collect::<Vec<_>>(), [name("dev")]);
+    assert_eq!(endpoints(&anonymous.recv()).into_keys().collect::<Vec<_>>(), [name("dev")]);
 
     // A route rule does not reveal the port of a hidden service.
     let rules = "{apiVersion: networking.istio.io/v1, kind: VirtualService, metadata: {}, spec: \
@@ -450,11 +450,11 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     let rules = nacre_shards::config::entry::url_encode(rules);
     auth.admin_ok("POST", "/nacos/v3/admin/cs/config", &format!("{config}{rules}"));
     anonymous.subscribe(ROUTES, &["orders.DEFAULT-GROUP.dev_route_config"]);
-    assert_eq!(route_targets(&anonymous.next()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
+    assert_eq!(route_targets(&anonymous.recv()), ["outbound|0||orders.DEFAULT-GROUP.prod.nacos"]);
 
     // Credentials are still verified, and anonymous access applies only to xDS.
     let prod = auth.create_user("prod", "prod:*:*", "r");
-    assert_eq!(cluster_names(&subscribe(&auth, &[("accesstoken", &prod)]).next()), [name("prod")]);
+    assert_eq!(cluster_names(&subscribe(&auth, &[("accesstoken", &prod)]).recv()), [name("prod")]);
     assert!(subscribe(&auth, &[("accesstoken", "invalid")]).final_status().starts_with("16 "));
     let list = "/nacos/v1/ns/instance/list?namespaceId=dev&serviceName=orders";
     assert_eq!(auth.send("GET", list, "", "").status, 403);
@@ -465,7 +465,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
     assert!(subscribe(&unlisted, &[]).final_status().starts_with("16 "));
 }
 
-fn send_to_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
+fn admin_in_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
     auth.admin_ok(method, &format!("/nacos/v3/{path}?namespaceId=dev&{query}"), "");
 }
 
@@ -474,16 +474,16 @@ fn send_to_dev(auth: &AuthServer, method: &str, path: &str, query: &str) {
 fn create_private_mcp_endpoint(auth: &AuthServer) {
     let server = r#"{"name":"m","protocol":"stdio","version":"1"}"#;
     let server = nacre_shards::config::entry::url_encode(server);
-    send_to_dev(auth, "POST", "admin/ai/mcp", &format!("serverSpecification={server}"));
-    send_to_dev(auth, "PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PRIVATE");
+    admin_in_dev(auth, "POST", "admin/ai/mcp", &format!("serverSpecification={server}"));
+    admin_in_dev(auth, "PUT", "admin/ai/mcp/scope", "mcpName=m&scope=PRIVATE");
     let instance = "groupName=mcp-endpoints&serviceName=m::1&ip=127.0.0.1&port=81&ephemeral=false";
-    send_to_dev(auth, "POST", "client/ns/instance", instance);
+    admin_in_dev(auth, "POST", "client/ns/instance", instance);
 }
 
 /// An anonymous stream receives the service of an MCP server only while that server is public.
 fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     let set_scope = |scope: &str| {
-        send_to_dev(auth, "PUT", "admin/ai/mcp/scope", &format!("mcpName=m&scope={scope}"));
+        admin_in_dev(auth, "PUT", "admin/ai/mcp/scope", &format!("mcpName=m&scope={scope}"));
     };
     let open = |credentials: &[(&str, &str)]| {
         let mut stream = XdsStream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
@@ -492,30 +492,30 @@ fn assert_private_endpoints_are_hidden(auth: &AuthServer) {
     };
     let has_endpoint =
         |response: &DiscoveryResponse| cluster_names(response).iter().any(|it| it.contains("|81|"));
-    assert!(has_endpoint(&open(&[("accesstoken", &auth.admin_token)]).next()));
+    assert!(has_endpoint(&open(&[("accesstoken", &auth.admin_token)]).recv()));
     let mut anonymous = open(&[]);
-    let response = anonymous.next();
+    let response = anonymous.recv();
     assert!(!has_endpoint(&response));
     anonymous.ack(&response, &[]);
     set_scope("PUBLIC");
-    let name = cluster_names(&open(&[]).next()).into_iter().find(|it| it.contains("|81|")).unwrap();
-    assert!(has_endpoint(&anonymous.next()));
+    let name = cluster_names(&open(&[]).recv()).into_iter().find(|it| it.contains("|81|")).unwrap();
+    assert!(has_endpoint(&anonymous.recv()));
 
     let open_endpoints = |credentials: &[(&str, &str)]| {
         let mut stream = XdsStream::<DiscoveryResponse>::open_as(&auth.server, SOTW, credentials);
         stream.subscribe(ENDPOINTS, &[&name]);
         stream
     };
-    let count = |stream: &mut XdsStream<DiscoveryResponse>| endpoints(&stream.next())[&name].len();
+    let count = |stream: &mut XdsStream<DiscoveryResponse>| endpoints(&stream.recv())[&name].len();
     let reader = auth.create_user("reader", "dev:*:*", "r");
     let mut streams = [open_endpoints(&[]), open_endpoints(&[("accesstoken", &reader)])];
     assert_eq!(streams.each_mut().map(count), [1, 1]);
     for (scope, expected) in [("PRIVATE", 0), ("PUBLIC", 1)] {
         set_scope(scope);
         assert_eq!(count(&mut open_endpoints(&[])), expected, "a new stream: {scope}");
-        assert_eq!(has_endpoint(&open(&[]).next()), expected == 1, "a new stream: {scope}");
+        assert_eq!(has_endpoint(&open(&[]).recv()), expected == 1, "a new stream: {scope}");
         assert_eq!(streams.each_mut().map(count), [expected; 2], "{scope}");
-        assert_eq!(has_endpoint(&anonymous.next()), expected == 1, "{scope}");
+        assert_eq!(has_endpoint(&anonymous.recv()), expected == 1, "{scope}");
     }
 }
 
@@ -534,7 +534,7 @@ fn route_rules_load_from_configs_and_invalid_ones_are_ignored() {
     register(&server, "next", 81, "");
     let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
-    assert_eq!(route_targets(&stream.next()), [cluster_name("orders", 80)]);
+    assert_eq!(route_targets(&stream.recv()), [cluster_name("orders", 80)]);
     let publish = |text: &str| {
         let config = "dataId=orders-rules&group=g&configTags=virtual-service&type=yaml&content=";
         let text: String = text.bytes().map(|byte| format!("%{byte:02X}")).collect();
@@ -546,12 +546,12 @@ fn route_rules_load_from_configs_and_invalid_ones_are_ignored() {
     let canary = format!("{{match: [{{uri: {{prefix: /v2}}}}], {}}}", to("next"));
     publish(&rules(&format!("{canary}, {{{}}}", to("orders"))));
     assert_eq!(
-        route_targets(&stream.next()),
+        route_targets(&stream.recv()),
         [cluster_name("next", 81), cluster_name("orders", 80)]
     );
     publish(&rules("{mirror: {host: next}}"));
     until("the reason is logged", || server.log_tail().contains("unknown field `mirror`"));
-    assert_eq!(stream.next_within(QUIET), None, "the last valid rules stay");
+    assert_eq!(stream.next_response_within(QUIET), None, "the last valid rules stay");
     publish(&rules(&format!("{{match: [{{uri: {{regex: '*.js'}}}}], {}}}", to("orders"))));
     until("the regex is logged", || server.log_tail().contains("invalid regex"));
     // Open several streams, so that some are on another core.
@@ -559,12 +559,12 @@ fn route_rules_load_from_configs_and_invalid_ones_are_ignored() {
         let mut later = XdsStream::open(&server, SOTW);
         later.subscribe(ROUTES, &["orders.DEFAULT-GROUP.public_route_config"]);
         assert_eq!(
-            route_targets(&later.next()),
+            route_targets(&later.recv()),
             [cluster_name("next", 81), cluster_name("orders", 80)]
         );
     }
     send_ok(&server, "DELETE", "/nacos/v1/cs/configs?dataId=orders-rules&group=g");
-    assert_eq!(route_targets(&stream.next()), [cluster_name("orders", 80)]);
+    assert_eq!(route_targets(&stream.recv()), [cluster_name("orders", 80)]);
 }
 
 #[test]
@@ -574,7 +574,7 @@ fn half_closed_stream_gets_a_response_and_ends() {
     let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
     stream.0.half_close().expect("send");
-    assert_eq!(cluster_names(&stream.next()), [cluster_name("orders", 80)]);
+    assert_eq!(cluster_names(&stream.recv()), [cluster_name("orders", 80)]);
     assert_eq!(stream.final_status(), "0 ");
 }
 
@@ -584,12 +584,12 @@ fn nacks_are_counted_and_bad_requests_end_the_stream() {
     register(&server, "orders", 80, "");
     let mut stream = XdsStream::open(&server, SOTW);
     stream.subscribe(CLUSTERS, &[]);
-    let response = stream.next();
+    let response = stream.recv();
     let error_detail = Some(nacre_proto::xds::Status { code: 3, message: "no".to_owned() });
     let response_nonce = response.nonce;
     stream.send(&DiscoveryRequest { response_nonce, error_detail, ..request(CLUSTERS, &[]) });
     until_metric(&server, "nacre_xds_refused_total", 1.0);
-    assert_eq!(stream.next_within(QUIET), None, "a NACKed response is not resent");
+    assert_eq!(stream.next_response_within(QUIET), None, "a NACKed response is not resent");
     stream.subscribe("", &[]);
     assert_eq!(stream.final_status(), "3 type_url is required");
 }

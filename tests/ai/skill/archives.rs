@@ -1,6 +1,6 @@
 //! Tests of skill uploads: real-world archives, corrupt archives and size limits.
 
-use super::{ADMIN, CLIENT, path, skill_md, unzip, upload, zip_archive};
+use super::{ADMIN, CLIENT, skill_md, unzip, upload, url, zip_archive};
 use crate::ai::support::*;
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -64,11 +64,11 @@ fn skill_download_returns_uploaded_bytes() {
         entries.push(("__MACOSX/real/._SKILL.md".to_owned(), b"\0"));
         let entries: Vec<_> = entries.iter().map(|(name, bytes)| (&**name, *bytes)).collect();
         assert_eq!(upload(&http, &[], &zip_archive(&entries)).data(), "real", "{prefix}");
-        http.post(&path("submit"), &[("skillName", "real")]).data();
+        http.post(&url("submit"), &[("skillName", "real")]).data();
         let expected: BTreeMap<_, _> =
             skill_files().map(|(name, bytes)| (format!("real/{name}"), bytes.to_vec())).collect();
         assert_eq!(unzip(&http.get(CLIENT, &[("name", "real")])), expected, "{prefix}");
-        let card = http.get(&path("version"), &[("skillName", "real")]).data();
+        let card = http.get(&url("version"), &[("skillName", "real")]).data();
         assert_eq!(card["description"], "About real");
         assert!(card["skillMd"].as_str().unwrap().starts_with("---"));
     }
@@ -118,14 +118,14 @@ fn a_bad_archive_is_rejected_with_its_cause() {
     ] {
         assert_rejected(&upload(&http, &[], &archive), 400, cause);
     }
-    assert_rejected(&http.post(&path("upload"), &[]), 400, "'file'");
+    assert_rejected(&http.post(&url("upload"), &[]), 400, "'file'");
     assert_eq!(http.get(ADMIN, &[("skillName", "bad")]).status, 404);
 }
 
 #[test]
 fn uploads_over_size_or_count_limits_are_rejected() {
     let fixture =
-        Fixture::start_node(&["nacos.ai.skill.zip.max-upload-size-mb=1", "maxContent=4000"]);
+        TestCluster::start_node(&["nacos.ai.skill.zip.max-upload-size-mb=1", "maxContent=4000"]);
     let (http, main) = (fixture.admin(0), skill_md("large", ""));
     let with = |bytes: &[u8]| zip_archive(&[("SKILL.md", &main), ("data", bytes)]);
     let many = |count: usize, file: &str| {
@@ -143,7 +143,7 @@ fn uploads_over_size_or_count_limits_are_rejected() {
     ] {
         assert_rejected(&upload(&http, &[], &archive), status, cause);
     }
-    let batch = http.upload(&path("upload/batch"), &[], "all.zip", &many(101, "SKILL.md"));
+    let batch = http.upload(&url("upload/batch"), &[], "all.zip", &many(101, "SKILL.md"));
     assert_rejected(&batch, 400, "101 skills");
     let template = "x".repeat(4_000);
     let prompt = [("promptKey", "large"), ("template", &template)];

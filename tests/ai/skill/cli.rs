@@ -2,7 +2,7 @@
 
 use super::skill_md;
 use crate::ai::support::*;
-use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_sdk};
+use nacre_testkit::prepared::{TOOL_SECONDS_MAX, can_run_sdk_driver};
 use nacre_testkit::server::Directory;
 use serde_json::Value;
 use std::fs;
@@ -16,7 +16,7 @@ const FILES: [(&str, &[u8]); 3] =
     [("Dockerfile", b"FROM scratch\r\n"), ("docs/说明.md", b"text"), ("a/b/logo", b"\x89\0\xff")];
 
 struct NacosCli {
-    cluster: Fixture,
+    cluster: TestCluster,
     home: Directory,
 }
 
@@ -76,10 +76,10 @@ impl NacosCli {
 
 #[test]
 fn nacos_cli_manages_skills_and_agent_specs() {
-    if !has_sdk(CLI) {
+    if !can_run_sdk_driver(CLI) {
         return;
     }
-    let cli = NacosCli { cluster: Fixture::start_cluster(&[]), home: Directory::new(CLI) };
+    let cli = NacosCli { cluster: TestCluster::start_cluster(&[]), home: Directory::new(CLI) };
     assert!(cli.run(0, "wrong", "skill-list").is_err());
     cli.assert_round_trip("skill", ("SKILL.md", &skill_md("demo", "")));
     let manifest = b"{\n  \"worker\": {\n    \"suggested_name\": \"demo\"\n  }\n}";

@@ -47,7 +47,7 @@ impl TypedClient {
     }
 
     /// Retries while the status is UNAVAILABLE: a busy machine can cause an election at any time.
-    fn retry<R: Message + Default>(
+    fn retrying<R: Message + Default>(
         &self,
         method: &str,
         request: &impl Message,
@@ -75,23 +75,26 @@ impl TypedClient {
 
     pub fn acquire(&self, name: &str, owner: &str, lease_ms: u32, wait_ms: u32) -> Option<u64> {
         let request = AcquireLockRequest { key: key(name), owner: owner.into(), lease_ms, wait_ms };
-        let response: AcquireLockResponse = self.retry("AcquireLock", &request).expect("acquire");
+        let response: AcquireLockResponse =
+            self.retrying("AcquireLock", &request).expect("acquire");
         response.acquired.then_some(response.fencing_token)
     }
 
     /// Starts a blocking `AcquireLock` call, and returns once `owner` is in the wait queue.
-    pub fn enqueue(&self, name: &str, owner: &str) -> GrpcStream<AcquireLockResponse> {
+    pub fn join_wait_queue(&self, name: &str, owner: &str) -> GrpcStream<AcquireLockResponse> {
         let (lease_ms, wait_ms) = (LONG_MS, LONG_MS);
         let request = AcquireLockRequest { key: key(name), owner: owner.into(), lease_ms, wait_ms };
         let call = self.start("AcquireLock", &request);
-        until("the owner is queued", || self.waiters(name).iter().any(|waiter| waiter == owner));
+        until("the owner is queued", || {
+            self.lock_waiters(name).iter().any(|waiter| waiter == owner)
+        });
         call
     }
 
     pub fn renew(&self, name: &str, owner: &str, fencing_token: u64) -> Result<u64, String> {
         let request =
             RenewLockRequest { key: key(name), owner: owner.into(), fencing_token, lease_ms: 1 };
-        self.retry("RenewLock", &request).map(|it: RenewLockResponse| it.fencing_token)
+        self.retrying("RenewLock", &request).map(|it: RenewLockResponse| it.fencing_token)
     }
 
     pub fn try_renew(&self, name: &str, owner: &str, fencing_token: u64) -> Result<u64, String> {
@@ -102,19 +105,19 @@ impl TypedClient {
 
     pub fn release(&self, name: &str, owner: &str, fencing_token: u64) -> bool {
         let request = ReleaseLockRequest { key: key(name), owner: owner.into(), fencing_token };
-        self.retry::<ReleaseLockResponse>("ReleaseLock", &request).expect("release").released
+        self.retrying::<ReleaseLockResponse>("ReleaseLock", &request).expect("release").released
     }
 
-    pub fn get(&self, name: &str) -> Result<GetLockResponse, String> {
-        self.retry("GetLock", &GetLockRequest { key: key(name) })
+    pub fn get_lock(&self, name: &str) -> Result<GetLockResponse, String> {
+        self.retrying("GetLock", &GetLockRequest { key: key(name) })
     }
 
-    pub fn holder(&self, name: &str) -> Option<String> {
-        self.get(name).expect("get").holder.map(|holder| holder.owner)
+    pub fn lock_holder(&self, name: &str) -> Option<String> {
+        self.get_lock(name).expect("get").holder.map(|holder| holder.owner)
     }
 
-    pub fn waiters(&self, name: &str) -> Vec<String> {
-        self.get(name).expect("get").waiters.into_iter().map(|waiter| waiter.owner).collect()
+    pub fn lock_waiters(&self, name: &str) -> Vec<String> {
+        self.get_lock(name).expect("get").waiters.into_iter().map(|waiter| waiter.owner).collect()
     }
 }
 
@@ -170,7 +173,7 @@ impl NacosClient {
         position
     }
 
-    pub fn expect_offer(&self, name: &str) {
+    pub fn expect_lock_available_push(&self, name: &str) {
         let push =
             self.client.wait_push(WAIT, "an offer", |push| push.kind == "LockNotificationRequest");
         let push: Value = serde_json::from_slice(&push.expect("a push").body).expect("JSON");

@@ -36,7 +36,7 @@ fn acquire_until_rejected(
 }
 
 /// Publishes configs until the remaining memory budget fits only a few thousand locks.
-fn use_most_memory(server: &Server, client: &NacosClient) {
+fn nearly_exhaust_memory(server: &Server, client: &NacosClient) {
     let bytes = |name: &str| metric(server, name).expect("a memory metric");
     let free = || bytes("nacre_memory_state_limit_bytes") - bytes("nacre_memory_used_bytes");
     for data_id in 0..(free() as u64).saturating_sub(5 << 20) >> 19 {
@@ -73,7 +73,7 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
             client.call("ACQUIRE", name, &json!({"expiredTime": requested}))["result"],
             true
         );
-        assert_eq!(node.get(name).unwrap().holder.unwrap().lease_ms, lease_ms);
+        assert_eq!(node.get_lock(name).unwrap().holder.unwrap().lease_ms, lease_ms);
     }
 
     let waiters = acquire_until_rejected(
@@ -86,7 +86,7 @@ fn invalid_requests_and_requests_beyond_a_limit_are_rejected() {
     assert_eq!(metric(&server, "nacre_lock_waiters"), Some(1_024.0));
     drop(waiters);
 
-    use_most_memory(&server, &client);
+    nearly_exhaust_memory(&server, &client);
     let holders = acquire_until_rejected(
         &node,
         |id| json!({"key": format!("{id:512}"), "owner": format!("{id:256}")}),
@@ -118,7 +118,7 @@ fn client_that_disconnects_during_a_server_stall_keeps_its_lock() {
     client.client.kill();
     kill_process(pid, Signal::CONT).expect("continue the server");
     assert_throughout(Duration::from_millis(500), || {
-        assert_eq!(node.holder("k").as_deref(), Some("a"))
+        assert_eq!(node.lock_holder("k").as_deref(), Some("a"))
     });
 }
 
@@ -129,7 +129,7 @@ fn run_backup_command(command: &str, backup: &Path, data: &Path) {
 }
 
 #[test]
-fn fencing_tokens_increase_after_crash_and_restore_waits_for_leases() {
+fn fencing_tokens_increase_after_a_crash_and_a_restore_waits_out_leases() {
     const LEASE_MS: u32 = 2_000;
     let mut server = Server::start();
     let first = typed_client(&server).acquire("k", "a", LEASE_MS, 0).expect("a free lock");
@@ -174,7 +174,7 @@ fn start_recovered_server(lease_ms: u32) -> Server {
 }
 
 #[test]
-fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
+fn locks_blocked_by_recovery_raise_an_alert_until_an_operator_unblocks_them() {
     const UNBLOCK: &str = "`nacre cluster unblock-locks`";
     let mut server = start_recovered_server(LONG_MS);
     let error = typed_client(&server).try_acquire("other", "b", 1).unwrap_err();
@@ -195,7 +195,7 @@ fn blocked_locks_are_reported_until_an_operator_ends_the_wait() {
 }
 
 #[test]
-fn locks_are_not_blocked_again_after_a_restart() {
+fn restart_after_the_recovery_wait_does_not_block_locks_again() {
     let mut server = start_recovered_server(1_000);
     wait_until("the waiting period ends", || server.log().contains("wait has ended"));
     server.kill();

@@ -61,7 +61,7 @@ pub fn final_port(member: usize) -> u16 {
 
 /// The progress of the client threads, indexed by member.
 #[derive(Default)]
-pub struct Progress {
+pub struct ClientProgress {
     /// Time of the last acknowledged write that was sent during the fault.
     pub acknowledged_at: Vec<Option<Instant>>,
     pub disabled_at: Vec<Option<Instant>>,
@@ -76,7 +76,7 @@ pub struct Progress {
 pub struct WorkloadClient {
     name: String,
     pub servers: Vec<Endpoint>,
-    progress: Arc<Mutex<Progress>>,
+    progress: Arc<Mutex<ClientProgress>>,
 }
 
 /// Handle to the observer's clients, which run until it is dropped.
@@ -93,26 +93,26 @@ impl Workload {
         let connect = |server: &Endpoint| Client::connect(server.grpc(), Profile::default());
         let providers: Result<_, _> = servers.iter().map(connect).collect();
         let providers = providers.map_err(|error| format!("a provider cannot connect: {error}"))?;
-        let progress = Progress {
+        let progress = ClientProgress {
             acknowledged_at: vec![None; count],
             disabled_at: vec![None; count],
             has_used_every_node: vec![false; count],
-            ..Progress::default()
+            ..ClientProgress::default()
         };
         let servers = servers.iter().map(|server| server.with_timeout(REQUEST_TIMEOUT)).collect();
         let requests = WorkloadClient { name, servers, progress: Arc::new(Mutex::new(progress)) };
         let workload =
             Self { requests, providers, fault_at: Instant::now(), has_moved_twice: false };
         for service in [Service::Live, Service::Moved, Service::Disabled] {
-            workload.register(service, port)?;
+            workload.register_providers(service, port)?;
         }
-        workload.spawn(WorkloadClient::run_heartbeats);
+        workload.spawn_per_member(WorkloadClient::run_heartbeats);
         Ok(workload)
     }
 
-    pub fn prepare(&self) -> Result<(), String> {
+    pub fn prepare_for_fault(&self) -> Result<(), String> {
         let requests = &self.requests;
-        let [changed, _] = requests.data_ids();
+        let [changed, _] = requests.config_data_ids();
         if requests.progress().has_used_every_node.contains(&false) {
             return Err("an HTTP provider cannot send heartbeats to every node".to_owned());
         }
@@ -139,25 +139,25 @@ impl Workload {
     pub fn begin_fault(&mut self) -> Result<(), String> {
         self.fault_at = Instant::now();
         self.requests.progress().has_fault = true;
-        self.register(Service::Moved, moved_port)?;
-        self.register(Service::DisabledLater, port)?;
-        self.spawn(WorkloadClient::run_writer);
+        self.register_providers(Service::Moved, moved_port)?;
+        self.register_providers(Service::DisabledLater, port)?;
+        self.spawn_per_member(WorkloadClient::run_writer);
         Ok(())
     }
 
-    pub fn move_again_if_due(&mut self) -> Result<(), String> {
+    pub fn move_providers_again_if_due(&mut self) -> Result<(), String> {
         if self.has_moved_twice || self.fault_at.elapsed() < SECOND_MOVE_DELAY {
             return Ok(());
         }
         self.has_moved_twice = true;
-        self.register(Service::Moved, final_port)
+        self.register_providers(Service::Moved, final_port)
     }
 
     pub fn connected_providers(&self) -> Vec<usize> {
         (0..self.providers.len()).filter(|&member| !self.providers[member].is_closed()).collect()
     }
 
-    fn register(&self, service: Service, port: fn(usize) -> u16) -> Result<(), String> {
+    fn register_providers(&self, service: Service, port: fn(usize) -> u16) -> Result<(), String> {
         let name = ServiceName::public(self.requests.service_name(service));
         self.providers.iter().enumerate().try_for_each(|(member, provider)| {
             let registered = provider.register(&name, &instance("127.0.0.1", port(member), &[]));
@@ -165,7 +165,7 @@ impl Workload {
         })
     }
 
-    fn spawn(&self, client: fn(&WorkloadClient, usize)) {
+    fn spawn_per_member(&self, client: fn(&WorkloadClient, usize)) {
         for member in 0..self.providers.len() {
             let requests = self.requests.clone();
             thread::spawn(move || client(&requests, member));
@@ -180,12 +180,12 @@ impl Drop for Workload {
 }
 
 impl WorkloadClient {
-    pub fn progress(&self) -> MutexGuard<'_, Progress> {
+    pub fn progress(&self) -> MutexGuard<'_, ClientProgress> {
         self.progress.lock().expect("no client has panicked")
     }
 
     /// The data IDs of two configs: one is changed during the fault, and one is created during it.
-    pub fn data_ids(&self) -> [String; 2] {
+    pub fn config_data_ids(&self) -> [String; 2] {
         ["changed", "created"].map(|suffix| format!("{}-{suffix}", self.name))
     }
 
@@ -228,7 +228,7 @@ impl WorkloadClient {
     }
 
     fn update_configs(&self, member: usize) -> Option<String> {
-        let (server, data_ids) = (&self.servers[member], self.data_ids());
+        let (server, data_ids) = (&self.servers[member], self.config_data_ids());
         data_ids.iter().try_for_each(|data_id| server.publish(data_id, NEW_CONTENT)).ok()?;
         Some(server.read_with_md5(&data_ids[1]).ok()??.1)
     }

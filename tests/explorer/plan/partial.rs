@@ -10,43 +10,45 @@ const SHARDS_MAX: usize = 3;
 const WRONG_CLOCK_S: i64 = 8 * 3_600;
 
 impl PlanGenerator {
-    pub(super) const NETWORK_FAULT: Operation = ("network fault", Self::network_fault);
-    pub(super) const WRONG_CLOCK: Operation = ("wrong clock", Self::wrong_clock);
+    pub(super) const NETWORK_FAULT: Operation = ("network fault", Self::add_network_fault);
+    pub(super) const WRONG_CLOCK: Operation = ("wrong clock", Self::add_wrong_clock_scenario);
 
     /// Picks a network fault for the link between `node` and `peer`, or for all links of `node`.
-    pub(super) fn partial_fault(&mut self, node: usize, peer: usize) -> Vec<Fault> {
+    pub(super) fn pick_partial_fault(&mut self, node: usize, peer: usize) -> Vec<Fault> {
         let rule = self.pick(&[Rule::DROP, Rule::REJECT]);
         let link = rule.from(node).to(peer);
         let scope = self.pick(&[link, link, rule.to(node), rule.from(node)]);
-        match self.below(14) {
+        match self.random_below(14) {
             0 | 1 => vec![BlockedBothWays(link)],
             2 | 3 => vec![BlockedBothWays(rule.to(node))],
             4 | 5 => vec![Blocked(rule.to(node))],
             6 => vec![Blocked(link)],
             7 => vec![Blocked(rule.from(node))],
             8 => vec![Fault::CutDirection(node, peer)],
-            9 => vec![Blocked(scope.kind(ConnectionKind::CoreLink))],
-            10 => vec![Blocked(scope.kind(ConnectionKind::Control))],
+            9 => vec![Blocked(scope.with_kind(ConnectionKind::CoreLink))],
+            10 => vec![Blocked(scope.with_kind(ConnectionKind::Control))],
             // Blocking new connections has no effect until a link breaks, so also cut core links.
             11 => {
-                let broken = scope.kind(ConnectionKind::CoreLink).age(ConnectionAge::Established);
-                vec![Blocked(scope.age(ConnectionAge::New)), Blocked(broken)]
+                let broken =
+                    scope.with_kind(ConnectionKind::CoreLink).with_age(ConnectionAge::Established);
+                vec![Blocked(scope.with_age(ConnectionAge::New)), Blocked(broken)]
             }
             12 => vec![Blocked(
-                scope.age(self.pick(&[ConnectionAge::Established, ConnectionAge::New])),
+                scope.with_age(self.pick(&[ConnectionAge::Established, ConnectionAge::New])),
             )],
             _ => vec![Blocked(rule)],
         }
     }
 
-    fn network_fault(&mut self) {
+    fn add_network_fault(&mut self) {
         let nodes = self.shuffled_members();
-        let (leader, faults) = (self.pick(&nodes[..3]), self.partial_fault(nodes[0], nodes[1]));
+        let (leader, faults) =
+            (self.pick(&nodes[..3]), self.pick_partial_fault(nodes[0], nodes[1]));
         self.push([TransferLeader(leader), Observe(faults)]);
     }
 
     /// Starts a node with a wrong clock, and corrects the clock while it runs or is stopped.
-    fn wrong_clock(&mut self) {
+    fn add_wrong_clock_scenario(&mut self) {
         let (node, members) = (self.pick_member().0, self.members.clone());
         let (stop, shift) = (self.stop(node), self.pick(&[1, 1, -1]) * WRONG_CLOCK_S);
         self.push([stop, ShiftClock(node, shift), self.start(node), AwaitReady(node)]);
@@ -67,7 +69,7 @@ impl PlanGenerator {
     pub(super) fn vary_shards(&mut self) {
         for action in std::mem::take(&mut self.actions) {
             if let Start(node, _) = action {
-                let shards = 1 + self.below(SHARDS_MAX);
+                let shards = 1 + self.random_below(SHARDS_MAX);
                 self.push([SetShards(node, shards)]);
             }
             self.push([action]);

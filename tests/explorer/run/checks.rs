@@ -3,7 +3,7 @@
 use super::{ExplorerRun, Outcome};
 use crate::explorer::action::Fault;
 use crate::explorer::history::{DATA_ID, INITIAL_CONTENT};
-use crate::explorer::registry::{PROVIDERS, service};
+use crate::explorer::registry::{PROVIDERS, provider_service};
 use crate::explorer::violation::Invariant;
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::{DEADLINE, POLL_INTERVAL};
@@ -26,14 +26,14 @@ impl ExplorerRun {
         for node in 0..self.bed.nodes.len() {
             let Some(status) = self.bed[node].try_wait() else { continue };
             self.record_journal(&format!("  node {node} exited: {status}"));
-            self.writers.stop(node);
+            self.writers.stop_writer(node);
             self.check_no_crash(node, status)?;
             let fault = self.bed[node].disk.fault();
             if matches!(fault, Some(DiskFault::SyncError | DiskFault::NoSpace)) {
                 self.stopped_by_fault.insert(node);
             } else if !self.may_exit.contains(&node) {
                 let detail = format!("member {node} exited by itself: {status}");
-                return Err(Invariant::OneHistory.violated(detail));
+                return Err(Invariant::OneHistory.violation(detail));
             }
         }
         Ok(())
@@ -45,7 +45,7 @@ impl ExplorerRun {
         if status.signal().is_none_or(is_ours) && !self.bed[node].log().contains("panicked") {
             return Ok(());
         }
-        Err(Invariant::Availability.violated(format!("node {node} crashed: {status}")))
+        Err(Invariant::Availability.violation(format!("node {node} crashed: {status}")))
     }
 
     pub(super) fn sleep(&mut self, period: Duration) -> Outcome {
@@ -78,7 +78,7 @@ impl ExplorerRun {
                 Ok(value) => return Ok(value),
                 Err(error) if started_at.elapsed() > timeout => {
                     self.record_node_statuses();
-                    return Err(invariant.violated(format!("after {timeout:?}, {error}")));
+                    return Err(invariant.violation(format!("after {timeout:?}, {error}")));
                 }
                 Err(_) => self.sleep(RETRY_INTERVAL)?,
             }
@@ -102,7 +102,7 @@ impl ExplorerRun {
         })
     }
 
-    pub(super) fn await_alert(&mut self, node: usize) -> Outcome {
+    pub(super) fn await_status_alert(&mut self, node: usize) -> Outcome {
         self.retry(Invariant::HealthSignals, |run| match run.bed[node].status().code {
             Some(1) => Ok(()),
             code => Err(format!("`nacre status` on node {node} exits with {code:?}")),
@@ -116,10 +116,10 @@ impl ExplorerRun {
         })
     }
 
-    pub(super) fn await_writes(&mut self, nodes: &[usize]) -> Outcome {
+    pub(super) fn await_writable(&mut self, nodes: &[usize]) -> Outcome {
         let is_slow = self.faults.contains(&Fault::SlowNetwork);
         let invariant = if is_slow { Invariant::Progress } else { Invariant::Availability };
-        let committed = self.writers.history().committed().to_owned();
+        let committed = self.writers.history().committed_content().to_owned();
         for &node in nodes {
             // An acknowledged probe write proves that the node has applied all earlier writes.
             let content = self.retry(invariant, |run| {
@@ -133,14 +133,14 @@ impl ExplorerRun {
             if content.len() < committed.len() {
                 let lost = &committed[content.len()..];
                 let detail = format!("node {node} accepts writes, but lacks the writes {lost:.60}");
-                return Err(Invariant::OneHistory.violated(detail));
+                return Err(Invariant::OneHistory.violation(detail));
             }
         }
         Ok(())
     }
 
     /// Waits until the lock has been granted more than `before` times. Returns the grant count.
-    pub(super) fn await_grant(&mut self, before: u64) -> Outcome<u64> {
+    pub(super) fn await_lock_grant(&mut self, before: u64) -> Outcome<u64> {
         self.retry(Invariant::Availability, |run| {
             let history = run.contenders.history();
             let error = || format!("the lock is not granted; last error: {}", history.last_error);
@@ -148,11 +148,12 @@ impl ExplorerRun {
         })
     }
 
-    pub(super) fn expect_old_version(&mut self, node: usize) -> Outcome {
+    pub(super) fn expect_old_cluster_version(&mut self, node: usize) -> Outcome {
         match self.bed[node].endpoint().metric("nacre_cluster_version") {
             Some(version) if version <= self.old_version => Ok(()),
-            version => Err(Invariant::Versions
-                .violated(format!("node {node} has cluster version {version:?} with old members"))),
+            version => Err(Invariant::Versions.violation(format!(
+                "node {node} has cluster version {version:?} with old members"
+            ))),
         }
     }
 
@@ -165,7 +166,7 @@ impl ExplorerRun {
         })
     }
 
-    pub(super) fn converge(&mut self, members: &[usize]) -> Outcome {
+    pub(super) fn await_healthy_cluster(&mut self, members: &[usize]) -> Outcome {
         let is_first = self.members.is_empty();
         self.members = members.to_vec();
         self.update_server_lists();
@@ -173,23 +174,23 @@ impl ExplorerRun {
         if self.earlier_cluster_ids.contains(&id)
             || *self.cluster_id.get_or_insert(id.clone()) != id
         {
-            return Err(Invariant::OneHistory.violated(format!("unexpected cluster id {id}")));
+            return Err(Invariant::OneHistory.violation(format!("unexpected cluster id {id}")));
         }
         if is_first {
             let supported = self.bed[0].endpoint().metric("nacre_cluster_version_supported");
             self.old_version = supported.unwrap_or(1.0);
             self.begin_workload()?;
         }
-        self.await_writes(members)?;
+        self.await_writable(members)?;
         for &node in members {
             let mismatches = self.bed[node].endpoint().metric("nacre_cluster_state_mismatch");
             if mismatches > Some(0.0) {
                 let detail = format!("node {node} reports a state hash mismatch");
-                return Err(Invariant::OneHistory.violated(detail));
+                return Err(Invariant::OneHistory.violation(detail));
             }
-            self.retry(Invariant::LiveProviders, |run| run.lists_all_instances(node))?;
+            self.retry(Invariant::LiveProviders, |run| run.check_lists_all_instances(node))?;
             if self.has_partial_faults {
-                self.check_revision(node)?;
+                self.check_revision_is_monotonic(node)?;
             }
         }
         // Do not check instance lists with releases at cluster version 1, which send empty ones.
@@ -212,8 +213,8 @@ impl ExplorerRun {
         self.writers.history().record_content(0, INITIAL_CONTENT)
     }
 
-    fn lists_all_instances(&self, node: usize) -> Result<(), String> {
-        for name in (0..PROVIDERS).map(service) {
+    fn check_lists_all_instances(&self, node: usize) -> Result<(), String> {
+        for name in (0..PROVIDERS).map(provider_service) {
             if self.bed[node].endpoint().instance_count(&name)? != 1 {
                 return Err(format!("node {node} does not list one instance of {name}"));
             }
@@ -225,6 +226,6 @@ impl ExplorerRun {
     pub(super) fn has_saved_instances(&self, node: usize) -> bool {
         let saved = std::fs::read(self.bed[node].data.join("instances")).unwrap_or_default();
         let saved = String::from_utf8_lossy(&saved);
-        (0..PROVIDERS).all(|provider| saved.contains(&service(provider)))
+        (0..PROVIDERS).all(|provider| saved.contains(&provider_service(provider)))
     }
 }

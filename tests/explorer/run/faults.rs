@@ -1,7 +1,7 @@
 //! Injects and ends faults.
 
 use super::{ExplorerRun, Outcome};
-use crate::explorer::action::{Fault, Stop, Victim};
+use crate::explorer::action::{Fault, Stop, Target};
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::network::Link;
 use rustix::process::Signal;
@@ -17,7 +17,7 @@ impl ExplorerRun {
             Fault::SlowLinks(node) => network.set_links(&[node], &all, Link::SLOW),
             Fault::Isolated(node) => network.set_links(&[node], &all, Link::CUT),
             Fault::CutLink(node, peer) => network.set_links(&[node], &[peer], Link::CUT),
-            Fault::CutDirection(from, to) => network.set_direction(from, to, Link::CUT),
+            Fault::CutDirection(from, to) => network.set_one_way_link(from, to, Link::CUT),
             Fault::Blocked(rule) => network.add_rule(rule),
             Fault::BlockedBothWays(rule) => {
                 network.add_rule(rule);
@@ -26,7 +26,7 @@ impl ExplorerRun {
             Fault::Firewalled(node) => network.block_inbound(node),
             Fault::Disk(node, fault) => self.bed[node].disk.set_fault(Some(fault)),
             Fault::Down(node) => {
-                self.stop(&[node], Stop::Kill)?;
+                self.stop_nodes(&[node], Stop::Kill)?;
                 self.stopped_by_fault.insert(node);
             }
             Fault::Paused(node) => self.bed[node].signal(Signal::STOP),
@@ -45,7 +45,7 @@ impl ExplorerRun {
                     let is_starting = || !self.bed[node].endpoint().is_ready();
                     let restarts = fault == DiskFault::SyncError || is_error && is_starting();
                     if restarts && self.bed[node].is_started() {
-                        self.stop(&[node], Stop::Kill)?;
+                        self.stop_nodes(&[node], Stop::Kill)?;
                         self.stopped_by_fault.insert(node);
                     }
                     self.bed[node].disk.set_fault(None);
@@ -59,26 +59,26 @@ impl ExplorerRun {
         self.faults.clear();
         self.clients.registry().has_fault = false;
         for node in std::mem::take(&mut self.stopped_by_fault) {
-            self.start(node);
+            self.start_node(node);
         }
         Ok(())
     }
 
-    pub(super) fn interrupt(&mut self, victim: Victim, mode: Stop) -> Outcome {
+    pub(super) fn restart_nodes(&mut self, victim: Target, mode: Stop) -> Outcome {
         let mut nodes: Vec<usize> = (0..self.bed.nodes.len()).collect();
         nodes.retain(|&node| self.bed[node].is_started());
         nodes.retain(|&node| match victim {
-            Victim::Node(victim) => node == victim,
-            Victim::Leader => {
+            Target::Node(victim) => node == victim,
+            Target::Leader => {
                 !self.faults.contains(&Fault::Paused(node)) && self.bed[node].endpoint().is_leader()
             }
-            Victim::All => true,
+            Target::All => true,
         });
         self.record_journal(&format!("  restarts {nodes:?}"));
-        self.stop(&nodes, mode)?;
+        self.stop_nodes(&nodes, mode)?;
         for node in nodes {
             self.stopped_by_fault.remove(&node);
-            self.start(node);
+            self.start_node(node);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::{ExplorerRun, Outcome};
 use crate::explorer::action::Fault;
 use crate::explorer::observer::{FAULT_DURATION, Observer};
-use crate::explorer::registry::service;
+use crate::explorer::registry::provider_service;
 use crate::explorer::violation::Invariant;
 use nacre_testkit::testbed::endpoint::Endpoint;
 use nacre_testkit::testbed::firewall::{ConnectionAge, Rule};
@@ -18,19 +18,19 @@ const CLOCK_RECOVERY_MAX: Duration = Duration::from_secs(20);
 const CHECK_INTERVAL: Duration = Duration::from_millis(700);
 
 impl ExplorerRun {
-    fn servers(&self) -> Vec<Endpoint> {
+    fn endpoints(&self) -> Vec<Endpoint> {
         self.members.iter().map(|&node| self.bed[node].endpoint().clone()).collect()
     }
 
     pub(super) fn observe_under_faults(&mut self, faults: &[Fault]) -> Outcome {
         self.observations += 1;
         let mut observer = self.retry(Invariant::Availability, |run| {
-            Observer::new(format!("observer-{}", run.observations), &run.members, run.servers())
+            Observer::new(format!("observer-{}", run.observations), &run.members, run.endpoints())
         })?;
-        self.retry(Invariant::Availability, |_| observer.prepare())?;
+        self.retry(Invariant::Availability, |_| observer.prepare_workload())?;
         self.record_journal("  the fault begins");
         faults.iter().try_for_each(|&fault| self.inject(fault))?;
-        observer.begin_fault().map_err(|error| Invariant::Availability.violated(error))?;
+        observer.begin_fault().map_err(|error| Invariant::Availability.violation(error))?;
         for fault in faults {
             if let Fault::Blocked(Rule { from, to, age: Some(ConnectionAge::Established), .. }) =
                 fault
@@ -58,10 +58,10 @@ impl ExplorerRun {
             return Err(violation.clone());
         }
         self.heal()?;
-        self.retry(Invariant::ReadyMeansCorrect, |_| observer.check_repaired())
+        self.retry(Invariant::ReadyMeansCorrect, |_| observer.check_nodes_recovered())
     }
 
-    pub(super) fn await_tokens(&mut self) -> Outcome {
+    pub(super) fn await_tokens_accepted(&mut self) -> Outcome {
         self.retry_within(CLOCK_RECOVERY_MAX, Invariant::CorrectedClock, |run| {
             let endpoint = |node: usize| run.bed[node].endpoint();
             // Create the administrator. The response is an error code if it already exists.
@@ -86,20 +86,20 @@ impl ExplorerRun {
     }
 
     /// Checks that a member's `lastRefTime` has not decreased since the previous convergence.
-    pub(super) fn check_revision(&mut self, node: usize) -> Outcome {
+    pub(super) fn check_revision_is_monotonic(&mut self, node: usize) -> Outcome {
         let revision = self.retry(Invariant::Availability, |run| {
-            let list = run.bed[node].endpoint().instance_list(&service(0))?;
+            let list = run.bed[node].endpoint().instance_list(&provider_service(0))?;
             list["lastRefTime"].as_u64().ok_or(format!("a list has no lastRefTime: {list}"))
         })?;
         match self.revisions.insert(node, revision) {
             Some(before) if before > revision => Err(Invariant::NoRollback
-                .violated(format!("lastRefTime fell by {} ms on node {node}", before - revision))),
+                .violation(format!("lastRefTime fell by {} ms on node {node}", before - revision))),
             _ => Ok(()),
         }
     }
 
     /// Forgets a node's `lastRefTime` if any clock was ahead: wiping the node may then lower it.
-    pub(super) fn forget_revision(&mut self, node: usize) {
+    pub(super) fn forget_revision_if_clock_was_ahead(&mut self, node: usize) {
         if self.was_clock_ahead {
             self.revisions.remove(&node);
         }

@@ -29,7 +29,7 @@ pub const ALL: [Step; 11] = [
     ("import", Scenario::import_outdated_export),
     ("AI registry", Scenario::publish_prompt),
     ("explicit overwrite", Scenario::sometimes_overwrite),
-    ("resolve conflicts", |run| _ = SHARED_IDS.map(|id| run.merge_versions(id))),
+    ("resolve conflicts", |run| _ = SHARED_IDS.map(|id| run.merge_store_contents(id))),
 ];
 
 impl Scenario {
@@ -44,11 +44,11 @@ impl Scenario {
     }
 
     fn current_content(&self, id: &str) -> String {
-        self.read(Store::Node, id).expect("a shared config")
+        self.read_config(Store::Node, id).expect("a shared config")
     }
 
     /// Reads a config for the writer's next step, and returns the writer's previous read.
-    fn swap_last_read(&mut self, writer: &'static str) -> Option<(&'static str, String)> {
+    fn read_and_return_previous(&mut self, writer: &'static str) -> Option<(&'static str, String)> {
         let id = self.random_shared_id();
         self.last_reads.insert(writer, (id, self.current_content(id)))
     }
@@ -63,7 +63,7 @@ impl Scenario {
 
     pub(super) fn edit(&mut self, store: Store, id: &'static str) {
         let (base, line) =
-            (self.read(store, id).expect("a shared config"), self.unique_line("edit"));
+            (self.read_config(store, id).expect("a shared config"), self.unique_line("edit"));
         if self.compare_and_swap(store, id, Some(&base), &format!("{base}{line}\n")) {
             self.edits.push((store, id, line));
         }
@@ -73,7 +73,7 @@ impl Scenario {
         let id = self.random_shared_id();
         self.edit(store, id);
         if let Some(id) = self.pick_for_deletion(writer) {
-            self.delete(store, &id);
+            self.delete_config(store, &id);
             self.private.insert(id, (writer, store, false));
         } else {
             let id = self.unique_line(writer);
@@ -86,7 +86,7 @@ impl Scenario {
     fn sometimes_overwrite(&mut self) {
         if self.random.below(3) == 0 {
             let (id, content) = (self.random_shared_id(), self.unique_line("overwrite") + "\n");
-            self.overwrite(id, &content);
+            self.overwrite_config(id, &content);
             self.overwrites.insert(content);
         }
     }
@@ -115,7 +115,7 @@ impl Scenario {
     }
 
     fn edit_in_console(&mut self) {
-        let Some((id, base)) = self.swap_last_read("console") else { return };
+        let Some((id, base)) = self.read_and_return_previous("console") else { return };
         let content = format!("{base}{}\n", self.unique_line("console"));
         self.review_and_publish(id, &content, ("baseMd5", &md5(&base)));
     }
@@ -147,9 +147,9 @@ impl Scenario {
     /// Clones a config from staging, conditional on the content read in this or the previous step.
     fn clone_from_staging(&mut self) {
         if self.random.below(2) == 0 {
-            self.swap_last_read("clone");
+            self.read_and_return_previous("clone");
         }
-        let Some((id, shown)) = self.swap_last_read("clone") else { return };
+        let Some((id, shown)) = self.read_and_return_previous("clone") else { return };
         let line = self.unique_line("clone");
         let source = |method| console_request(&self.node, method, "cs/config", ["staging", id]);
         source("POST").form(&[("content", &format!("{shown}{line}\n"))]).send_ok();
@@ -175,7 +175,7 @@ impl Scenario {
     }
 
     /// Runs the documented diff-and-apply pipeline in a fresh checkout. False on a conflict.
-    pub(super) fn apply_files(&self, files: &BTreeMap<String, String>) -> bool {
+    pub(super) fn try_apply_files(&self, files: &BTreeMap<String, String>) -> bool {
         let checkout = Directory::new("checkout");
         let group = checkout.path().join("configs").join(GROUP);
         std::fs::create_dir_all(&group).expect("create the directory");
@@ -195,13 +195,13 @@ impl Scenario {
             if is_retry {
                 self.repository
                     .extend(SHARED_IDS.map(|id| (id.to_owned(), self.current_content(id))));
-                self.apply_files(&self.repository);
+                self.try_apply_files(&self.repository);
             }
             let mut files = self.repository.clone();
             files.get_mut(id).expect("a shared config").push_str(&format!("{line}\n"));
             files.insert(line.clone(), line.clone());
             files.retain(|name, _| Some(name) != deleted.as_ref());
-            if self.apply_files(&files) {
+            if self.try_apply_files(&files) {
                 self.repository = files;
                 self.edits.push((Store::Node, id, line.clone()));
                 self.private.insert(line, ("git", Store::Node, true));
@@ -212,7 +212,7 @@ impl Scenario {
     }
 
     fn import_outdated_export(&mut self) {
-        let Some((id, outdated)) = self.swap_last_read("import") else { return };
+        let Some((id, outdated)) = self.read_and_return_previous("import") else { return };
         let (directory, new) = (Directory::new("import"), self.unique_line("import"));
         let file = std::fs::File::create(directory.path().join("export.zip"));
         let mut zip = ZipWriter::new(file.expect("create the archive"));

@@ -59,7 +59,7 @@ impl Scenario {
         if store == Store::Old { &self.old } else { &self.node }
     }
 
-    pub(super) fn read(&self, store: Store, id: &str) -> Option<String> {
+    pub(super) fn read_config(&self, store: Store, id: &str) -> Option<String> {
         if store == Store::ConfigMap {
             return self.kube.get(CONFIG_MAPS, "app")["data"][id].as_str().map(str::to_owned);
         }
@@ -92,11 +92,11 @@ impl Scenario {
         status == 200
     }
 
-    pub(super) fn overwrite(&self, id: &str, content: &str) {
+    pub(super) fn overwrite_config(&self, id: &str, content: &str) {
         assert!(sdk_call(&self.node, "ConfigPublishRequest", id, json!({ "content": content })));
     }
 
-    pub(super) fn delete(&self, store: Store, id: &str) {
+    pub(super) fn delete_config(&self, store: Store, id: &str) {
         match store {
             Store::ConfigMap => self.kube.patch(CONFIG_MAPS, "app", &json!({"data": {id: null}})),
             _ => assert!(sdk_call(self.server(store), "ConfigRemoveRequest", id, json!({}))),

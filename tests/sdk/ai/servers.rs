@@ -43,14 +43,14 @@ pub fn endpoints(server: &Value) -> Vec<String> {
 }
 
 /// A provider and a consumer process of one SDK. Their resources are named after the SDK.
-pub struct Clients<'a> {
+pub struct SdkClients<'a> {
     sdk: &'a str,
     name: String,
     provider: SdkDriver,
     pub consumer: SdkDriver,
 }
 
-impl<'a> Clients<'a> {
+impl<'a> SdkClients<'a> {
     pub fn connect(cluster: &Cluster, sdk: &'a str) -> Self {
         let provider = cluster.connect_client(sdk, PROVIDER_NODE, "writer");
         let consumer = cluster.connect_client(sdk, CONSUMER_NODE, "reader");

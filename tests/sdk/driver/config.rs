@@ -76,7 +76,7 @@ impl SdkDriver {
     }
 
     /// Queries until the SDK gets this content. A failed query is repeated.
-    pub fn get_until(&mut self, data_id: &str, content: &str) {
+    pub fn wait_until_get_returns(&mut self, data_id: &str, content: &str) {
         self.call_until("get", key_request(data_id), &json!(content));
     }
 

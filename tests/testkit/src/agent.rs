@@ -149,11 +149,11 @@ impl Agent {
     /// Asserts that the agent exits with `code`, and returns its log.
     #[track_caller]
     pub fn assert_exit(&mut self, code: i32) -> String {
-        assert_eq!(self.wait(), Some(code));
+        assert_eq!(self.wait_for_exit(), Some(code));
         self.log()
     }
 
-    pub fn wait(&mut self) -> Option<i32> {
+    pub fn wait_for_exit(&mut self) -> Option<i32> {
         until("the agent exits", || self.child.try_wait().expect("wait").is_some());
         self.child.wait().expect("wait").code()
     }
@@ -179,7 +179,7 @@ impl Agent {
         });
     }
 
-    pub fn wait_problem(&self, text: &str) {
+    pub fn wait_for_problem(&self, text: &str) {
         until(text, || self.status()["problems"].to_string().contains(text));
     }
 

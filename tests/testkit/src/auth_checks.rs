@@ -144,7 +144,7 @@ pub fn call(client: &Client, kind: &str, body: &Value, token: &str) -> Value {
 }
 
 /// Creates a token without a credential claim, as issued by Nacos and earlier nacre releases.
-pub fn unbound_token(name: &str) -> String {
+pub fn legacy_token(name: &str) -> String {
     let payload = json!({ "sub": name, "exp": 9_999_999_999_u64 }).to_string();
     let signed = format!("eyJhbGciOiJIUzI1NiJ9.{}", URL_SAFE_NO_PAD.encode(payload));
     let mac = Hmac::<sha2::Sha256>::new_from_slice(KEY).expect("a key").chain_update(&signed);

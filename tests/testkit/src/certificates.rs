@@ -23,7 +23,7 @@ impl Certificates {
     }
 
     pub fn grpc_arguments(&self) -> Vec<String> {
-        as_arguments(&[
+        as_property_arguments(&[
             (format!("{GRPC}.enableTls"), "true".to_owned()),
             (format!("{GRPC}.certChainFile"), self.path("server")),
             (format!("{GRPC}.certPrivateKey"), self.path("server-key")),
@@ -31,7 +31,7 @@ impl Certificates {
     }
 
     pub fn mutual_grpc_arguments(&self) -> Vec<String> {
-        let more = as_arguments(&[
+        let more = as_property_arguments(&[
             (format!("{GRPC}.mutualAuthEnable"), "true".to_owned()),
             (format!("{GRPC}.trustCollectionCertFile"), self.path("authority")),
         ]);
@@ -39,14 +39,14 @@ impl Certificates {
     }
 
     pub fn http_arguments(&self) -> Vec<String> {
-        as_arguments(&[
+        as_property_arguments(&[
             ("server.ssl.certificate".to_owned(), self.path("server")),
             ("server.ssl.certificate-private-key".to_owned(), self.path("server-key")),
         ])
     }
 }
 
-fn as_arguments(settings: &[(String, String)]) -> Vec<String> {
+fn as_property_arguments(settings: &[(String, String)]) -> Vec<String> {
     let arguments = settings.iter().map(|(key, value)| ["-D".to_owned(), format!("{key}={value}")]);
     arguments.flatten().collect()
 }

@@ -88,9 +88,9 @@ impl DatabaseServer {
             Kind::MariaDb if is_mysql() => {
                 let data = format!("--datadir={data}");
                 let first = ["--no-defaults", "--initialize-insecure", &data];
-                self.run("mysqld", &[&first[..], &MYSQL_OPTIONS].concat())
+                self.run_program("mysqld", &[&first[..], &MYSQL_OPTIONS].concat())
             }
-            Kind::MariaDb => self.run(
+            Kind::MariaDb => self.run_program(
                 "mariadb-install-db",
                 &[
                     "--no-defaults",
@@ -101,7 +101,7 @@ impl DatabaseServer {
                     "--skip-test-db",
                 ],
             ),
-            Kind::PostgreSql => self.run(
+            Kind::PostgreSql => self.run_program(
                 "initdb",
                 &[
                     "-D",
@@ -263,11 +263,12 @@ impl DatabaseServer {
             Kind::MariaDb => {
                 let socket = format!("--socket={home}/socket");
                 let arguments = ["--no-defaults", &socket, "-uroot", "--skip-comments", "nacos"];
-                self.run(if is_mysql() { "mysqldump" } else { "mariadb-dump" }, &arguments)
+                self.run_program(if is_mysql() { "mysqldump" } else { "mariadb-dump" }, &arguments)
             }
-            Kind::PostgreSql => {
-                self.run("pg_dump", &["-h", &home, "-p", &port, "-U", "nacos", "-c", "--if-exists"])
-            }
+            Kind::PostgreSql => self.run_program(
+                "pg_dump",
+                &["-h", &home, "-p", &port, "-U", "nacos", "-c", "--if-exists"],
+            ),
         };
         assert!(output.status.success(), "{output:?}");
         // Omit pg_dump's `\restrict` lines, which contain a random key.
@@ -336,7 +337,7 @@ impl DatabaseServer {
     }
 
     /// The `socketTimeout` URL parameter, in the driver's unit.
-    pub fn socket_timeout(&self, seconds: u32) -> String {
+    pub fn socket_timeout_param(&self, seconds: u32) -> String {
         format!(
             "socketTimeout={}",
             if self.kind == Kind::MariaDb { seconds * 1_000 } else { seconds }
@@ -370,7 +371,7 @@ impl DatabaseServer {
         command
     }
 
-    fn run(&self, program: &str, arguments: &[&str]) -> Output {
+    fn run_program(&self, program: &str, arguments: &[&str]) -> Output {
         self.command(program).args(arguments).output().expect("run a command of the database")
     }
 }

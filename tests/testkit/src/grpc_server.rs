@@ -29,7 +29,7 @@ pub struct GrpcServer {
 }
 
 impl GrpcServer {
-    pub fn on_port(
+    pub fn listen_on_port(
         port: u16,
         handler: impl Fn(&str, &[u8]) -> Reply + Send + Sync + 'static,
     ) -> Self {

@@ -12,7 +12,7 @@ use test_service::TestService;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-fn limits() -> Limits {
+fn limits_with_health_paths() -> Limits {
     let page = |path: &str| PlainHttpPath {
         path: path.into(),
         body: bytes::Bytes::from_static(b"{\"status\":\"UP\"}"),
@@ -49,7 +49,8 @@ impl ServerConnection {
     fn new(socket: TcpStream) -> std::io::Result<Self> {
         socket.set_nodelay(true)?;
         socket.set_read_timeout(Some(CHECK_INTERVAL))?;
-        let (mut codec, mut connection) = (Codec::new(limits()), Connection::new(0));
+        let (mut codec, mut connection) =
+            (Codec::new(limits_with_health_paths()), Connection::new(0));
         let mut out = Vec::new();
         connection.send_preface(&mut codec, &mut out);
         let service = TestService::default();

@@ -10,14 +10,14 @@ pub const TOOL_SECONDS_MAX: &str = "1200";
 
 /// Whether `tool` can run here; builds it if needed. Otherwise reports a skip, which fails in CI.
 pub fn has_tool(tool: &str) -> bool {
-    prepare("tools", tool)
+    run_prepare_script("tools", tool)
 }
 
-pub fn has_sdk(sdk: &str) -> bool {
-    prepare("sdk", sdk)
+pub fn can_run_sdk_driver(sdk: &str) -> bool {
+    run_prepare_script("sdk", sdk)
 }
 
-fn prepare(dir: &str, name: &str) -> bool {
+fn run_prepare_script(dir: &str, name: &str) -> bool {
     let script = repository().join(format!("tests/{dir}/prepare"));
     let output = Command::new(script).arg(name).stderr(Stdio::piped()).output();
     let output = output.expect("run prepare");

@@ -158,7 +158,7 @@ impl Server {
     }
 
     /// Resident memory without the binary's pages, which a background task may load at any time.
-    pub fn anonymous_bytes(&self) -> u64 {
+    pub fn anonymous_rss_bytes(&self) -> u64 {
         self.memory_bytes("RssAnon:")
     }
 

@@ -50,12 +50,12 @@ impl Testbed {
     /// Starts three nodes and waits until all are voters. Also returns their indexes, leader first.
     pub fn start_cluster(settings: &[&str]) -> (Self, [usize; 3]) {
         let mut bed = Self::new(3, settings);
-        let nodes = bed.start_three();
+        let nodes = bed.start_three_nodes();
         (bed, nodes)
     }
 
     /// Starts nodes 0 to 2 and waits until all are voters. Returns them, the leader first.
-    pub fn start_three(&mut self) -> [usize; 3] {
+    pub fn start_three_nodes(&mut self) -> [usize; 3] {
         self.nodes.iter_mut().for_each(Node::start);
         self.wait_healthy(&[0, 1, 2]);
         let leader = self.wait_leader(&[0, 1, 2]);
@@ -65,7 +65,7 @@ impl Testbed {
     /// Creates a stopped node with a new address and no member list.
     pub fn add_node(&mut self) -> usize {
         let index = self.nodes.len();
-        let home = self.path(&format!("node-{index}"));
+        let home = self.path_in_home(&format!("node-{index}"));
         self.nodes.push(Node::new(index, home, self.network.clone(), self.settings.clone()));
         index
     }
@@ -82,7 +82,7 @@ impl Testbed {
         addresses
     }
 
-    pub fn path(&self, name: &str) -> PathBuf {
+    pub fn path_in_home(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
 
@@ -101,7 +101,8 @@ impl Testbed {
         let mut ids = Vec::new();
         for &node in members {
             let status = self[node].status();
-            let (voters, learners) = (status.members(true), status.members(false));
+            let (voters, learners) =
+                (status.sorted_voters_or_learners(true), status.sorted_voters_or_learners(false));
             if voters != self.addresses(members) || !learners.is_empty() {
                 return Err(format!("node {node} has voters {voters:?}, learners {learners:?}"));
             }

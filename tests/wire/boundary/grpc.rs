@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 const ELEMENTS_MAX: usize = 70_000;
 
 /// Sends one message and waits for the first response frame. Idle streams end at their deadline.
-fn call(server: &Server, path: &str, message: &impl Message, what: &str) {
+fn probe(server: &Server, path: &str, message: &impl Message, what: &str) {
     call_encoded(server, path, &message.encode_to_vec(), "", what);
 }
 
@@ -58,7 +58,7 @@ pub fn valid_message(descriptor: &MessageDescriptor) -> DynamicMessage {
     message
 }
 
-fn scalar_values(kind: &FieldKind, values: &mut BoundaryValues) -> Vec<Field> {
+fn boundary_scalar_values(kind: &FieldKind, values: &mut BoundaryValues) -> Vec<Field> {
     match kind {
         FieldKind::String => values.boundary_strings().into_iter().map(Field::String).collect(),
         FieldKind::Bytes => {
@@ -79,7 +79,7 @@ fn scalar_values(kind: &FieldKind, values: &mut BoundaryValues) -> Vec<Field> {
     }
 }
 
-fn field_values(field: &FieldDescriptor, values: &mut BoundaryValues) -> Vec<Field> {
+fn boundary_field_values(field: &FieldDescriptor, values: &mut BoundaryValues) -> Vec<Field> {
     if field.is_map() {
         let pair =
             |key: &str, value: &str| (MapKey::String(key.into()), Field::String(value.into()));
@@ -88,7 +88,7 @@ fn field_values(field: &FieldDescriptor, values: &mut BoundaryValues) -> Vec<Fie
         let many = (0..ELEMENTS_MAX).map(|key| pair(&key.to_string(), ""));
         return one.chain([Field::Map(many.collect())]).collect();
     }
-    let all = scalar_values(&field.kind(), values);
+    let all = boundary_scalar_values(&field.kind(), values);
     if !field.is_list() {
         return all;
     }
@@ -103,7 +103,7 @@ fn boundary_messages(
 ) -> Vec<(String, DynamicMessage)> {
     let mut all = vec![("no field".to_owned(), DynamicMessage::new(descriptor.clone()))];
     for field in descriptor.fields() {
-        for value in field_values(&field, values) {
+        for value in boundary_field_values(&field, values) {
             let mut message = valid_message(descriptor);
             message.set_field(&field, value);
             all.push((field.name().to_owned(), message));
@@ -123,7 +123,7 @@ fn every_proto_field_handles_boundary_values() {
             for method in service.methods() {
                 let path = format!("/{}/{}", service.full_name(), method.name());
                 for (field, message) in boundary_messages(&method.input(), values) {
-                    call(server, &path, &message, &format!("{path} with {field}"));
+                    probe(server, &path, &message, &format!("{path} with {field}"));
                     requests += 1;
                 }
             }
@@ -153,7 +153,7 @@ fn xds_resource_names_handle_boundary_values() {
                 resource_names: vec![format!("{text}.{text}.{text}.nacos"), text.clone()],
                 ..DiscoveryRequest::default()
             };
-            call(server, PATH, &request, &format!("{kind} {}", abbreviate(&text)));
+            probe(server, PATH, &request, &format!("{kind} {}", abbreviate(&text)));
             requests += 1;
         }
         requests
@@ -200,7 +200,7 @@ pub fn json_pointers(value: &Value) -> Vec<String> {
     children.into_iter().flat_map(child_pointers).collect()
 }
 
-fn json_values(recorded: &Value, values: &mut BoundaryValues) -> Vec<Value> {
+fn boundary_json_values(recorded: &Value, values: &mut BoundaryValues) -> Vec<Value> {
     let number = |text: String| serde_json::from_str(&text).unwrap_or(Value::String(text));
     let mut all: Vec<Value> = match recorded {
         Value::Number(_) => values.numbers().into_iter().map(number).collect(),
@@ -232,7 +232,7 @@ fn every_nacos_request_field_handles_boundary_values() {
         for ((kind, _), body) in &recorded {
             let client = client(server);
             for pointer in json_pointers(body) {
-                for value in json_values(body.pointer(&pointer).unwrap(), values) {
+                for value in boundary_json_values(body.pointer(&pointer).unwrap(), values) {
                     let what = format!("{kind} with {pointer}={}", abbreviate(&value.to_string()));
                     let mut body = body.clone();
                     *body.pointer_mut(&pointer).unwrap() = value;

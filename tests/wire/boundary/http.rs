@@ -60,7 +60,7 @@ pub fn parameters(operation: &Value) -> Vec<Parameter> {
     all
 }
 
-pub fn build_request(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
+pub fn target_headers_and_body(path: &str, parameters: &[&Parameter]) -> (String, String, String) {
     let (mut path, mut lines) = (path.to_owned(), String::new());
     let (mut query, mut json) = (Vec::new(), None);
     for Parameter { name, location, value, .. } in parameters {
@@ -93,7 +93,7 @@ pub fn build_request(path: &str, parameters: &[&Parameter]) -> (String, String, 
 }
 
 /// Creates the config and instance that the requests name, so that handlers find them.
-pub fn create_objects(http: &mut RawConnection, token: &str) {
+pub fn create_config_and_instance(http: &mut RawConnection, token: &str) {
     let end = format!("content=x&ip={IP}&port=1&accessToken={token}");
     for group in [NAME, "DEFAULT_GROUP"] {
         http.request("POST", &format!("/nacos/v1/cs/configs?dataId={NAME}&group={group}&{end}"));
@@ -101,7 +101,7 @@ pub fn create_objects(http: &mut RawConnection, token: &str) {
     http.request("POST", &format!("/nacos/v1/ns/instance?serviceName={NAME}&{end}"));
 }
 
-fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
+fn send_boundary_requests(server: &Server, values: &mut BoundaryValues) -> usize {
     let document = send_ok(server, "GET", "/nacos/openapi.json").json();
     let (mut http, mut requests) = (RawConnection::connect(server), 0);
     for (path, operations) in document["paths"].as_object().expect("paths") {
@@ -113,7 +113,7 @@ fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
         let operations = operations.as_object().expect("operations").iter();
         for (method, operation) in operations.filter(|(_, it)| it["responses"]["200"].is_object()) {
             let (method, all) = (method.to_ascii_uppercase(), parameters(operation));
-            create_objects(&mut http, "");
+            create_config_and_instance(&mut http, "");
             for tested in &all {
                 for value in
                     if tested.is_number { values.numbers() } else { values.boundary_strings() }
@@ -121,7 +121,7 @@ fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
                     let tested = Parameter { value, ..tested.clone() };
                     let others = all.iter().filter(|it| it.is_required && it.name != tested.name);
                     let sent: Vec<_> = others.chain([&tested]).collect();
-                    let (target, lines, body) = build_request(path, &sent);
+                    let (target, lines, body) = target_headers_and_body(path, &sent);
                     http.send_request(&method, &target, &lines, body.as_bytes());
                     let Some(response) = http.response() else {
                         let value = abbreviate(&tested.value);
@@ -141,5 +141,5 @@ fn send_all_requests(server: &Server, values: &mut BoundaryValues) -> usize {
 
 #[test]
 fn every_http_parameter_handles_boundary_values() {
-    run_with_validation_on_and_off(send_all_requests, 5_000);
+    run_with_validation_on_and_off(send_boundary_requests, 5_000);
 }

@@ -2,7 +2,7 @@
 //! and without permission, to a node with 256 MiB. The node must respond and stay up.
 
 use super::grpc::{call_encoded, json_pointers, recorded_requests, valid_message};
-use super::http::{Parameter, build_request, create_objects, parameters};
+use super::http::{Parameter, create_config_and_instance, parameters, target_headers_and_body};
 use crate::wire::memory::memory_limited_server_with;
 use crate::wire::support::*;
 use nacre_api::http_api::consul;
@@ -57,7 +57,7 @@ fn send_largest(
 ) {
     let is_other = |it: &&Parameter| it.is_required && it.name != tested.name;
     let others: Vec<_> = all.iter().filter(is_other).filter(|it| it.location != "json").collect();
-    let (target, mut lines, _) = build_request(path, &others);
+    let (target, mut lines, _) = target_headers_and_body(path, &others);
     let mut body = String::new();
     if tested.location != "json" {
         lines += "content-type: application/x-www-form-urlencoded\r\n";
@@ -97,7 +97,7 @@ fn every_http_route_survives_its_largest_request() {
             };
             let mut tested: Vec<_> = all.iter().filter(is_text).cloned().collect();
             tested.push(super::http::parameter("unknown", "query", &Value::Null, false));
-            create_objects(&mut RawConnection::connect(&node.server), &admin);
+            create_config_and_instance(&mut RawConnection::connect(&node.server), &admin);
             let route = (*method, route.path);
             send_largest((&node, &guest), route, (&all, &tested[0]), (TEMPLATES[0], bytes));
             for (index, parameter) in tested.iter().enumerate() {
@@ -175,7 +175,7 @@ fn single_element_messages(descriptor: &MessageDescriptor) -> Vec<DynamicMessage
 }
 
 #[test]
-fn every_typed_method_survives_its_largest_request() {
+fn every_typed_api_method_survives_its_largest_request() {
     let (node, tokens) = start_memory_limited_node();
     let pool = DescriptorPool::decode(DESCRIPTORS).unwrap();
     let mut requests = 0;
@@ -207,7 +207,7 @@ fn every_typed_method_survives_its_largest_request() {
     assert_alive(&node);
 }
 
-fn large_values(pointer: &str, recorded: &Value) -> Vec<String> {
+fn oversized_json_values(pointer: &str, recorded: &Value) -> Vec<String> {
     let members = |count| (0..count).map(|key| format!(r#""{key:x}":0"#)).collect::<Vec<_>>();
     let list = |item: String| format!("[{}]", vec![item; LIST_ITEMS].join(","));
     match recorded {
@@ -228,7 +228,7 @@ fn server_survives_the_largest_request_of_every_nacos_type() {
     let mut requests = 0;
     for ((kind, _), body) in recorded_requests() {
         for pointer in json_pointers(&body) {
-            for value in large_values(&pointer, body.pointer(&pointer).unwrap()) {
+            for value in oversized_json_values(&pointer, body.pointer(&pointer).unwrap()) {
                 let mut body = body.clone();
                 *body.pointer_mut(&pointer).unwrap() = "PLACEHOLDER".into();
                 let body = body.to_string().replace(r#""PLACEHOLDER""#, &value);
@@ -239,7 +239,7 @@ fn server_survives_the_largest_request_of_every_nacos_type() {
                     let response =
                         response.unwrap_or_else(|error| panic!("{kind} {pointer}: {error}"));
                     // A request without credentials is denied before it is parsed.
-                    assert!(!token.is_empty() || outcome(&response).2 == 403, "{kind} {pointer}");
+                    assert!(!token.is_empty() || summary(&response).2 == 403, "{kind} {pointer}");
                     requests += 1;
                 }
             }

@@ -17,7 +17,7 @@ use std::time::Duration;
 const SUBSCRIBE: &str = "/nacre.naming.v1.NamingService/Subscribe";
 const OVERFLOWS: &str = r#"nacre_limit_reached_total{limit="delta_log"}"#;
 
-fn request(name: &str) -> SubscribeRequest {
+fn subscribe_request(name: &str) -> SubscribeRequest {
     let service = Some(Service { name: name.into(), ..Service::default() });
     SubscribeRequest { service, deltas: true, ..SubscribeRequest::default() }
 }
@@ -108,7 +108,7 @@ fn the_size_of_a_delta_does_not_depend_on_the_size_of_the_service() {
         let instances: Vec<_> = (1..=count).map(|port| instance("10.0.0.1", port, &[])).collect();
         provider.batch_register(&service, &instances).unwrap();
         let mut connection = GrpcConnection::connect(&server);
-        connection.open_stream(SUBSCRIBE, &request(&service.name));
+        connection.open_stream(SUBSCRIBE, &subscribe_request(&service.name));
         let mut next = || connection.next_message::<SubscribeResponse>().1;
         assert_eq!(next().instances.len(), usize::from(count));
 
@@ -134,7 +134,7 @@ fn delta_log_overflow_sends_a_full_list_then_deltas_resume() {
     let (provider, service) = (client(&server), service("s"));
     let at = |ip| (1..=100).map(|port| instance(ip, port, &[])).collect::<Vec<_>>();
     provider.batch_register(&service, &at("10.0.0.1")).unwrap();
-    let mut subscriber = DeltaSubscriber::new(&server, request("s"));
+    let mut subscriber = DeltaSubscriber::new(&server, subscribe_request("s"));
     subscriber.assert_converges(&server);
     provider.batch_register(&service, &at("10.0.0.2")).unwrap();
     subscriber.assert_converges(&server);
@@ -164,11 +164,11 @@ fn subscribers_converge_under_random_changes_pauses_and_reconnects() {
     let (server, service, random) = (Server::start_with(&[]), service("s"), &mut Random::new(seed));
     let mut providers: Vec<_> = (0..12).map(|_| client(&server)).collect();
     let requests = [
-        request("s"),
-        request("s"),
-        SubscribeRequest { healthy_only: true, ..request("s") },
-        SubscribeRequest { clusters: vec!["east".into()], ..request("s") },
-        SubscribeRequest { deltas: false, ..request("s") },
+        subscribe_request("s"),
+        subscribe_request("s"),
+        SubscribeRequest { healthy_only: true, ..subscribe_request("s") },
+        SubscribeRequest { clusters: vec!["east".into()], ..subscribe_request("s") },
+        SubscribeRequest { deltas: false, ..subscribe_request("s") },
     ];
     let mut subscribers = requests.map(|request| DeltaSubscriber::new(&server, request));
     let path = "/nacos/v1/ns/service?serviceName=s";

@@ -18,7 +18,7 @@ fn watch_config(connection: &mut GrpcConnection, data_id: &str) {
 }
 
 /// Opens a connection with `streams` streams, each watching the nonexistent config named `c`.
-fn open_watchers(server: &Server, streams: usize) -> GrpcConnection {
+fn open_config_watchers(server: &Server, streams: usize) -> GrpcConnection {
     let mut connection = GrpcConnection::connect(server);
     for _ in 0..streams {
         watch_config(&mut connection, "c");
@@ -28,7 +28,7 @@ fn open_watchers(server: &Server, streams: usize) -> GrpcConnection {
 }
 
 /// Content with a line break, so that its stored form differs from the form sent to clients.
-fn content(version: usize, bytes: usize) -> String {
+fn large_content(version: usize, bytes: usize) -> String {
     format!("{version}\n{}", "x".repeat(bytes))
 }
 
@@ -43,11 +43,11 @@ fn read_concurrently<T: Send>(clients: Vec<T>, read: impl Fn(T) + Sync) {
 #[test]
 fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
     let server = memory_limited_server();
-    let connections = (0..300).map(|_| open_watchers(&server, 1)).collect();
+    let connections = (0..300).map(|_| open_config_watchers(&server, 1)).collect();
     for version in 1..=5 {
-        assert_eq!(publish(&server, "a", "c", &content(version, MB)).status, 200);
+        assert_eq!(publish(&server, "a", "c", &large_content(version, MB)).status, 200);
     }
-    let latest = content(5, MB);
+    let latest = large_content(5, MB);
     read_concurrently(connections, |mut connection| {
         connection.grant_unlimited_credit();
         let is_latest = |_| connection.next_message::<WatchConfigResponse>().1.content == latest;
@@ -59,9 +59,9 @@ fn slow_watchers_share_a_large_config_and_get_its_latest_content() {
 /// The updates for all 40 streams together exceed the connection's send backlog limit.
 #[test]
 fn watchers_on_one_connection_all_get_large_updates() {
-    let (server, latest) = (memory_limited_server(), content(2, MB));
-    let mut connection = open_watchers(&server, 40);
-    for content in [&content(1, MB), &latest] {
+    let (server, latest) = (memory_limited_server(), large_content(2, MB));
+    let mut connection = open_config_watchers(&server, 40);
+    for content in [&large_content(1, MB), &latest] {
         assert_eq!(publish(&server, "a", "c", content).status, 200);
     }
     let mut is_current = [false; 40];
@@ -98,7 +98,7 @@ fn subscribers_with_different_filters_wait_for_memory() {
 /// Models 1.x clients, which fetch the config when their long polls return.
 #[test]
 fn http_readers_share_a_large_config() {
-    let (server, content) = (memory_limited_server(), content(1, 8 * MB));
+    let (server, content) = (memory_limited_server(), large_content(1, 8 * MB));
     assert_eq!(publish(&server, "a", "c", &content).status, 200);
     let mut readers: Vec<_> = (0..30).map(|_| RawConnection::connect(&server)).collect();
     for reader in &mut readers {

@@ -46,11 +46,11 @@ pub fn check_group_isolation(node: &AuthNode) {
             break;
         }
     }
-    let before = snapshot_data(node);
+    let before = snapshot_server_state(node);
     check_http_routes(node, &reader, &revoked);
     check_grpc_requests(node, &reader, &revoked);
     check_typed_methods(node, &reader, &revoked);
-    assert_eq!(snapshot_data(node), before);
+    assert_eq!(snapshot_server_state(node), before);
 
     let data = |target: &str| node.send("GET", target, &reader).json()["data"].clone();
     let own = data("/v3/console/cs/history/configs?namespaceId=dev&groupName=g");
@@ -92,7 +92,7 @@ fn populate_groups(node: &AuthNode) -> Client {
     client
 }
 
-fn snapshot_data(node: &AuthNode) -> [String; 3] {
+fn snapshot_server_state(node: &AuthNode) -> [String; 3] {
     [
         "/v1/cs/configs?search=blur&tenant=dev&group=&dataId=&pageNo=1&pageSize=9",
         "/v1/ns/catalog/services?namespaceId=dev&pageNo=1&pageSize=9",

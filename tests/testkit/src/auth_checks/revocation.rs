@@ -1,6 +1,6 @@
 //! A password reset or a user deletion ends all of the user's authenticated sessions.
 
-use super::{AuthNode, PASSWORD, call, unbound_token};
+use super::{AuthNode, PASSWORD, call, legacy_token};
 use crate::http::raw::RawConnection;
 use crate::wait::{WAIT, until};
 use nacre_client::Client;
@@ -13,31 +13,31 @@ const STREAMS: [&str; 4] = ["HoldInstance", "Subscribe", "WatchConfig", "WatchEv
 const XDS: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 
-pub fn is_accepted(node: &AuthNode, token: &str) -> bool {
+pub fn is_token_accepted(node: &AuthNode, token: &str) -> bool {
     node.send("GET", READ, token).status == 200
 }
 
 /// Whether the token is rejected for reads, for token renewal and for password changes.
-pub fn is_revoked(node: &AuthNode, name: &str, token: &str) -> bool {
+pub fn is_token_revoked(node: &AuthNode, name: &str, token: &str) -> bool {
     let set_password = format!("/v3/auth/user?username={name}&newPassword=stolen-secret");
     let requests = [("GET", READ), ("POST", "/v1/auth/login"), ("PUT", &set_password)];
     requests.iter().all(|(method, target)| node.send(method, target, token).status == 403)
 }
 
-pub fn metric(node: &AuthNode, name: &str) -> f64 {
+pub fn metric_value(node: &AuthNode, name: &str) -> f64 {
     let page = node.send("GET", "/metrics", "");
     let value = page.text().lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     value.map_or(0.0, |value| value.parse().expect("a number"))
 }
 
 /// One of each kind of long-lived session that a token can open.
-pub struct Sessions {
+pub struct LongLivedSessions {
     connections: Vec<Client>,
     streams: Vec<GrpcStream<()>>,
     poll: RawConnection,
 }
 
-impl Sessions {
+impl LongLivedSessions {
     pub fn open(node: &AuthNode, token: &str) -> Self {
         let body = json!({
             "namespace": "dev", "groupName": "g", "serviceName": "held", "subscribe": true,
@@ -67,10 +67,10 @@ impl Sessions {
         let mut poll = RawConnection::connect(&node.server);
         let target = "/nacos/v1/cs/configs/listener?Listening-Configs=d%02g%02%02dev%01";
         let lines = format!("long-pulling-timeout: 300000\r\naccessToken: {token}\r\n");
-        until("no long poll is held", || metric(node, "nacre_config_long_polls") <= 1.0);
+        until("no long poll is held", || metric_value(node, "nacre_config_long_polls") <= 1.0);
         poll.send_request("POST", target, &lines, b"");
         // Expect two long polls, because `WatchConfig` also holds one.
-        until("the poll is held", || metric(node, "nacre_config_long_polls") >= 2.0);
+        until("the poll is held", || metric_value(node, "nacre_config_long_polls") >= 2.0);
         Self { connections: connections.map(connect).into(), streams, poll }
     }
 
@@ -87,7 +87,7 @@ impl Sessions {
         until("the instances are removed", || {
             !node.admin_ok("GET", READ).text().contains("127.0.0.9")
         });
-        until("no long poll is held", || metric(node, "nacre_config_long_polls") == 0.0);
+        until("no long poll is held", || metric_value(node, "nacre_config_long_polls") == 0.0);
     }
 }
 
@@ -104,24 +104,24 @@ fn open_typed_streams(node: &AuthNode, methods: &[&str], token: &str) -> Vec<Grp
 }
 
 pub fn check_password_reset_and_deletion_revoke_tokens(node: &mut AuthNode) {
-    let other_user = [node.create_user("other", "dev:*:*", "r"), unbound_token("other")];
-    let reset = [node.create_user("reset", "dev:*:*", "rw"), unbound_token("reset")];
-    let deleted = [node.create_user("deleted", "dev:*:*", "rw"), unbound_token("deleted")];
-    assert!(reset.iter().chain(&deleted).all(|token| is_accepted(node, token)));
+    let other_user = [node.create_user("other", "dev:*:*", "r"), legacy_token("other")];
+    let reset = [node.create_user("reset", "dev:*:*", "rw"), legacy_token("reset")];
+    let deleted = [node.create_user("deleted", "dev:*:*", "rw"), legacy_token("deleted")];
+    assert!(reset.iter().chain(&deleted).all(|token| is_token_accepted(node, token)));
     let mut unaffected = open_typed_streams(node, &["Subscribe"], &other_user[0]).remove(0);
 
-    let sessions = Sessions::open(node, &reset[0]);
+    let sessions = LongLivedSessions::open(node, &reset[0]);
     node.admin_ok("PUT", "/v3/auth/user?username=reset&newPassword=second-secret");
-    assert!(is_revoked(node, "reset", &reset[0]));
+    assert!(is_token_revoked(node, "reset", &reset[0]));
     sessions.assert_ended(node);
-    let sessions = Sessions::open(node, &deleted[1]);
+    let sessions = LongLivedSessions::open(node, &deleted[1]);
     node.admin_ok("DELETE", "/v3/auth/user?username=deleted");
-    assert!(is_revoked(node, "deleted", &deleted[0]));
+    assert!(is_token_revoked(node, "deleted", &deleted[0]));
     sessions.assert_ended(node);
     unaffected.next(WAIT).expect("another user's stream continues");
 
     node.admin_ok("POST", &format!("/v3/auth/user?username=deleted&password={PASSWORD}"));
-    assert!(!is_accepted(node, &node.login("deleted", PASSWORD)), "no role is inherited");
+    assert!(!is_token_accepted(node, &node.login("deleted", PASSWORD)), "no role is inherited");
     node.admin_ok("POST", "/v3/auth/role?role=other&username=deleted");
     // A login with the new password must succeed even if it still carries the revoked token.
     let login =
@@ -134,9 +134,9 @@ pub fn check_password_reset_and_deletion_revoke_tokens(node: &mut AuthNode) {
             node.server.kill();
             node.server.start_again();
         }
-        assert!(reset.iter().all(|token| is_revoked(node, "reset", token)));
-        assert!(deleted.iter().all(|token| is_revoked(node, "deleted", token)));
-        assert!(other_user.iter().chain([&renewed]).all(|token| is_accepted(node, token)));
+        assert!(reset.iter().all(|token| is_token_revoked(node, "reset", token)));
+        assert!(deleted.iter().all(|token| is_token_revoked(node, "deleted", token)));
+        assert!(other_user.iter().chain([&renewed]).all(|token| is_token_accepted(node, token)));
     }
 }
 
@@ -168,7 +168,7 @@ pub fn check_well_known_passwords_are_reported(node: &mut AuthNode) {
     let user = node.create_user("plain", "dev:*:*", "r");
     node.admin_ok("PUT", "/v3/auth/user?username=nacos&newPassword=nacos");
     node.admin_token = node.login("nacos", "nacos");
-    until("the metric is set", || metric(node, METRIC) == 1.0);
+    until("the metric is set", || metric_value(node, METRIC) == 1.0);
     assert!(status(node) && node.server.log_tail().contains("well-known password"));
     assert_eq!(
         (console(node, &node.admin_token), console(node, &user)),
@@ -178,5 +178,5 @@ pub fn check_well_known_passwords_are_reported(node: &mut AuthNode) {
     node.admin_ok("PUT", &format!("/v3/auth/user?username=nacos&newPassword={PASSWORD}"));
     node.admin_token = node.login("nacos", PASSWORD);
     assert!(!status(node) && console(node, &node.admin_token) == json!([]));
-    until("the metric is cleared", || metric(node, METRIC) == 0.0);
+    until("the metric is cleared", || metric_value(node, METRIC) == 0.0);
 }

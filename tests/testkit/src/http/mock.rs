@@ -90,7 +90,7 @@ impl MockServer {
             for stream in listener.incoming().flatten() {
                 connections.fetch_add(1, SeqCst);
                 let handler = handler.clone();
-                thread::spawn(move || serve(stream, &handler));
+                thread::spawn(move || serve_connection(stream, &handler));
             }
         });
         server
@@ -105,7 +105,7 @@ impl MockServer {
     }
 }
 
-fn serve(stream: TcpStream, handler: &Mutex<impl FnMut(&MockRequest)>) {
+fn serve_connection(stream: TcpStream, handler: &Mutex<impl FnMut(&MockRequest)>) {
     let mut reader = BufReader::new(stream);
     while let Some(request) = MockRequest::read(&mut reader) {
         handler.lock().expect("the handler has not panicked")(&request);

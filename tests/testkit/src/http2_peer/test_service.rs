@@ -39,7 +39,7 @@ enum Reply {
 }
 
 #[derive(Default)]
-struct Call {
+struct CallState {
     /// The response's headers and trailers as header blocks, if they differ from the defaults.
     custom_blocks: Option<(Vec<u8>, Vec<u8>)>,
     payload_bytes: usize,
@@ -47,7 +47,7 @@ struct Call {
 
 #[derive(Default)]
 pub struct TestService {
-    calls: HashMap<u32, Call>,
+    calls: HashMap<u32, CallState>,
     replies: Vec<(u32, Reply)>,
     is_compressed: bool,
 }
@@ -79,7 +79,7 @@ impl Service for TestService {
         // A streaming call requests compression only after our headers are sent, so announce gzip.
         let is_custom = common != (head.len(), trailers.len()) || method.id == OUTPUT;
         let custom_blocks = is_custom.then_some((head, trailers));
-        self.calls.insert(stream, Call { custom_blocks, payload_bytes: 0 });
+        self.calls.insert(stream, CallState { custom_blocks, payload_bytes: 0 });
     }
 
     fn response_head(&mut self, stream: u32) -> HeaderBlock<'_> {
@@ -93,7 +93,7 @@ impl Service for TestService {
     fn on_message(&mut self, stream: u32, method: Method, message: &[u8]) {
         let is_compressed = std::mem::take(&mut self.is_compressed);
         let replies = match method.id {
-            EMPTY => Ok(vec![last_message(&())]),
+            EMPTY => Ok(vec![final_reply(&())]),
             UNARY => self.handle_unary(stream, message, is_compressed),
             INPUT => self.handle_streaming_input(stream, message, is_compressed),
             _ => handle_streaming_output(message),
@@ -107,7 +107,7 @@ impl Service for TestService {
     fn on_half_close(&mut self, stream: u32, method: Method) {
         let reply = if method.id == INPUT {
             let sum = self.calls.get(&stream).map_or(0, |call| call.payload_bytes);
-            last_message(&StreamingInputCallResponse { aggregated_payload_size: sum as i32 })
+            final_reply(&StreamingInputCallResponse { aggregated_payload_size: sum as i32 })
         } else {
             Reply::End
         };
@@ -130,7 +130,7 @@ fn gzip_header_blocks() -> (Vec<u8>, Vec<u8>) {
     (head, trailers)
 }
 
-impl Call {
+impl CallState {
     fn header_blocks(&self) -> (HeaderBlock<'_>, HeaderBlock<'_>) {
         match &self.custom_blocks {
             Some((head, trailers)) => (HeaderBlock::Plain(head), HeaderBlock::Plain(trailers)),
@@ -139,24 +139,24 @@ impl Call {
     }
 }
 
-fn last_message(message: &impl Message) -> Reply {
+fn final_reply(message: &impl Message) -> Reply {
     Reply::Message { bytes: message.encode_to_vec(), compressed: false, is_last: true }
 }
 
-fn payload(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Reply {
+fn zero_payload_reply(size: i32, compressed: Option<BoolValue>, is_last: bool) -> Reply {
     let payload = Some(Payload { body: vec![0; size as usize] });
     let compressed = compressed.is_some_and(|flag| flag.value);
     Reply::Message { bytes: Response { payload }.encode_to_vec(), compressed, is_last }
 }
 
-fn echo_status(status: EchoStatus) -> Reply {
+fn echo_status_reply(status: EchoStatus) -> Reply {
     // The interop cases request no other status.
     assert_eq!(status.code, Status::Unknown as i32);
     Reply::Fail(Status::Unknown, status.message)
 }
 
 /// Rejects a message whose compression differs from what it declares.
-fn check_compression(expected: Option<BoolValue>, is_compressed: bool) -> Option<Reply> {
+fn compression_error(expected: Option<BoolValue>, is_compressed: bool) -> Option<Reply> {
     let is_wrong = expected.is_some_and(|expected| expected.value != is_compressed);
     let text = format!("the message came with compression: {is_compressed}");
     is_wrong.then_some(Reply::Fail(Status::InvalidArgument, text))
@@ -166,8 +166,8 @@ fn handle_streaming_output(message: &[u8]) -> Result<Vec<Reply>, DecodeError> {
     let request = StreamingOutputCallRequest::decode(message)?;
     let parameters = request.response_parameters.into_iter();
     let mut replies: Vec<_> =
-        parameters.map(|entry| payload(entry.size, entry.compressed, false)).collect();
-    replies.extend(request.response_status.map(echo_status));
+        parameters.map(|entry| zero_payload_reply(entry.size, entry.compressed, false)).collect();
+    replies.extend(request.response_status.map(echo_status_reply));
     Ok(replies)
 }
 
@@ -179,15 +179,15 @@ impl TestService {
         is_compressed: bool,
     ) -> Result<Vec<Reply>, DecodeError> {
         let request = SimpleRequest::decode(message)?;
-        let rejection = check_compression(request.expect_compressed, is_compressed);
-        if let Some(failure) = rejection.or(request.response_status.map(echo_status)) {
+        let rejection = compression_error(request.expect_compressed, is_compressed);
+        if let Some(failure) = rejection.or(request.response_status.map(echo_status_reply)) {
             return Ok(vec![failure]);
         }
         let call = self.calls.get_mut(&stream);
         if let Some(call) = call.filter(|_| request.response_compressed.is_some()) {
             call.custom_blocks.get_or_insert_with(gzip_header_blocks);
         }
-        Ok(vec![payload(request.response_size, request.response_compressed, true)])
+        Ok(vec![zero_payload_reply(request.response_size, request.response_compressed, true)])
     }
 
     fn handle_streaming_input(
@@ -200,7 +200,7 @@ impl TestService {
         if let Some(call) = self.calls.get_mut(&stream) {
             call.payload_bytes += request.payload.map_or(0, |payload| payload.body.len());
         }
-        Ok(check_compression(request.expect_compressed, is_compressed).into_iter().collect())
+        Ok(compression_error(request.expect_compressed, is_compressed).into_iter().collect())
     }
 
     pub fn reply(&mut self, connection: &mut Connection, codec: &mut Codec, out: &mut Vec<u8>) {

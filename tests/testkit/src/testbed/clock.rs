@@ -27,11 +27,11 @@ impl Clock {
     /// Preloads the clock shim at the node's next start, so its clock can be shifted at run time.
     pub fn enable(&self) {
         if !self.control.exists() {
-            self.shift(0);
+            self.set_offset(0);
         }
     }
 
-    pub fn shift(&self, seconds: i64) {
+    pub fn set_offset(&self, seconds: i64) {
         let draft = self.control.with_extension("new");
         fs::write(&draft, seconds.to_string()).expect("write the clock shift");
         fs::rename(draft, &self.control).expect("shift the clock");

@@ -52,12 +52,12 @@ impl Rule {
         Self { to: Some(node), ..self }
     }
 
-    pub fn kind(self, kind: ConnectionKind) -> Self {
-        Self { kind: Some(kind), ..self }
+    pub fn with_kind(self, with_kind: ConnectionKind) -> Self {
+        Self { kind: Some(with_kind), ..self }
     }
 
-    pub fn age(self, age: ConnectionAge) -> Self {
-        Self { age: Some(age), ..self }
+    pub fn with_age(self, with_age: ConnectionAge) -> Self {
+        Self { age: Some(with_age), ..self }
     }
 
     pub fn reversed(self) -> Self {
@@ -95,7 +95,7 @@ impl Firewall {
         self.accepted - 1
     }
 
-    pub fn action(&self, connection: Connection) -> Option<RuleAction> {
+    pub fn first_matching_action(&self, connection: Connection) -> Option<RuleAction> {
         let matches = |(rule, first_new): &&(Rule, u64)| {
             let age = if connection.number < *first_new {
                 ConnectionAge::Established
@@ -110,7 +110,7 @@ impl Firewall {
         self.rules.iter().find(matches).map(|(rule, _)| rule.action)
     }
 
-    pub fn refuses(&self, node: usize) -> bool {
+    pub fn rejects_new_connections_to(&self, node: usize) -> bool {
         self.rules.iter().any(|(rule, _)| {
             matches!(rule, Rule { action: RuleAction::Reject, from: None, kind: None, .. })
                 && rule.to.is_none_or(|to| to == node)

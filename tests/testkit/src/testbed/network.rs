@@ -85,7 +85,7 @@ impl NetworkState {
     }
 
     /// Queues `bytes` on a link. Returns when their transmission ends.
-    fn transmit(&self, direction: Direction, bytes: usize) -> Instant {
+    fn schedule_transmission(&self, direction: Direction, bytes: usize) -> Instant {
         let rate = self.link(direction).bits_per_second;
         let mut state = self.lock();
         *state.bytes.entry(direction).or_default() += bytes as u64;
@@ -133,13 +133,13 @@ impl Network {
         Ipv4Addr::from_bits(subnet.ip().to_bits() + state.hosts)
     }
 
-    pub fn attach(&self, node: usize, ip: Ipv4Addr, pid: u32) {
+    pub fn attach_node(&self, node: usize, ip: Ipv4Addr, pid: u32) {
         self.state.lock().running.insert(node, (ip, pid));
         self.update_listeners();
     }
 
     /// Stops listening for a node that has exited, so that connections to it are refused.
-    pub fn detach(&self, node: usize) {
+    pub fn detach_node(&self, node: usize) {
         self.state.lock().running.remove(&node);
         self.update_listeners();
     }
@@ -149,30 +149,30 @@ impl Network {
         let mut listeners = self.listeners.lock().expect("a lock");
         let state = self.state.lock();
         let mut open = state.running.clone();
-        open.retain(|&node, _| !state.firewall.refuses(node));
+        open.retain(|&node, _| !state.firewall.rejects_new_connections_to(node));
         drop(state);
         for (_, task) in listeners.extract_if(|node, _| !open.contains_key(node)) {
             task.abort();
             let _cancelled = future::block_on(task);
         }
         for (node, (ip, _)) in open {
-            listeners.entry(node).or_insert_with(|| self.listen(node, ip));
+            listeners.entry(node).or_insert_with(|| self.spawn_listener(node, ip));
         }
     }
 
-    fn listen(&self, node: usize, ip: Ipv4Addr) -> JoinHandle<()> {
+    fn spawn_listener(&self, node: usize, ip: Ipv4Addr) -> JoinHandle<()> {
         let _context = self.runtime.enter();
         let socket = TcpSocket::new_v4().expect("a socket");
         socket.set_reuseaddr(true).expect("set SO_REUSEADDR");
         // A forked child process may hold the previous listener open until it calls exec.
         socket.set_reuseport(true).expect("set SO_REUSEPORT");
         socket.set_recv_buffer_size(RECEIVE_BUFFER_BYTES).expect("set SO_RCVBUF");
-        socket.bind(peer_address(ip)).expect("bind the proxy");
+        socket.bind(proxy_peer_address(ip)).expect("bind the proxy");
         let (listener, state) = (socket.listen(128).expect("listen"), self.state.clone());
         self.runtime.spawn(async move {
             loop {
                 let (stream, _) = listener.accept().await.expect("accept a connection");
-                tokio::spawn(forward(state.clone(), stream, node, ip));
+                tokio::spawn(forward_connection(state.clone(), stream, node, ip));
             }
         })
     }
@@ -184,7 +184,7 @@ impl Network {
     }
 
     /// Sets the link properties for data from `from` to `to` only, whichever node connected.
-    pub fn set_direction(&self, from: usize, to: usize, link: Link) {
+    pub fn set_one_way_link(&self, from: usize, to: usize, link: Link) {
         self.state.lock().links.insert((from, to), link);
     }
 
@@ -197,11 +197,11 @@ impl Network {
 
     /// Drops new connections to `node`. Its outbound connections still work.
     pub fn block_inbound(&self, node: usize) {
-        self.add_rule(Rule::DROP.to(node).age(ConnectionAge::New));
+        self.add_rule(Rule::DROP.to(node).with_age(ConnectionAge::New));
     }
 
     pub fn block_new_connections(&self, from: usize, to: usize) {
-        self.add_rule(Rule::DROP.from(from).to(to).age(ConnectionAge::New));
+        self.add_rule(Rule::DROP.from(from).to(to).with_age(ConnectionAge::New));
     }
 
     pub fn heal(&self) {
@@ -228,11 +228,11 @@ pub fn advertised_ip(ip: Ipv4Addr) -> Ipv4Addr {
     Ipv4Addr::from_bits(ip.to_bits() | ADVERTISED_BIT)
 }
 
-pub fn peer_address(ip: Ipv4Addr) -> SocketAddr {
+pub fn proxy_peer_address(ip: Ipv4Addr) -> SocketAddr {
     (advertised_ip(ip), PEER_PORT).into()
 }
 
-async fn forward(
+async fn forward_connection(
     state: NetworkState,
     mut client: TcpStream,
     to: usize,
@@ -286,7 +286,7 @@ impl ProxiedConnection {
 
     fn firewall_action(&self) -> Option<RuleAction> {
         let connection = *self.connection();
-        self.state.lock().firewall.action(connection)
+        self.state.lock().firewall.first_matching_action(connection)
     }
 
     /// Fails as soon as a rule rejects the connection, even if it is idle.
@@ -350,7 +350,7 @@ async fn relay(
                     flow.connection().kind = kind;
                     opening.take_if(|_| kind.is_some());
                 }
-                let sent = state.transmit(direction, count);
+                let sent = state.schedule_transmission(direction, count);
                 next_read = sent - QUEUE_DELAY_MAX;
                 in_flight.push_back((sent + state.link(direction).delay, buffer[..count].to_vec()));
             }

@@ -41,7 +41,7 @@ impl NodeStatus {
         self.json["store"]["cluster"].as_str().unwrap_or_default().to_owned()
     }
 
-    pub fn members(&self, is_voter: bool) -> Vec<String> {
+    pub fn sorted_voters_or_learners(&self, is_voter: bool) -> Vec<String> {
         let all = self.json["store"]["members"].as_array().into_iter().flatten();
         let selected = all.filter(|member| member["votes"] == is_voter);
         let mut addresses: Vec<String> =
@@ -108,7 +108,7 @@ impl Node {
         self.disk.preload_into(&mut command);
         self.clock.preload_into(&mut command);
         let process = command.spawn().expect("start a node");
-        self.network.attach(self.index, ip, process.id());
+        self.network.attach_node(self.index, ip, process.id());
         self.process = Some(process);
     }
 
@@ -126,7 +126,7 @@ impl Node {
     pub fn try_wait(&mut self) -> Option<ExitStatus> {
         let status = self.process.as_mut()?.try_wait().expect("poll a node")?;
         self.process = None;
-        self.network.detach(self.index);
+        self.network.detach_node(self.index);
         Some(status)
     }
 
