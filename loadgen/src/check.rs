@@ -26,11 +26,11 @@ pub struct ResponseChecker {
 impl ResponseChecker {
     /// Accepts successful responses of type `kind` whose body passes `test`.
     pub fn new(kind: &'static str, test: BodyCheck) -> Self {
-        Self { kind: Some(kind), ..Self::raw(test) }
+        Self { kind: Some(kind), ..Self::without_envelope(test) }
     }
 
     /// Accepts any message that passes `test`, without decoding it as a Nacos `Payload`.
-    pub fn raw(test: BodyCheck) -> Self {
+    pub fn without_envelope(test: BodyCheck) -> Self {
         Self {
             kind: None,
             check_body: test,
@@ -41,7 +41,7 @@ impl ResponseChecker {
         }
     }
 
-    pub fn any_success(kind: &'static str) -> Self {
+    pub fn accept_any(kind: &'static str) -> Self {
         Self::new(kind, Box::new(|_| Ok(())))
     }
 
@@ -102,7 +102,7 @@ mod tests {
     use super::*;
     use nacre_proto::client::response::ServiceListResponse;
 
-    fn payload(kind: &str, body: &str) -> Vec<u8> {
+    fn encode_payload(kind: &str, body: &str) -> Vec<u8> {
         let mut out = Vec::new();
         envelope::encode(kind, "", &[], body.as_bytes(), &mut out);
         out
@@ -110,14 +110,14 @@ mod tests {
 
     #[test]
     fn accepts_only_successful_responses_of_expected_type() {
-        let mut checker = ResponseChecker::any_success("HealthCheckResponse");
-        let good = payload("HealthCheckResponse", r#"{"resultCode":200}"#);
+        let mut checker = ResponseChecker::accept_any("HealthCheckResponse");
+        let good = encode_payload("HealthCheckResponse", r#"{"resultCode":200}"#);
         assert!(checker.check(&good) && checker.check(&good));
         assert_eq!(checker.errors(), (0, None));
         for bad in [
-            payload("HealthCheckResponse", r#"{"resultCode":500,"errorCode":301}"#),
-            payload("InstanceResponse", r#"{"resultCode":200}"#),
-            payload("HealthCheckResponse", "{"),
+            encode_payload("HealthCheckResponse", r#"{"resultCode":500,"errorCode":301}"#),
+            encode_payload("InstanceResponse", r#"{"resultCode":200}"#),
+            encode_payload("HealthCheckResponse", "{"),
             vec![0xff],
         ] {
             assert!(!checker.check(&bad));
@@ -128,15 +128,15 @@ mod tests {
     }
 
     #[test]
-    fn checks_each_distinct_body() {
+    fn cached_valid_response_does_not_hide_a_different_invalid_one() {
         let test = |body: &[u8]| {
             let list: ServiceListResponse = serde_json::from_slice(body).unwrap();
             if list.count == 2 { Ok(()) } else { Err(format!("count {}", list.count)) }
         };
         let mut checker = ResponseChecker::new("ServiceListResponse", Box::new(test));
-        assert!(checker.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
-        assert!(!checker.check(&payload("ServiceListResponse", r#"{"count":1}"#)));
-        assert!(checker.check(&payload("ServiceListResponse", r#"{"count":2}"#)));
+        assert!(checker.check(&encode_payload("ServiceListResponse", r#"{"count":2}"#)));
+        assert!(!checker.check(&encode_payload("ServiceListResponse", r#"{"count":1}"#)));
+        assert!(checker.check(&encode_payload("ServiceListResponse", r#"{"count":2}"#)));
         assert_eq!(checker.errors().0, 1);
     }
 }

@@ -199,7 +199,7 @@ impl CommonArgs {
                     break;
                 }
                 let report = run(&self.build_target(at)?, round)?;
-                print_stdout(&report.text())?;
+                print_stdout(&report.render())?;
                 clean &= report.is_success();
                 if let Some(dir) = &self.out {
                     let name = format!("{}-{scenario}-{round}", self.targets[at].name);
@@ -238,7 +238,7 @@ impl CommonArgs {
     }
 }
 
-fn run_name(scenario: &str, round: usize) -> String {
+fn unique_service_prefix(scenario: &str, round: usize) -> String {
     format!("{scenario}-{}-{round}", std::process::id())
 }
 

@@ -132,7 +132,7 @@ impl EventLoop {
     /// Limits the number of sends between two socket reads. Each send delays the reading of
     /// responses by about 10 µs (on loopback, delivery happens inside the send call), which adds up
     /// with many clients. The limit also gives the server less work at a time.
-    pub fn limit_sends(&mut self, sends: usize) {
+    pub fn set_sends_per_iteration(&mut self, sends: usize) {
         self.sends_per_iteration = sends.max(1);
     }
 
@@ -163,7 +163,7 @@ impl EventLoop {
         (std::mem::take(&mut self.lost_count), std::mem::take(&mut self.loss_reasons))
     }
 
-    pub fn traffic(&self) -> Traffic {
+    pub fn traffic_bytes(&self) -> Traffic {
         self.traffic
     }
 
@@ -267,12 +267,12 @@ impl EventLoop {
         let (node, team) = (self.sockets[at].node, &self.target.team);
         let address = self.target.node_address(node);
         self.tls.start_connection(at, (node > 0).then_some(address.ip()));
-        let source = self.sources.get(at * team.size() + team.index());
+        let source = self.sources.for_client(at * team.size() + team.index());
         self.engine.connect(at as u32, address.into(), source);
     }
 
     /// Waits until all threads reach the barrier, running the event loop meanwhile.
-    pub fn barrier(&mut self, scenario: &mut impl Scenario) -> io::Result<()> {
+    pub fn wait_at_barrier(&mut self, scenario: &mut impl Scenario) -> io::Result<()> {
         self.target.team.clone().barrier(|| self.run_once(team::POLL_INTERVAL, scenario))
     }
 
@@ -309,7 +309,7 @@ impl EventLoop {
             if link.connected && !link.sending && !link.closed && has_output {
                 let output = self.tls.encrypt(client, session.take_output());
                 if output.is_empty() {
-                    self.script.recycle(output);
+                    self.script.recycle_buffer(output);
                     continue;
                 }
                 link.sending = true;
@@ -348,7 +348,7 @@ impl EventLoop {
                 }
                 engine::SocketEvent::Sent(buffer) => {
                     *sending -= usize::from(std::mem::take(&mut link.sending));
-                    script.recycle(buffer);
+                    script.recycle_buffer(buffer);
                     None
                 }
                 engine::SocketEvent::Received(_) if link.closed => return,

@@ -68,7 +68,7 @@ impl Engine {
             let left = sockets.max(1) - at * ring_sockets;
             rings.push(Ring::new(left.min(ring_sockets), at == 0)?);
         }
-        let others = if count > 1 { Some(completion_epoll(&rings[1..])?) } else { None };
+        let others = if count > 1 { Some(create_completion_epoll(&rings[1..])?) } else { None };
         Ok(Self { rings, ring_sockets, other_rings_epoll: others })
     }
 
@@ -99,7 +99,7 @@ impl Engine {
     /// [`Engine::drain_events`] then returns the events.
     pub fn wait(&mut self, timeout: Duration) -> io::Result<()> {
         let (first, rest) = self.rings.split_first_mut().expect("an engine has a ring");
-        let mut busy = first.must_rearm();
+        let mut busy = first.has_receives_to_rearm();
         for ring in &mut *rest {
             busy |= ring.submit()?;
         }
@@ -145,7 +145,7 @@ fn nofile_limit() -> io::Result<usize> {
     Ok(usize::try_from(limit.rlim_cur).unwrap_or(usize::MAX))
 }
 
-fn completion_epoll(rings: &[Ring]) -> io::Result<OwnedFd> {
+fn create_completion_epoll(rings: &[Ring]) -> io::Result<OwnedFd> {
     // SAFETY: no pointers; a new descriptor or -1.
     let fd = unsafe { libc::epoll_create1(libc::EPOLL_CLOEXEC) };
     if fd < 0 {

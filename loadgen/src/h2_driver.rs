@@ -71,7 +71,7 @@ pub fn block_on<T>(target: &Target, work: impl Future<Output = io::Result<T>>) -
 
 /// Waits until all threads reach the barrier, without blocking this thread's other tasks.
 pub async fn barrier(team: &ThreadGroup) -> io::Result<()> {
-    team.arrive();
+    team.arrive_at_barrier();
     while !team.all_arrived()? {
         sleep(team::POLL_INTERVAL).await;
     }

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 use std::{fs, io};
 
 #[derive(Debug, Clone)]
-pub struct ProcessProbe(Source);
+pub struct ProcessProbe(Target);
 
 #[derive(Debug, Clone)]
-enum Source {
+enum Target {
     ProcDir(String),
     /// A file with the current process id, read at each measurement.
     PidFile(PathBuf),
@@ -19,7 +19,7 @@ enum Source {
 
 impl ProcessProbe {
     pub fn from_pid(pid: u32) -> io::Result<Self> {
-        let probe = Self(Source::ProcDir(format!("/proc/{pid}")));
+        let probe = Self(Target::ProcDir(format!("/proc/{pid}")));
         let context = |error| io::Error::other(format!("process {pid}: {error}"));
         probe.cpu_ns().map_err(context)?;
         Ok(probe)
@@ -30,10 +30,10 @@ impl ProcessProbe {
     pub fn parse(text: &str) -> io::Result<Self> {
         if text.contains(',') {
             let probes = text.split(',').map(Self::parse).collect::<io::Result<_>>()?;
-            return Ok(Self(Source::Cluster(probes)));
+            return Ok(Self(Target::Cluster(probes)));
         }
         if let Some(path) = text.strip_prefix('@') {
-            let probe = Self(Source::PidFile(path.into()));
+            let probe = Self(Target::PidFile(path.into()));
             probe.cpu_ns()?;
             return Ok(probe);
         }
@@ -42,19 +42,19 @@ impl ProcessProbe {
     }
 
     pub fn current_process() -> Self {
-        Self(Source::ProcDir("/proc/self".to_owned()))
+        Self(Target::ProcDir("/proc/self".to_owned()))
     }
 
     pub fn current_thread() -> Self {
-        Self(Source::Thread)
+        Self(Target::Thread)
     }
 
     fn proc_dir(&self) -> io::Result<String> {
         match &self.0 {
-            Source::ProcDir(dir) => Ok(dir.clone()),
-            Source::PidFile(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
-            Source::Thread => Ok("/proc/thread-self".to_owned()),
-            Source::Cluster(_) => Err(io::Error::other("several processes have no one folder")),
+            Target::ProcDir(dir) => Ok(dir.clone()),
+            Target::PidFile(path) => Ok(format!("/proc/{}", fs::read_to_string(path)?.trim())),
+            Target::Thread => Ok("/proc/thread-self".to_owned()),
+            Target::Cluster(_) => Err(io::Error::other("several processes have no one folder")),
         }
     }
 
@@ -73,13 +73,13 @@ impl ProcessProbe {
             text.split_whitespace().nth(field).and_then(|ns| ns.parse::<u64>().ok()).unwrap_or(0)
         };
         match &self.0 {
-            Source::Cluster(all) => {
+            Target::Cluster(all) => {
                 return all.iter().map(|it| it.sum_schedstat_field(field)).sum();
             }
-            Source::Thread => {
+            Target::Thread => {
                 return Ok(parse(&fs::read_to_string("/proc/thread-self/schedstat")?));
             }
-            Source::ProcDir(_) | Source::PidFile(_) => {}
+            Target::ProcDir(_) | Target::PidFile(_) => {}
         }
         let mut sum = 0;
         for task in fs::read_dir(format!("{}/task", self.proc_dir()?))? {
@@ -95,7 +95,7 @@ impl ProcessProbe {
     }
 
     pub fn resident_bytes(&self) -> io::Result<u64> {
-        if let Source::Cluster(all) = &self.0 {
+        if let Target::Cluster(all) = &self.0 {
             return all.iter().map(Self::resident_bytes).sum();
         }
         let status = fs::read_to_string(format!("{}/status", self.proc_dir()?))?;

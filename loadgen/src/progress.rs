@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shows_recent_rate_and_estimates_time_left_from_mean_rate() {
+    fn progress_shows_recent_rate_and_estimates_time_left_from_mean_rate() {
         let mut progress = ProgressBar::new("clients", 0, 1_000, 0);
         progress.last_shown = (1_000_000_000, 100);
         let line = progress.status_line(500, 2_000_000_000);

@@ -9,19 +9,19 @@ const ID_SEARCH_BYTES: usize = 96;
 /// The `requestId` of a push, found by text search instead of JSON parsing. That is safe because
 /// the pushed lists contain our own instances, whose metadata has no such key.
 pub fn request_id(body: &[u8]) -> Option<&str> {
-    let (start, end) = id_range(body)?;
+    let (start, end) = request_id_range(body)?;
     std::str::from_utf8(&body[start..end]).ok()
 }
 
 pub fn split_around_request_id(body: &[u8]) -> (&[u8], &[u8]) {
-    match id_range(body) {
+    match request_id_range(body) {
         Some((start, end)) => (&body[..start], &body[end..]),
         None => (body, &[]),
     }
 }
 
 /// Returns the byte range of the `requestId` value. Assumes that the id has no JSON escapes.
-fn id_range(body: &[u8]) -> Option<(usize, usize)> {
+fn request_id_range(body: &[u8]) -> Option<(usize, usize)> {
     const KEY: &[u8] = br#""requestId":"#;
     let head = &body[..body.len().min(ID_SEARCH_BYTES)];
     let tail_at = body.len().saturating_sub(ID_SEARCH_BYTES);

@@ -85,8 +85,8 @@ impl Report {
     }
 
     /// Adds latencies over time and a line with their percentiles, unless the series is empty.
-    pub fn series(&mut self, name: &'static str, label: &str, series: &Series) {
-        self.add_slices(name, label, series.total(), series.slices());
+    pub fn add_series(&mut self, name: &'static str, label: &str, add_series: &Series) {
+        self.add_slices(name, label, add_series.total_histogram(), add_series.slices());
     }
 
     /// Adds a histogram of nanoseconds as a series with a single interval of length `time`.
@@ -136,7 +136,7 @@ impl Report {
         self.failures.is_empty()
     }
 
-    pub fn get(&self, name: &str) -> Option<f64> {
+    pub fn value(&self, name: &str) -> Option<f64> {
         self.figures.get(name)?.as_f64()
     }
 
@@ -149,7 +149,7 @@ impl Report {
         self.figures.iter().filter(|(_, value)| value.is_number()).map(|(name, _)| name.as_str())
     }
 
-    pub fn text(&self) -> String {
+    pub fn render(&self) -> String {
         let mut text = format!("{}\n", self.title());
         let lines = self.lines.iter().map(|line| (line.label.clone(), line.text.clone()));
         text += &format_table(&lines.collect::<Vec<_>>());
@@ -171,7 +171,7 @@ fn format_table(lines: &[(String, String)]) -> String {
 pub(crate) fn merge_histograms(slices: &[TimeSlice]) -> Histogram<u64> {
     let mut total = new_latency_histogram();
     for slice in slices {
-        total.add(slice.histogram()).expect("one set of bounds");
+        total.add(slice.decode_histogram()).expect("one set of bounds");
     }
     total
 }
@@ -200,14 +200,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn failure_fails_the_run_but_note_does_not() {
+    fn reported_failure_fails_the_run_but_a_note_does_not() {
         let mut report = Report::new("nacre", "test", "one thing".into());
         report.add_figure("x", 1.5, "an x", "1.5".into());
         report.add_note("look here".into());
         assert!(report.is_success());
         report.fail("lost 1".into());
-        assert!(!report.is_success() && report.text().contains("FAULT: lost 1"));
-        assert!(report.text().starts_with("nacre test: one thing\n  an x  1.5\n  NOTE: look"));
-        assert_eq!(report.get("x"), Some(1.5));
+        assert!(!report.is_success() && report.render().contains("FAULT: lost 1"));
+        assert!(report.render().starts_with("nacre test: one thing\n  an x  1.5\n  NOTE: look"));
+        assert_eq!(report.value("x"), Some(1.5));
     }
 }

@@ -103,7 +103,7 @@ impl Target {
         ((client + self.team.index()) % self.node_count()) as u8
     }
 
-    fn check_one_per_thread(&self, count: usize, what: &str) -> io::Result<()> {
+    fn check_enough_for_threads(&self, count: usize, what: &str) -> io::Result<()> {
         match self.threads {
             threads if threads <= count.max(1) => Ok(()),
             threads => {
@@ -147,10 +147,10 @@ impl Target {
 
 fn report_lost_connections(drive: &EventLoop, report: &mut Report) {
     let (lost, reasons) = drive.lost_connections();
-    report_losses(lost, reasons, report);
+    report_conn_loss(lost, reasons, report);
 }
 
-fn report_losses(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report) {
+fn report_conn_loss(lost: u64, reasons: &BTreeMap<String, u64>, report: &mut Report) {
     if lost > 0 {
         report.fail(format!("{lost} connections lost: {reasons:?}"));
     }

@@ -19,7 +19,7 @@ pub fn new_latency_histogram() -> Histogram<u64> {
 }
 
 /// Records a latency; more than a minute counts as a minute.
-pub fn record(histogram: &mut Histogram<u64>, ns: u64) {
+pub fn record_latency(histogram: &mut Histogram<u64>, ns: u64) {
     histogram.saturating_record(ns.max(1));
 }
 
@@ -40,7 +40,7 @@ impl TimeSlice {
         Self { start, length, bytes }
     }
 
-    pub fn histogram(&self) -> Histogram<u64> {
+    pub fn decode_histogram(&self) -> Histogram<u64> {
         Deserializer::new().deserialize(&mut self.bytes.as_slice()).expect("encoded in `new`")
     }
 }
@@ -83,8 +83,8 @@ impl Series {
         if now_ns >= self.current_from_ns + self.interval_ns {
             self.finish_interval(now_ns);
         }
-        record(&mut self.current, latency_ns);
-        record(&mut self.total, latency_ns);
+        record_latency(&mut self.current, latency_ns);
+        record_latency(&mut self.total, latency_ns);
     }
 
     fn finish_interval(&mut self, now_ns: u64) {
@@ -101,7 +101,7 @@ impl Series {
         self.current_from_ns += passed;
     }
 
-    pub fn total(&self) -> &Histogram<u64> {
+    pub fn total_histogram(&self) -> &Histogram<u64> {
         &self.total
     }
 
@@ -136,9 +136,9 @@ mod tests {
         assert_eq!(starts, [0, 1, 4]);
         let mut sum = new_latency_histogram();
         for slice in &slices {
-            sum.add(slice.histogram()).unwrap();
+            sum.add(slice.decode_histogram()).unwrap();
         }
-        assert_eq!(&sum, series.total());
+        assert_eq!(&sum, series.total_histogram());
         series.restart(20_000_000_000, Duration::from_secs(1_200));
         assert!(series.is_empty() && series.slices().is_empty());
         assert_eq!(series.interval_ns, 10_000_000_000);

@@ -217,7 +217,7 @@ impl Session {
     fn start_call(&mut self, script: &mut Shared, message: &[u8], tag: u32, intended_ns: u64) {
         let stream = self.next_stream;
         self.next_stream += 2;
-        self.reserve_output(script);
+        self.ensure_output_buffer(script);
         let block = script.unary_header_block(self.no_dynamic_table, self.sent_literals);
         self.sent_literals = true;
         self.put_headers(stream, block);
@@ -238,14 +238,14 @@ impl Session {
         self.push_stream = self.next_stream;
         self.next_stream += 2;
         self.push_window = self.stream_window;
-        self.reserve_output(script);
+        self.ensure_output_buffer(script);
         let block = script.stream_block(self.no_dynamic_table);
         self.put_headers(self.push_stream, block);
         self.push_window -= script.setup.len() as i64;
         self.put_data(self.push_stream, 0, &script.setup);
     }
 
-    fn reserve_output(&mut self, script: &mut Shared) {
+    fn ensure_output_buffer(&mut self, script: &mut Shared) {
         if self.out.capacity() == 0 {
             self.out = script.take_buffer();
         }
@@ -275,7 +275,7 @@ impl Session {
     /// Acknowledges a push with the matching `…Response` type and its `requestId`. Returns false if
     /// the send window or the output buffer is full, which a correct server never causes.
     pub fn acknowledge(&mut self, script: &mut Shared, push_kind: &str, request_id: &str) -> bool {
-        self.reserve_output(script);
+        self.ensure_output_buffer(script);
         let message = script.encode_ack(push_kind, request_id);
         let len = message.len() as i64;
         let can_send = self.window.min(self.push_window) >= len && self.out.len() < OUT_BYTES_MAX;
@@ -283,7 +283,7 @@ impl Session {
             self.push_window -= len;
             self.put_data(self.push_stream, 0, &message);
         }
-        script.recycle(message);
+        script.recycle_buffer(message);
         can_send
     }
 }

@@ -92,7 +92,7 @@ impl ThreadGroup {
         self.shared.epoch.elapsed().as_nanos() as u64
     }
 
-    pub fn share(&self, total: usize) -> usize {
+    pub fn thread_share(&self, total: usize) -> usize {
         share(total, self.index, self.size())
     }
 
@@ -100,7 +100,7 @@ impl ThreadGroup {
         if self.size() == 1 { run.to_owned() } else { format!("{run}-t{}", self.index) }
     }
 
-    pub fn arrive(&self) {
+    pub fn arrive_at_barrier(&self) {
         self.shared.reached[self.index].fetch_add(1, Ordering::SeqCst);
     }
 
@@ -118,7 +118,7 @@ impl ThreadGroup {
     /// Waits until all threads reach the barrier. Meanwhile calls `poll` repeatedly to run this
     /// thread's event loop; each call should block for at most [`POLL_INTERVAL`].
     pub fn barrier(&self, mut poll: impl FnMut() -> io::Result<()>) -> io::Result<()> {
-        self.arrive();
+        self.arrive_at_barrier();
         while !self.all_arrived()? {
             poll()?;
         }
@@ -148,7 +148,7 @@ mod tests {
     fn no_thread_passes_a_barrier_early() {
         let total = AtomicUsize::new(0);
         let seen = ThreadGroup::run(3, |team| {
-            total.fetch_add(team.share(10), Ordering::SeqCst);
+            total.fetch_add(team.thread_share(10), Ordering::SeqCst);
             wait_at_barrier(&team)?;
             Ok((team.index(), total.load(Ordering::SeqCst)))
         });

@@ -115,7 +115,7 @@ pub struct ServiceInfo {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct FuzzyContext {
+pub struct FuzzyServiceChange {
     /// `namespace@@group@@service`.
     pub service_key: String,
     /// `ADD_SERVICE` or `DELETE_SERVICE`.
@@ -124,7 +124,7 @@ pub struct FuzzyContext {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct ConfigContext {
+pub struct FuzzyConfigChange {
     /// `dataId+group+tenant`.
     pub group_key: String,
     /// `ADD_CONFIG` or `DELETE_CONFIG`.

@@ -96,7 +96,7 @@ form!(ListenContext {
 
 impl<'a> Value<'a> for Option<Vec<ListenContext<'a>>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
-        read_list(scan, |scan| match form::read(scan)? {
+        read_list(scan, |scan| match form::read_form(scan)? {
             Some(context) => Ok(Some(context)),
             // Reject a null element now: Nacos accepts it, but fails when it first uses it.
             None => Err(scan.error("expected a listen context, found null")),

@@ -10,7 +10,7 @@ pub(crate) trait FromJsonObject<'a>: Default {
 }
 
 /// Reads one JSON object into `F`. Returns `None` for JSON null.
-pub(crate) fn read<'a, F: FromJsonObject<'a>>(
+pub(crate) fn read_form<'a, F: FromJsonObject<'a>>(
     scan: &mut Scanner<'a>,
 ) -> Result<Option<F>, ParseError> {
     if scan.consume_null()? {
@@ -27,7 +27,7 @@ pub(crate) fn parse<'a, F: FromJsonObject<'a>>(body: &'a [u8]) -> Result<Option<
     if scan.is_at_end() {
         return Err(scan.error("the body is empty"));
     }
-    read(&mut scan)
+    read_form(&mut scan)
 }
 
 /// Implements [`FromJsonObject`] for a struct from a list of `"wireName" => field` pairs.
@@ -44,7 +44,7 @@ macro_rules! form {
                         self.$field = $crate::value::Value::read(scan)
                             .map_err(|error| error.with_field_name($wire))?;
                     })*
-                    _ => scan.skip()?,
+                    _ => scan.skip_value()?,
                 }
                 Ok(())
             }

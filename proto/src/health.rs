@@ -22,7 +22,7 @@ impl<'a> FromJsonObject<'a> for HealthParams {
             "max" => self.max = Value::read(scan)?,
             "min" => self.min = Value::read(scan)?,
             "factor" => self.factor = Value::read(scan)?,
-            _ => scan.skip()?,
+            _ => scan.skip_value()?,
         }
         Ok(())
     }
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parses_switch_parameters() {
+    fn parses_health_check_params_from_switch_json() {
         let params = HealthParams::parse(r#"{"max":5000,"min":"500","factor":0.85}"#).unwrap();
         assert_eq!(params, Some(HealthParams { max: 5_000, min: 500, factor: 0.85 }));
         assert!(HealthParams::parse(r#"{"max":[]}"#).is_err());

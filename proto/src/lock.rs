@@ -46,7 +46,7 @@ form!(LockInstance {
 
 impl<'a> Value<'a> for Option<LockInstance<'a>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
-        form::read(scan)
+        form::read_form(scan)
     }
 }
 

@@ -61,13 +61,13 @@ impl Default for Instance<'_> {
 
 impl<'a> Value<'a> for Option<Instance<'a>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
-        form::read(scan)
+        form::read_form(scan)
     }
 }
 
 impl<'a> Value<'a> for Option<Vec<Instance<'a>>> {
     fn read(scan: &mut Scanner<'a>) -> Result<Self, ParseError> {
-        read_list(scan, |scan| match form::read(scan)? {
+        read_list(scan, |scan| match form::read_form(scan)? {
             Some(instance) => Ok(Some(instance)),
             // Reject a null element now: Nacos accepts it, but fails when it first uses it.
             None => Err(scan.error("expected an instance, found null")),

@@ -178,8 +178,8 @@ mod tests {
 
     #[test]
     fn metadata_parses_from_json_or_key_value_list() {
-        type Expected = Option<&'static [(&'static str, &'static str)]>;
-        let table: &[(&str, Expected)] = &[
+        type ExpectedPairs = Option<&'static [(&'static str, &'static str)]>;
+        let table: &[(&str, ExpectedPairs)] = &[
             ("", Some(&[])),
             ("  ", Some(&[])),
             ("{}", Some(&[])),

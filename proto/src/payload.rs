@@ -111,7 +111,7 @@ impl<'a> PayloadView<'a> {
     pub fn header(&self, name: &str) -> Option<&'a str> {
         let entries = RawHeaders { payload: Fields(self.bytes), metadata: Fields(&[]) };
         let found = entries
-            .filter_map(|bytes| parse_entry(bytes).ok())
+            .filter_map(|bytes| parse_header_entry(bytes).ok())
             .filter(|(key, _)| key.eq_ignore_ascii_case(name.as_bytes()))
             .last();
         found.and_then(|(_, value)| std::str::from_utf8(value).ok())
@@ -201,12 +201,12 @@ impl<'a> Iterator for RawHeaders<'a> {
 }
 
 fn parse_header(bytes: &[u8]) -> Result<(&str, &str), PayloadError> {
-    let (key, value) = parse_entry(bytes)?;
+    let (key, value) = parse_header_entry(bytes)?;
     Ok((decode_utf8(key, "header name")?, decode_utf8(value, "header value")?))
 }
 
 /// Parses one header map entry. A missing key or value is empty; if repeated, the last one wins.
-fn parse_entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
+fn parse_header_entry(bytes: &[u8]) -> Result<(&[u8], &[u8]), PayloadError> {
     let (mut key, mut value): (&[u8], &[u8]) = (&[], &[]);
     let mut fields = Fields(bytes);
     while let Some(field) = fields.next()? {
@@ -224,9 +224,13 @@ fn decode_utf8<'a>(bytes: &'a [u8], member: &'static str) -> Result<&'a str, Pay
 }
 
 /// The number of bytes that [`encode_head`] writes: the message size minus `body_len`.
-pub fn head_len(kind: &str, client_ip: &str, body_len: usize) -> usize {
+pub fn payload_head_len(kind: &str, client_ip: &str, body_len: usize) -> usize {
     let metadata = string_field_len(kind) + string_field_len(client_ip);
-    1 + varint_len(metadata) + metadata + 1 + varint_len(any_len(body_len)) + any_head_len(body_len)
+    1 + varint_len(metadata)
+        + metadata
+        + 1
+        + varint_len(protobuf_any_len(body_len))
+        + any_header_len(body_len)
 }
 
 /// Writes the part of a payload that precedes its JSON, without headers (servers send none). The
@@ -237,7 +241,7 @@ pub fn encode_head(kind: &str, client_ip: &str, body_len: usize, out: &mut Vec<u
     write_string_field(TYPE_TAG, kind, out);
     write_string_field(CLIENT_IP_TAG, client_ip, out);
     out.push(BODY_TAG);
-    write_varint(any_len(body_len), out);
+    write_varint(protobuf_any_len(body_len), out);
     if body_len > 0 {
         out.push(VALUE_TAG);
         write_varint(body_len, out);
@@ -256,12 +260,12 @@ fn string_field_len(text: &str) -> usize {
     if text.is_empty() { 0 } else { 1 + varint_len(text.len()) + text.len() }
 }
 
-fn any_head_len(body_len: usize) -> usize {
+fn any_header_len(body_len: usize) -> usize {
     if body_len == 0 { 0 } else { 1 + varint_len(body_len) }
 }
 
-fn any_len(body_len: usize) -> usize {
-    any_head_len(body_len) + body_len
+fn protobuf_any_len(body_len: usize) -> usize {
+    any_header_len(body_len) + body_len
 }
 
 fn varint_len(value: usize) -> usize {
@@ -297,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_input_is_an_empty_payload() {
+    fn empty_input_decodes_to_an_empty_payload() {
         let view = PayloadView::decode(b"").unwrap();
         assert_eq!((view.kind, view.client_ip, view.body), ("", "", &b""[..]));
         assert_eq!(view.header("app"), None);
@@ -352,6 +356,6 @@ mod tests {
         let mut bytes = vec![];
         encode_head("T", "", 0, &mut bytes);
         assert_eq!(bytes, [field(2, &field(3, b"T")), field(3, b"")].concat());
-        assert_eq!(head_len("T", "", 0), bytes.len());
+        assert_eq!(payload_head_len("T", "", 0), bytes.len());
     }
 }

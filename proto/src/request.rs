@@ -237,7 +237,7 @@ pub const ELEMENTS_MAX: usize = 16_384;
 
 /// An upper bound of the memory that parsing a JSON text or a list of key-value pairs allocates for
 /// its elements. Strings are not included: they take at most the size of the text.
-pub fn max_element_allocation(text: &[u8]) -> usize {
+pub fn max_parsed_element_bytes(text: &[u8]) -> usize {
     // A list may have twice the capacity that it needs, and a map is copied once.
     const OBJECT_BYTES: usize = 2 * size_of::<Instance<'_>>();
     const ELEMENT_BYTES: usize = 2 * size_of::<(Text<'_>, Text<'_>)>();
@@ -254,7 +254,7 @@ impl Kind {
     /// An upper bound of the memory that [`Request::parse`] allocates for a body.
     pub fn max_parse_allocation(self, body: &[u8]) -> usize {
         const FULL_MAP_BYTES: usize = 3 * LIST_ITEMS_MAX * size_of::<(Text<'_>, Text<'_>)>();
-        let elements = max_element_allocation(body);
+        let elements = max_parsed_element_bytes(body);
         // Cap the estimate for a config publish: most of its commas are inside the content string.
         body.len()
             + if self == Kind::ConfigPublish { elements.min(FULL_MAP_BYTES) } else { elements }
@@ -351,7 +351,7 @@ struct EmptyRequest;
 
 impl<'a> FromJsonObject<'a> for EmptyRequest {
     fn member(&mut self, _name: &str, scan: &mut Scanner<'a>) -> Result<(), ParseError> {
-        scan.skip()
+        scan.skip_value()
     }
 }
 
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn explicit_nulls_override_defaults() {
+    fn explicit_json_nulls_override_field_defaults() {
         let body = br#"{"namespace":null,"instance":{"port":null,"weight":null,"healthy":null,
             "enabled":null,"ephemeral":null,"metadata":null,"ip":null,"clusterName":null}}"#;
         let Ok(Some(Request::Instance(request))) = Request::parse(Kind::Instance, body) else {

@@ -149,13 +149,13 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    pub(crate) fn skip(&mut self) -> Result<(), ParseError> {
+    pub(crate) fn skip_value(&mut self) -> Result<(), ParseError> {
         let mut nesting = NestingStack::default();
         loop {
             let first = self.peek()?;
             if first == b'{' || first == b'[' {
                 let in_object = first == b'{';
-                if !nesting.open(in_object) {
+                if !nesting.open_level(in_object) {
                     return Err(self.error("the JSON text is nested too deeply"));
                 }
                 self.offset += 1;
@@ -188,7 +188,7 @@ impl<'a> Scanner<'a> {
                 }
                 (b'}', true) | (b']', false) => {
                     self.offset += 1;
-                    nesting.close();
+                    nesting.close_level();
                 }
                 _ => return Err(self.error("',' or a closing bracket was expected")),
             }
@@ -268,7 +268,7 @@ struct NestingStack {
 
 impl NestingStack {
     /// Opens a nesting level. Returns false if the maximum depth is reached.
-    fn open(&mut self, in_object: bool) -> bool {
+    fn open_level(&mut self, in_object: bool) -> bool {
         if self.depth == NESTING_MAX {
             return false;
         }
@@ -284,7 +284,7 @@ impl NestingStack {
         Some(self.objects[level as usize / 64] >> (level % 64) & 1 == 1)
     }
 
-    fn close(&mut self) {
+    fn close_level(&mut self) {
         self.depth -= 1;
     }
 }
@@ -295,15 +295,15 @@ mod tests {
 
     /// Returns the reason and offset of a JSON syntax error, or `None` if the text is valid.
     fn parse_error(json: &str) -> Option<(&'static str, usize)> {
-        skip(json.as_bytes()).err().map(|error| (error.reason(), error.offset()))
+        skip_json_value(json.as_bytes()).err().map(|error| (error.reason(), error.offset()))
     }
 
-    fn skip(json: &[u8]) -> Result<(), ParseError> {
-        Scanner::new(json)?.skip()
+    fn skip_json_value(json: &[u8]) -> Result<(), ParseError> {
+        Scanner::new(json)?.skip_value()
     }
 
     #[test]
-    fn well_formed_values_are_skipped() {
+    fn skipping_a_well_formed_json_value_succeeds() {
         for json in [
             "null",
             " \t\r\n{ \"a\" : [ 1 , { } , [ ] ] , \"b\" : { \"c\" : null } } ",
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_values_report_their_position() {
+    fn malformed_json_errors_report_their_position() {
         let value = "a JSON value was expected";
         let number = "a malformed number";
         for (json, reason, at) in [
@@ -370,7 +370,7 @@ mod tests {
         ] {
             assert_eq!(parse_error(json), Some((reason, at)), "{json}");
         }
-        let error = skip(b"{\"a\":\"\xff\"}").unwrap_err();
+        let error = skip_json_value(b"{\"a\":\"\xff\"}").unwrap_err();
         assert_eq!((error.reason(), error.offset()), ("the JSON text is not UTF-8", 6));
     }
 

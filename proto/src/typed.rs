@@ -15,24 +15,24 @@ use prost::encoding::{
 /// Decodes a `BatchWriteConfigsRequest` only to count its writes. A write can be two bytes on the
 /// wire but takes about 200 in memory.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct WriteCount {
+pub struct BatchWriteCount {
     #[prost(message, repeated, tag = "1")]
     pub writes: Vec<()>,
 }
 
 /// A partial view of `SaveChangeRequest`, decoded only to count its writes and plan entries.
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct DraftSize {
+pub struct DraftElementCounts {
     #[prost(string, tag = "1")]
     pub namespace: String,
     #[prost(message, repeated, tag = "5")]
     pub writes: Vec<()>,
     #[prost(message, optional, tag = "6")]
-    pub plan: Option<PlanSize>,
+    pub plan: Option<PlanElementCounts>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub struct PlanSize {
+pub struct PlanElementCounts {
     #[prost(message, repeated, tag = "1")]
     pub stages: Vec<()>,
     #[prost(message, repeated, tag = "2")]

@@ -50,7 +50,7 @@ impl<'a> Value<'a> for Option<bool> {
         match scan.read_scalar()? {
             Scalar::Null => Ok(None),
             Scalar::Bool(value) => Ok(Some(value)),
-            Scalar::Number(number) if is_integer(number) => Ok(Some(number != "0")),
+            Scalar::Number(number) if is_integer_literal(number) => Ok(Some(number != "0")),
             Scalar::Number(_) => Err(scan.error(EXPECTED)),
             Scalar::Text(text) => match text.trim() {
                 "true" | "True" | "TRUE" => Ok(Some(true)),
@@ -68,7 +68,7 @@ impl<'a> Value<'a> for i64 {
         const EXPECTED: &str = "an integer was expected";
         let value = match scan.read_scalar()? {
             Scalar::Null => Some(0),
-            Scalar::Number(number) if is_integer(number) => number.parse().ok(),
+            Scalar::Number(number) if is_integer_literal(number) => number.parse().ok(),
             Scalar::Number(number) => number.parse().ok().and_then(truncate_to_int),
             Scalar::Bool(_) => return Err(scan.error(EXPECTED)),
             Scalar::Text(text) => match text.trim() {
@@ -175,7 +175,7 @@ fn dedup_keys<V>(pairs: &mut Vec<(Text<'_>, V)>) {
     pairs.retain(|_| kept.next().unwrap_or(true));
 }
 
-fn is_integer(number: &str) -> bool {
+fn is_integer_literal(number: &str) -> bool {
     !number.bytes().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
 }
 
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn text_accepts_any_scalar_verbatim() {
+    fn text_field_accepts_any_json_scalar_verbatim() {
         let text = |text| Some(Some(Text::from(text)));
         assert_parses_as::<Option<Text>>(&[
             (r#""a""#, text("a")),
@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn flag_values_parse_like_booleans() {
+    fn values_of_a_flags_object_parse_like_boolean_fields() {
         let flags = |flags: &[(&'static str, bool)]| Some(Some(flags.iter().copied().collect()));
         assert_parses_as::<Option<Flags>>(&[
             ("null", Some(None)),

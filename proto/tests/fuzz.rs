@@ -11,7 +11,7 @@ use serde_json::Value;
 
 #[test]
 fn fuzzed_payloads_decode_like_prost() {
-    let corpus = samples::payloads().into_iter().map(|(_, _, bytes)| bytes).collect();
+    let corpus = samples::recorded_payloads().into_iter().map(|(_, _, bytes)| bytes).collect();
     fuzz(corpus, &["\u{12}", "\u{1a}", "\u{3a}", "\u{0}", "\u{13}", "\u{14}"], check_payload);
 }
 
@@ -81,7 +81,7 @@ fn assert_json_invariants(body: &[u8]) {
         judge::assert_same_setup(&setup, tree);
     }
     if let (Ok(Some(ack)), Ok(tree)) = (PushAck::parse(body), &tree) {
-        judge::assert_same_ack(&ack, tree);
+        judge::assert_same_push_ack(&ack, tree);
     }
 }
 

@@ -4,7 +4,7 @@ use crate::samples::Sample;
 use crate::{judge, samples};
 use nacre_proto::client::{self, NamedMessage, push, response};
 use nacre_proto::link::{ConnectionSetupRequest, PushAck};
-use nacre_proto::payload::{Payload, PayloadView, encode_head, head_len};
+use nacre_proto::payload::{Payload, PayloadView, encode_head, payload_head_len};
 use nacre_proto::request::{Kind, Request};
 use prost::Message;
 use serde_json::Value;
@@ -27,7 +27,7 @@ fn recorded_requests_parse_like_serde_json() {
             }
             Kind::Response => {
                 let ack = PushAck::parse(body).unwrap().unwrap();
-                judge::assert_same_ack(&ack, &json_tree(&sample));
+                judge::assert_same_push_ack(&ack, &json_tree(&sample));
                 assert!(ack.request_id.is_some(), "{sample:?}");
             }
             Kind::ServerCheck => {}
@@ -45,7 +45,7 @@ fn recorded_requests_parse_like_serde_json() {
 }
 
 #[test]
-fn samples_cover_every_sdk() {
+fn recorded_request_samples_cover_every_sdk() {
     let mut sources: Vec<_> =
         samples::load_requests().into_iter().map(|sample| sample.source).collect();
     sources.dedup();
@@ -73,7 +73,7 @@ fn find_sample(source: &str, kind: &str, containing: &str) -> Sample {
 }
 
 #[test]
-fn go_deregistration_keeps_explicit_zeroes_and_nulls() {
+fn parsing_go_deregistration_does_not_replace_zero_values_with_defaults() {
     let sample = find_sample("go-nacos-sdk-2.3.2", "InstanceRequest", "deregisterInstance");
     let request = Request::parse(Kind::Instance, sample.body.get().as_bytes()).unwrap().unwrap();
     let Request::Instance(request) = request else { panic!("{request:?}") };
@@ -85,7 +85,7 @@ fn go_deregistration_keeps_explicit_zeroes_and_nulls() {
 }
 
 #[test]
-fn java_registration_without_cluster_parses_as_none() {
+fn omitted_cluster_name_in_java_registration_parses_as_none() {
     let sample = find_sample("java-nacos-client-3.1.1", "InstanceRequest", "registerInstance");
     let request = Request::parse(Kind::Instance, sample.body.get().as_bytes()).unwrap().unwrap();
     let Request::Instance(request) = request else { panic!("{request:?}") };
@@ -96,7 +96,7 @@ fn java_registration_without_cluster_parses_as_none() {
 }
 
 #[test]
-fn ability_tables_distinguish_java_from_go() {
+fn setup_request_has_an_ability_table_from_java_but_not_from_go() {
     let setup = |source| find_sample(source, "ConnectionSetupRequest", "clientVersion");
     let java31 = setup("java-nacos-client-3.1.1");
     let java31 = ConnectionSetupRequest::parse(java31.body.get().as_bytes()).unwrap().unwrap();
@@ -118,8 +118,8 @@ fn go_detection_ack_parses_as_200_despite_success_false() {
 }
 
 #[test]
-fn recorded_payloads_are_read_as_prost_reads_them() {
-    for (_, kind, bytes) in samples::payloads() {
+fn payload_view_decodes_recorded_payloads_like_prost() {
+    for (_, kind, bytes) in samples::recorded_payloads() {
         let view = PayloadView::decode(&bytes).unwrap();
         assert_eq!(view.kind, kind);
         let owned = Payload::decode(bytes.as_slice()).unwrap();
@@ -136,14 +136,14 @@ fn recorded_payloads_are_read_as_prost_reads_them() {
 #[test]
 fn encoded_payloads_match_recorded_bytes() {
     let mut compared = 0;
-    for (from_client, kind, bytes) in samples::payloads() {
+    for (from_client, kind, bytes) in samples::recorded_payloads() {
         let view = PayloadView::decode(&bytes).unwrap();
         if view.headers().count() > 0 {
             continue;
         }
         let mut written = vec![];
         encode_head(&kind, view.client_ip, view.body.len(), &mut written);
-        assert_eq!(written.len(), head_len(&kind, view.client_ip, view.body.len()));
+        assert_eq!(written.len(), payload_head_len(&kind, view.client_ip, view.body.len()));
         written.extend_from_slice(view.body);
         assert_eq!(written, bytes, "{kind}");
         compared += usize::from(!from_client);

@@ -45,12 +45,12 @@ pub fn assert_same_request(request: &Request<'_>, tree: &Value) {
         Request::Instance(request) | Request::PersistentInstance(request) => {
             assert_same_instance_request(request, tree);
         }
-        Request::BatchInstance(request) => assert_same_batch(request, tree),
-        Request::ServiceQuery(request) => assert_same_query(request, tree),
-        Request::SubscribeService(request) => assert_same_subscribe(request, tree),
+        Request::BatchInstance(request) => assert_same_batch_request(request, tree),
+        Request::ServiceQuery(request) => assert_same_service_query(request, tree),
+        Request::SubscribeService(request) => assert_same_subscribe_request(request, tree),
         Request::ServiceList(request) => assert_same_service_list(request, tree),
         Request::NamingFuzzyWatch(request) => assert_same_fuzzy_watch(request, tree),
-        Request::ConfigPublish(request) => assert_same_publish(request, tree),
+        Request::ConfigPublish(request) => assert_same_publish_request(request, tree),
         Request::ConfigQuery(request) => {
             assert_same_config_name([&request.data_id, &request.group, &request.tenant], tree);
             assert_text_eq(&request.tag, &tree["tag"]);
@@ -68,7 +68,7 @@ pub fn assert_same_request(request: &Request<'_>, tree: &Value) {
             assert_text_eq(&instance.lock_type, &tree["lockType"]);
             assert_text_eq(&instance.owner, &tree["owner"]);
         }
-        Request::ConfigBatchListen(request) => assert_same_listen(request, tree),
+        Request::ConfigBatchListen(request) => assert_same_listen_request(request, tree),
         Request::ConfigFuzzyWatch(request) => assert_same_config_fuzzy_watch(request, tree),
     }
 }
@@ -80,7 +80,7 @@ pub fn assert_same_setup(setup: &ConnectionSetupRequest<'_>, tree: &Value) {
     assert_flags_eq(&setup.ability_table, &tree["abilityTable"]);
 }
 
-pub fn assert_same_ack(ack: &PushAck<'_>, tree: &Value) {
+pub fn assert_same_push_ack(ack: &PushAck<'_>, tree: &Value) {
     assert_text_eq(&ack.request_id, &tree["requestId"]);
     assert_int_eq(ack.result_code, &tree["resultCode"], tree.get("resultCode").map_or(200, |_| 0));
     assert_int_eq(ack.error_code, &tree["errorCode"], 0);
@@ -99,7 +99,7 @@ fn assert_same_instance_request(request: &InstanceRequest<'_>, tree: &Value) {
     }
 }
 
-fn assert_same_batch(request: &BatchInstanceRequest<'_>, tree: &Value) {
+fn assert_same_batch_request(request: &BatchInstanceRequest<'_>, tree: &Value) {
     assert_text_eq(&request.namespace, &tree["namespace"]);
     assert_text_eq(&request.service_name, &tree["serviceName"]);
     assert_text_eq(&request.group_name, &tree["groupName"]);
@@ -134,7 +134,7 @@ fn assert_same_instance(parsed: &Instance<'_>, tree: &Value) {
     assert_pairs_eq(&parsed.metadata, &tree["metadata"]);
 }
 
-fn assert_same_query(request: &ServiceQueryRequest<'_>, tree: &Value) {
+fn assert_same_service_query(request: &ServiceQueryRequest<'_>, tree: &Value) {
     assert_text_eq(&request.namespace, &tree["namespace"]);
     assert_text_eq(&request.service_name, &tree["serviceName"]);
     assert_text_eq(&request.group_name, &tree["groupName"]);
@@ -143,7 +143,7 @@ fn assert_same_query(request: &ServiceQueryRequest<'_>, tree: &Value) {
     assert_int_eq(request.udp_port, &tree["udpPort"], 0);
 }
 
-fn assert_same_subscribe(request: &SubscribeServiceRequest<'_>, tree: &Value) {
+fn assert_same_subscribe_request(request: &SubscribeServiceRequest<'_>, tree: &Value) {
     assert_text_eq(&request.namespace, &tree["namespace"]);
     assert_text_eq(&request.service_name, &tree["serviceName"]);
     assert_text_eq(&request.group_name, &tree["groupName"]);
@@ -166,14 +166,14 @@ fn assert_same_config_name(names: [&Option<Text<'_>>; 3], tree: &Value) {
     }
 }
 
-fn assert_same_publish(request: &ConfigPublishRequest<'_>, tree: &Value) {
+fn assert_same_publish_request(request: &ConfigPublishRequest<'_>, tree: &Value) {
     assert_same_config_name([&request.data_id, &request.group, &request.tenant], tree);
     assert_text_eq(&request.content, &tree["content"]);
     assert_text_eq(&request.cas_md5, &tree["casMd5"]);
     assert_pairs_eq(&request.addition, &tree["additionMap"]);
 }
 
-fn assert_same_listen(request: &ConfigBatchListenRequest<'_>, tree: &Value) {
+fn assert_same_listen_request(request: &ConfigBatchListenRequest<'_>, tree: &Value) {
     assert_bool_eq(request.listen, &tree["listen"], tree.get("listen").is_none());
     match (&request.contexts, &tree["configListenContexts"]) {
         (None, Value::Null) => {}
@@ -195,7 +195,7 @@ fn assert_same_config_fuzzy_watch(request: &ConfigFuzzyWatchRequest<'_>, tree: &
     assert_text_eq(&request.group_key_pattern, &tree["groupKeyPattern"]);
     assert_text_eq(&request.watch_type, &tree["watchType"]);
     assert_bool_eq(request.initializing, &tree["initializing"], false);
-    assert_same_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
+    assert_group_keys_eq(&request.received_group_keys, &tree["receivedGroupKeys"]);
 }
 
 fn assert_same_fuzzy_watch(request: &FuzzyWatchRequest<'_>, tree: &Value) {
@@ -203,10 +203,10 @@ fn assert_same_fuzzy_watch(request: &FuzzyWatchRequest<'_>, tree: &Value) {
     assert_text_eq(&request.group_key_pattern, &tree["groupKeyPattern"]);
     assert_text_eq(&request.watch_type, &tree["watchType"]);
     assert_bool_eq(request.initializing, &tree["initializing"], false);
-    assert_same_keys(&request.received_group_keys, &tree["receivedGroupKeys"]);
+    assert_group_keys_eq(&request.received_group_keys, &tree["receivedGroupKeys"]);
 }
 
-fn assert_same_keys(parsed: &Option<Vec<Text<'_>>>, tree: &Value) {
+fn assert_group_keys_eq(parsed: &Option<Vec<Text<'_>>>, tree: &Value) {
     match (parsed, tree) {
         (None, Value::Null) => {}
         (Some(parsed), Value::Array(trees)) => {
@@ -258,16 +258,16 @@ fn assert_int_eq(parsed: i64, tree: &Value, initial: i64) {
 fn assert_double_eq(parsed: f64, tree: &Value, initial: f64) {
     match tree {
         Value::Null => assert_eq!(parsed, initial),
-        Value::Number(number) => assert_close(parsed, number.as_f64().expect("a double")),
+        Value::Number(number) => assert_f64_close(parsed, number.as_f64().expect("a double")),
         Value::String(text) => {
-            assert_close(parsed, text.trim().replace("INF", "inf").parse().unwrap_or(0.0));
+            assert_f64_close(parsed, text.trim().replace("INF", "inf").parse().unwrap_or(0.0));
         }
         _ => panic!("{parsed}, but {tree}"),
     }
 }
 
 /// Compares approximately: without `float_roundtrip`, serde_json may be off by one ULP.
-fn assert_close(parsed: f64, expected: f64) {
+fn assert_f64_close(parsed: f64, expected: f64) {
     let near = (parsed - expected).abs() <= expected.abs() * 1e-15;
     assert!(
         parsed == expected || near || parsed.is_nan() && expected.is_nan(),

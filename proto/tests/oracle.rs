@@ -5,7 +5,7 @@ use nacre_proto::client::{self, request};
 use nacre_proto::json;
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_proto::payload::{Any, HEADERS_MAX, Metadata, Payload, PayloadError, PayloadView};
-use nacre_proto::payload::{encode_head, head_len};
+use nacre_proto::payload::{encode_head, payload_head_len};
 use nacre_proto::request::{Kind, Request};
 use proptest::collection::{btree_map, hash_map, vec};
 use proptest::prelude::*;
@@ -24,7 +24,7 @@ fn arb_payload() -> impl Strategy<Value = Payload> {
 
 proptest! {
     #[test]
-    fn payload_view_decodes_prost_encoding(owned in arb_payload()) {
+    fn payload_view_decodes_what_prost_encodes(owned in arb_payload()) {
         judge::assert_same_payload(&owned.encode_to_vec(), &owned);
     }
 
@@ -37,14 +37,14 @@ proptest! {
     }
 
     #[test]
-    fn prost_decodes_our_encoding(
+    fn prost_decodes_what_this_crate_encodes(
         kind in ".{0,40}",
         ip in ".{0,40}",
         body in prop_oneof![vec(any::<u8>(), 0..3), vec(any::<u8>(), 100..20_000)],
     ) {
         let mut bytes = vec![];
         encode_head(&kind, &ip, body.len(), &mut bytes);
-        prop_assert_eq!(bytes.len(), head_len(&kind, &ip, body.len()));
+        prop_assert_eq!(bytes.len(), payload_head_len(&kind, &ip, body.len()));
         bytes.extend_from_slice(&body);
         let owned = Payload::decode(bytes.as_slice()).unwrap();
         prop_assert_eq!(client::body(&owned), &body);
@@ -54,7 +54,7 @@ proptest! {
 
     /// Also checks that any input that prost accepts decodes to the same values here.
     #[test]
-    fn arbitrary_bytes_never_panic(bytes in vec(any::<u8>(), 0..200)) {
+    fn parsing_arbitrary_bytes_never_panics(bytes in vec(any::<u8>(), 0..200)) {
         let _ = PayloadView::decode(&bytes);
         judge::assert_matches_prost(&bytes);
         for kind in Kind::ALL {
@@ -64,21 +64,21 @@ proptest! {
     }
 
     #[test]
-    fn strings_are_written_as_json(text in any::<String>()) {
+    fn strings_serialize_to_valid_json(text in any::<String>()) {
         let mut bytes = vec![];
         json::write_string(&mut bytes, &text);
         prop_assert_eq!(serde_json::from_slice::<String>(&bytes).unwrap(), text);
     }
 
     #[test]
-    fn integers_are_written_as_json(number: i64) {
+    fn integers_serialize_to_valid_json(number: i64) {
         let mut bytes = vec![];
         json::write_i64(&mut bytes, number);
         prop_assert_eq!(std::str::from_utf8(&bytes).unwrap(), number.to_string());
     }
 
     #[test]
-    fn doubles_round_trip_exactly(bits: u64) {
+    fn doubles_round_trip_exactly_through_json(bits: u64) {
         let number = f64::from_bits(bits);
         prop_assume!(number.is_finite());
         let mut bytes = vec![];

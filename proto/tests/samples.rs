@@ -31,7 +31,7 @@ pub fn load_responses() -> Vec<Sample> {
 }
 
 /// The recorded payloads as (sent by the client, type name, bytes).
-pub fn payloads() -> Vec<(bool, String, Vec<u8>)> {
+pub fn recorded_payloads() -> Vec<(bool, String, Vec<u8>)> {
     let mut payloads = vec![];
     for (source, text) in read_files("payloads") {
         for line in text.lines() {

@@ -51,7 +51,8 @@ fn invalid_grpc_request_gets_an_error_in_its_matching_response_type() {
         let expected = ("QueryPromptResponse".into(), 400);
         assert_eq!(call_for_type_and_code(&grpc, "QueryPromptRequest", body), expected, "{body}");
     }
-    let without_setup = http.connect_grpc_with(Profile { setup: false, ..Profile::module("ai") });
+    let without_setup =
+        http.connect_grpc_with(Profile { setup: false, ..Profile::for_module("ai") });
     assert_eq!(
         call_for_type_and_code(&without_setup, "QueryPromptRequest", "{}"),
         ("ErrorResponse".into(), 301)

@@ -234,7 +234,7 @@ impl Http {
     }
 
     pub fn grpc(&self) -> Grpc {
-        let mut profile = Profile::module("ai");
+        let mut profile = Profile::for_module("ai");
         profile.headers.extend(self.headers.iter().cloned());
         self.connect_grpc_with(profile)
     }

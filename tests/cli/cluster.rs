@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 /// Connects a listener that reads the config only when the test calls [`wait_for_content`].
 fn connect_listener(node: &Server, ip: &str, md5: &Value) -> Client {
-    let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
+    let profile = Profile { client_ip: ip.to_owned(), ..Profile::for_module("config") };
     let client = Client::connect(node.grpc_address(), profile).expect("connect");
     let context = json!({"dataId": "a", "group": "g", "tenant": "", "md5": md5});
     let body = json!({"listen": true, "configListenContexts": [context]}).to_string();

@@ -25,7 +25,7 @@ fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
     let start_application = |number: usize| {
         let ip = format!("127.0.1.{number}");
         let [config, naming] = ["config", "naming"].map(|module| {
-            let profile = Profile { client_ip: ip.clone(), ..Profile::module(module) };
+            let profile = Profile { client_ip: ip.clone(), ..Profile::for_module(module) };
             let address = nodes.nodes[1 + number % 2].grpc_address();
             let mut client = Client::connect(address, profile).unwrap();
             client.set_call_timeout(WAIT);

@@ -81,7 +81,7 @@ fn subscriber_and_listener_lists_cover_all_nodes() {
     let listeners: Vec<Client> = (0..2)
         .map(|node| {
             let client_ip = format!("192.0.2.{node}");
-            let profile = Profile { client_ip, ..Profile::module("config") };
+            let profile = Profile { client_ip, ..Profile::for_module("config") };
             let address = nodes.nodes[node].grpc_address();
             let client = Client::connect(address, profile).expect("connect");
             let context = json!({"dataId": "settings", "group": "G", "tenant": "", "md5": ""});

@@ -1,6 +1,6 @@
 //! From cluster version 3 on, each core replicates its hash slots over its own peer connections.
 
-use nacre_client::{Client, Profile, ServiceName, addresses, instance};
+use nacre_client::{Client, Profile, ServiceName, instance, sorted_addrs};
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::server::Server;
@@ -51,7 +51,7 @@ fn register_in_all_services(client: &Client, ip: &str) {
 fn all_services_have_ips(client: &Client, ips: &[&str]) -> bool {
     let expected: Vec<String> = ips.iter().map(|ip| format!("{ip}:80")).collect();
     (0..SERVICES).all(|number| {
-        addresses(&client.query(&service(number), "", false).expect("query")) == expected
+        sorted_addrs(&client.query(&service(number), "", false).expect("query")) == expected
     })
 }
 
@@ -147,9 +147,9 @@ fn upgrade_to_per_core_replication_links_pushes_no_empty_instance_list() {
     assert!(distro_bytes_received(&nodes.nodes[1], "core_link") > SERVICES * PAYLOAD_BYTES);
     let mut current = std::collections::BTreeSet::new();
     while current.len() < SERVICES {
-        let (_, info) = watcher.wait_service(WAIT, |_| true).expect("a push");
+        let (_, info) = watcher.wait_for_push(WAIT, |_| true).expect("a push");
         assert_eq!(info.hosts.len(), 1, "{info:?}");
-        current.extend((addresses(&info) == ["10.0.0.2:80"]).then(|| info.name.clone()));
+        current.extend((sorted_addrs(&info) == ["10.0.0.2:80"]).then(|| info.name.clone()));
     }
 }
 

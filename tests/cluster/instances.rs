@@ -1,6 +1,6 @@
 //! Every node lists the instances that clients registered on any node.
 
-use nacre_client::{ServiceName, addresses, instance};
+use nacre_client::{ServiceName, instance, sorted_addrs};
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::wait::until;
 
@@ -18,7 +18,7 @@ fn registration_and_disconnect_propagate_to_all_nodes() {
     });
     let expect_push = |expected: &[&str]| {
         for watcher in &watchers {
-            let pushed = watcher.wait_service(WAIT, |info| addresses(info) == *expected);
+            let pushed = watcher.wait_for_push(WAIT, |info| sorted_addrs(info) == *expected);
             assert!(pushed.is_ok(), "expected {expected:?}: {pushed:?}");
         }
     };
@@ -40,7 +40,7 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
     let watcher = nodes.client(1);
     provider.register(&orders_service(), &instance("10.0.0.1", 80, &[])).expect("register");
     watcher.subscribe(&orders_service(), "").expect("subscribe");
-    let pushed = watcher.wait_service(WAIT, |info| !info.hosts.is_empty());
+    let pushed = watcher.wait_for_push(WAIT, |info| !info.hosts.is_empty());
     pushed.expect("the instance is replicated to the other node");
 
     nodes.nodes[0].kill();
@@ -52,7 +52,7 @@ fn killing_and_restarting_a_node_pushes_no_empty_list() {
     // A node serves only after it has synchronized with the others.
     let newcomer = nodes.client(0);
     let first = newcomer.subscribe(&orders_service(), "").expect("subscribe");
-    assert_eq!(addresses(&first), ["10.0.0.1:80"]);
+    assert_eq!(sorted_addrs(&first), ["10.0.0.1:80"]);
     for push in watcher.drain_pushes() {
         let body: serde_json::Value = serde_json::from_slice(&push.body).expect("JSON");
         let hosts = &body["serviceInfo"]["hosts"];

@@ -41,7 +41,7 @@ pub struct StoredConfig {
 }
 
 pub fn connect(address: SocketAddr) -> Result<Client, ClientError> {
-    let mut client = Client::connect(address, Profile::module("config"))?;
+    let mut client = Client::connect(address, Profile::for_module("config"))?;
     client.set_call_timeout(WAIT);
     Ok(client)
 }

@@ -1,7 +1,7 @@
 //! Helpers for disk failure tests: tracks acknowledged configs, and checks what must keep working.
 
 use crate::crash::configs::{WAIT, WriteResult, connect, publish_sized, query};
-use nacre_client::{Client, Profile, ServiceName, addresses, instance};
+use nacre_client::{Client, Profile, ServiceName, instance, sorted_addrs};
 use nacre_testkit::server::Server;
 
 /// Large enough to fill a small disk quickly, small enough that many fit.
@@ -79,8 +79,8 @@ pub fn assert_naming_works(server: &Server) {
     let service = ServiceName::public("without-a-disk");
     subscriber.subscribe(&service, "").expect("subscribe");
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).expect("register");
-    let pushed = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty());
-    assert_eq!(addresses(&pushed.expect("a push").1), ["10.0.0.1:1"]);
+    let pushed = subscriber.wait_for_push(WAIT, |info| !info.hosts.is_empty());
+    assert_eq!(sorted_addrs(&pushed.expect("a push").1), ["10.0.0.1:1"]);
     publisher.deregister(&service, &instance("10.0.0.1", 1, &[])).expect("deregister");
 }
 

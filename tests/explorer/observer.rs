@@ -251,7 +251,7 @@ impl Observer {
         let connect = || {
             Client::connect(
                 self.workload.requests.servers[member].grpc(),
-                Profile::module("config"),
+                Profile::for_module("config"),
             )
         };
         let client = self.listeners[member].take().filter(|client| !client.is_closed());

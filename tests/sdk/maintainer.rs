@@ -17,7 +17,7 @@ pub fn assert_every_method_works(sdk: &str) {
     let naming = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     naming.subscribe(&service, "").expect("subscribe");
     naming.register(&service, &instance("192.0.2.1", 80, &[])).expect("register");
-    let config = Client::connect(server.grpc_address(), Profile::module("config"));
+    let config = Client::connect(server.grpc_address(), Profile::for_module("config"));
     let config = config.expect("connect");
     let listen = json!({
         "listen": true,

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use nacre_client::{Client, Profile, ServiceName, addresses};
+use nacre_client::{Client, Profile, ServiceName, sorted_addrs};
 use serde_json::json;
 
 use nacre_testkit::prepared::{can_run_sdk_driver, run};
@@ -85,7 +85,7 @@ fn publish_seata_config(server: &Server, more: &str) {
 fn seata_servers(server: &Server) -> Vec<String> {
     let service =
         ServiceName { group: "SEATA_GROUP".into(), ..ServiceName::public("seata-server") };
-    addresses(&connect(server).query(&service, "", true).expect("query"))
+    sorted_addrs(&connect(server).query(&service, "", true).expect("query"))
 }
 
 fn start_seata_server(server: &Server, port: u16) -> Program {

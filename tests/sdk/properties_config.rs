@@ -227,7 +227,7 @@ fn wait_until_idle(server: &Server, listener: &mut SdkDriver) {
 struct RawConfigClient(Client);
 
 fn connect_from_other_ip(server: &Server) -> RawConfigClient {
-    let profile = Profile { client_ip: OTHER_IP.to_owned(), ..Profile::module("config") };
+    let profile = Profile { client_ip: OTHER_IP.to_owned(), ..Profile::for_module("config") };
     let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
     client.set_call_timeout(LISTEN_TIMEOUT);
     RawConfigClient(client)

@@ -124,7 +124,7 @@ pub fn config_operations_work(sdk: &str) {
     let server = Server::start();
     let mut writer = SdkDriver::connect_config(sdk, &server);
     let mut listener = SdkDriver::connect_config(sdk, &server);
-    let other = Client::connect(server.grpc_address(), Profile::module("config"));
+    let other = Client::connect(server.grpc_address(), Profile::for_module("config"));
     let other = other.expect("connect");
 
     assert_eq!(writer.get("lived"), None);

@@ -90,7 +90,7 @@ const INVALID: &str = "Code: 401, Message: token invalid!.";
 fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     let Some(mut provider) = OidcProvider::start() else { return };
     let server = provider.start_server(&["nacre.auth.oidc.clock-skew=0".to_owned()]);
-    let client = Client::connect(server.grpc_address(), Profile::module("config"));
+    let client = Client::connect(server.grpc_address(), Profile::for_module("config"));
     let client = client.expect("connect");
     let row = "role=reader&resource=dev:*:*&action=r";
     let permit = |token: &str| {

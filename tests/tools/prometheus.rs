@@ -53,7 +53,7 @@ fn trigger_all_metrics(server: &Server) -> Client {
     let service = ServiceName::public("seen");
     client.subscribe(&service, "").expect("subscribe");
     client.register(&service, &instance("192.0.2.1", 80, &[])).expect("register");
-    let config = Client::connect(server.grpc_address(), Profile::module("config"));
+    let config = Client::connect(server.grpc_address(), Profile::for_module("config"));
     let config = config.expect("connect");
     let publish = json!({"dataId": "d", "group": "G", "tenant": "", "content": "x"}).to_string();
     config.call_raw("ConfigPublishRequest", publish.as_bytes(), &[]).expect("publish");

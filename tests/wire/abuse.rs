@@ -263,7 +263,7 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
     // Wait for each push, so that the server does not coalesce several changes into one.
     let change = |number: u16| {
         publisher.register(&service, &instance("10.0.0.1", number, &[("p", &padding)])).unwrap();
-        healthy.wait_service(WAIT, |info| instance_port(info) == i64::from(number)).unwrap();
+        healthy.wait_for_push(WAIT, |info| instance_port(info) == i64::from(number)).unwrap();
     };
     (1..200).for_each(change);
     let before = server.anonymous_rss_bytes();

@@ -59,7 +59,7 @@ fn text_audit_log_has_stable_fields_and_logs_the_peer_address() {
     send_ok(&server, "GET", CONFIGS);
     send_ok(&server, "POST", "/nacos/v1/ns/instance?serviceName=s&ip=192.0.2.1&port=1");
     let client_ip = "127.0.0.77\nSECOND line".to_owned();
-    let client = client_as(&server, Profile { client_ip, ..Profile::module("config") });
+    let client = client_as(&server, Profile { client_ip, ..Profile::for_module("config") });
     let name = json!({"dataId": "over-grpc", "group": "G", "tenant": "", "content": "hidden"});
     call(&client, "ConfigPublishRequest", &name);
     send_ok(&server, "DELETE", CONFIGS);

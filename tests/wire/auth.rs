@@ -90,7 +90,7 @@ fn grpc_and_http_enforce_permissions() {
     let auth = AuthServer::start();
     let (server, admin) = (&auth.server, &auth.admin_token);
     let dev = auth.create_user("dev", "dev:*:*", "r");
-    let client = client_as(server, Profile::module("config"));
+    let client = client_as(server, Profile::for_module("config"));
     let publish = json!({"dataId": "d", "group": "G", "tenant": "dev", "content": "x"});
     let query = json!({"dataId": "d", "group": "G", "tenant": "dev"});
     for (headers, text) in [
@@ -128,7 +128,7 @@ fn username_and_password_in_a_request_authenticate_it_without_a_token() {
     let auth = AuthServer::start();
     let server = &auth.server;
     auth.create_user("dev", "dev:*:*", "rw");
-    let client = client_as(server, Profile::module("naming"));
+    let client = client_as(server, Profile::for_module("naming"));
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
     let valid = [("username", "dev"), ("password", "dev-pw")];
     for _ in 0..2 {

@@ -58,7 +58,7 @@ fn forged_tokens_are_rejected() {
         "null".to_owned(),
         "x".repeat(10_000),
     ];
-    let client = client_as(&auth.server, Profile::module("config"));
+    let client = client_as(&auth.server, Profile::for_module("config"));
     let body = json!({"tenant": "dev", "group": "G", "dataId": "d"});
     for token in &tokens {
         let response = auth.send("GET", LIST_PATH, "", token);
@@ -206,7 +206,7 @@ fn authentication_is_enabled_separately_for_each_api_scope() {
             assert_eq!(is_denied(&response), key == enabled.1, "{path}: {}", response.text());
         }
         let call = call(
-            &client_as(&server, Profile::module("naming")),
+            &client_as(&server, Profile::for_module("naming")),
             "ServiceQueryRequest",
             &json!({"namespace": "dev", "groupName": "G", "serviceName": "s"}),
         );
@@ -311,7 +311,7 @@ fn scanner_requests_do_not_reach_the_raft_log() {
         let response = send(&server, method, path, "", "");
         assert!(matches!(response.status, 403 | 404), "{method} {path}: {}", response.text());
     }
-    let client = client_as(&server, Profile::module("config"));
+    let client = client_as(&server, Profile::for_module("config"));
     let publish = json!({"tenant": "", "group": "G", "dataId": "d", "content": "x"});
     assert_eq!(grpc(&client, "ConfigPublishRequest", &publish, &[])["errorCode"], 403);
     assert_eq!(stable_metric(&server, "nacre_store_commands_total"), before);
@@ -334,7 +334,7 @@ impl IsolationFixture {
     fn start() -> Self {
         let auth = AuthServer::start();
         let dev = auth.create_user("dev", "dev:*:*", "rw");
-        let config = client_as(&auth.server, Profile::module("config"));
+        let config = client_as(&auth.server, Profile::for_module("config"));
         let naming = client(&auth.server);
         let fixture = Self { auth, dev, config, naming, received: Vec::new() };
         fixture.publish("prod", SECRET);

@@ -100,7 +100,7 @@ fn every_grpc_request_checks_its_permission() {
     let auth = AuthServer::start();
     let tokens = caller_tokens(&auth);
     let clients = ["naming", "config"]
-        .map(|module| (module, client_as(&auth.server, Profile::module(module))));
+        .map(|module| (module, client_as(&auth.server, Profile::for_module(module))));
     let mut checked = 0;
     for kind in Kind::ALL.into_iter().filter(|kind| kind.has_handler()) {
         let Some((module, body, writes)) = grpc_request_sample(kind) else { continue };

@@ -69,7 +69,7 @@ fn assert_no_push(clients: &[Client], kinds: &[&str]) {
 }
 
 fn connect_clients(auth: &AuthServer, module: &str) -> Vec<Client> {
-    (0..CONNECTIONS).map(|_| client_as(&auth.server, Profile::module(module))).collect()
+    (0..CONNECTIONS).map(|_| client_as(&auth.server, Profile::for_module(module))).collect()
 }
 
 /// A server with a writing user, and a reading user whose permission is granted and revoked.
@@ -146,8 +146,8 @@ fn subscribers_are_notified_only_while_permitted() {
 #[test]
 fn listeners_are_notified_only_while_permitted() {
     let fixture = PermissionFixture::start();
-    let writer = client_as(&fixture.auth.server, Profile::module("config"));
-    let permitted = client_as(&fixture.auth.server, Profile::module("config"));
+    let writer = client_as(&fixture.auth.server, Profile::for_module("config"));
+    let permitted = client_as(&fixture.auth.server, Profile::for_module("config"));
     let readers = connect_clients(&fixture.auth, "config");
     let all_readers = || readers.iter().map(|reader| (reader, &fixture.reader));
     for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
@@ -178,7 +178,7 @@ fn listeners_are_notified_only_while_permitted() {
 #[test]
 fn long_polls_are_notified_only_while_permitted() {
     let fixture = PermissionFixture::start();
-    let writer = client_as(&fixture.auth.server, Profile::module("config"));
+    let writer = client_as(&fixture.auth.server, Profile::for_module("config"));
     publish(&writer, &fixture.writer, "d", "one");
     let md5 = "f97c5d29941bfb1b2fdab0874906ab82";
     let body = format!("Listening-Configs=d%02G%02{md5}%02dev%01");
@@ -218,8 +218,8 @@ fn fuzzy_watches_end_when_permission_is_revoked() {
         ("naming", "NamingFuzzyWatchRequest", "NamingFuzzyWatchSyncRequest", NAMING_CHANGE),
         ("config", "ConfigFuzzyWatchRequest", "ConfigFuzzyWatchSyncRequest", CONFIG_CHANGE),
     ] {
-        let writer = client_as(&fixture.auth.server, Profile::module(module));
-        let permitted = client_as(&fixture.auth.server, Profile::module(module));
+        let writer = client_as(&fixture.auth.server, Profile::for_module(module));
+        let permitted = client_as(&fixture.auth.server, Profile::for_module(module));
         let readers = connect_clients(&fixture.auth, module);
         let begin = |client: &Client, token: &str| {
             let response = grpc(client, kind, &watch, &[("accessToken", token)]);

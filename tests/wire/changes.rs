@@ -197,7 +197,7 @@ fn healthy_rollout_completes_and_failing_rollout_is_rolled_back() {
     let listen = json!({ "listen": true, "configListenContexts": [name] });
     let connect = |number| {
         let profile =
-            Profile { client_ip: format!("127.0.1.{number}"), ..Profile::module("config") };
+            Profile { client_ip: format!("127.0.1.{number}"), ..Profile::for_module("config") };
         let client = client_as(&node.server, profile);
         call(&client, "ConfigBatchListenRequest", &listen, &node.admin_token);
         client

@@ -12,5 +12,5 @@ fn no_socket_leaks_whichever_side_closes_first() {
     let timeout = Duration::from_secs(60);
     let plan = Plan { idle_clients: 10, connections: 2_000, timeout, is_dedicated_host: false };
     let report = closes::run(&plan, &Target::new("nacre", server.grpc_address())).unwrap();
-    assert!(report.is_success(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
 }

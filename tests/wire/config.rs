@@ -11,7 +11,7 @@ const FUZZY_SYNC: &str = "ConfigFuzzyWatchSyncRequest";
 const FUZZY_CHANGE: &str = "ConfigFuzzyWatchChangeNotifyRequest";
 
 fn client_with_ip(server: &Server, ip: &str) -> Client {
-    client_as(server, Profile { client_ip: ip.to_owned(), ..Profile::module("config") })
+    client_as(server, Profile { client_ip: ip.to_owned(), ..Profile::for_module("config") })
 }
 
 fn call_json(client: &Client, kind: &str, body: Value) -> Value {

@@ -29,7 +29,8 @@ fn data_ids(page: &Value) -> Vec<&str> {
 fn client_metrics_are_requested_and_merged() {
     const METRIC_REQUEST: &str = "ClientConfigMetricRequest";
     let server = shared_server();
-    let profile = |module| Profile { client_ip: "203.0.113.7".into(), ..Profile::module(module) };
+    let profile =
+        |module| Profile { client_ip: "203.0.113.7".into(), ..Profile::for_module(module) };
     let [one, other, naming] =
         ["config", "config", "naming"].map(|module| client_as(&server, profile(module)));
     for client in [&one, &other, &naming] {
@@ -210,7 +211,7 @@ fn beta_releases_can_be_read_and_stopped() {
     let response = send_with(&server, "POST", &beta, "betaIps: 10.0.0.1\r\n", b"");
     assert_eq!(response.text(), "true");
     for (ip, content) in [("10.0.0.1", "for you"), ("10.0.0.2", "for all")] {
-        let profile = Profile { client_ip: ip.to_owned(), ..Profile::module("config") };
+        let profile = Profile { client_ip: ip.to_owned(), ..Profile::for_module("config") };
         let body = json!({"dataId": "b", "group": "G", "tenant": "betas"});
         let client = client_as(&server, profile);
         let found = call(&client, "ConfigQueryRequest", &body).json().expect("JSON");
@@ -322,7 +323,7 @@ fn history_survives_a_restart() {
 #[test]
 fn grpc_and_http_listeners_are_listed() {
     let server = shared_server();
-    let profile = Profile { client_ip: "192.0.2.99".to_owned(), ..Profile::module("config") };
+    let profile = Profile { client_ip: "192.0.2.99".to_owned(), ..Profile::for_module("config") };
     let client = client_as(&server, profile);
     let md5 = "0cc175b9c0f1b6a831c399e269772661";
     publish_ok(&server, "", "who-listens", "a", "");

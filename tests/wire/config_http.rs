@@ -162,7 +162,7 @@ fn gray_releases_match_by_address_and_tag() {
     let seen = send_ok(&server, "GET", &url_path("http_gray", ""));
     assert_eq!((seen.text(), seen.header("isbeta")), ("for you", Some("true")));
     // The gRPC client reports an IP outside the beta list, so it gets the regular (formal) content.
-    let profile = Profile { client_ip: "192.0.2.7".to_owned(), ..Profile::module("config") };
+    let profile = Profile { client_ip: "192.0.2.7".to_owned(), ..Profile::for_module("config") };
     let elsewhere = client_as(&server, profile);
     let query = json!({"dataId": "http_gray", "group": "G", "tenant": ""});
     let found = call(&elsewhere, "ConfigQueryRequest", &query).json().expect("JSON");

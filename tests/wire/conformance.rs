@@ -22,7 +22,7 @@ fn server_check_works_before_setup_and_returns_the_peer_address() {
     let (millis, peer) = id.split_once('_').unwrap();
     assert!(millis.parse::<u64>().unwrap() > 1_600_000_000_000, "{id}");
     assert_eq!(peer, format!("127.0.0.1_{}", client.local_addr().port()));
-    assert!(client.server_check().unwrap().support_ability_negotiation);
+    assert!(client.server_check_response().unwrap().support_ability_negotiation);
     // The body of a `ServerCheckRequest` is not parsed, so invalid JSON is accepted.
     let response = client.call_raw("ServerCheckRequest", b"no json", &[]).unwrap();
     assert_eq!(response.json().unwrap()["connectionId"], id);
@@ -170,7 +170,7 @@ fn measure_setup_ack_latency(server: &Server) -> Duration {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let sent = Instant::now();
     peer.send_setup(1, br#"{"labels":{"module":"naming"},"abilityTable":{}}"#).unwrap();
-    let frame = peer.expect(WAIT, |frame| frame.is(kind::DATA, 1)).unwrap();
+    let frame = peer.wait_for(WAIT, |frame| frame.is(kind::DATA, 1)).unwrap();
     let after = sent.elapsed();
     let (message, _) = envelope::split_message(&frame.payload).unwrap().unwrap();
     let push = envelope::decode(message).unwrap();
@@ -187,7 +187,7 @@ fn stream_gets_response_headers_when_it_opens() {
     let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).unwrap();
     let block = header_block("/BiRequestStream/requestBiStream");
     peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &block).unwrap();
-    let frame = peer.expect(WAIT, |frame| frame.head.stream == 1).unwrap();
+    let frame = peer.wait_for(WAIT, |frame| frame.head.stream == 1).unwrap();
     assert!(frame.is(kind::HEADERS, 1) && !frame.head.has(flag::END_STREAM), "{frame:?}");
 }
 
@@ -205,7 +205,7 @@ fn only_naming_and_ai_connections_can_register_instances() {
     let server = shared_server();
     for (module, is_allowed) in [("naming", true), ("ai", true), ("config", false), ("lock", false)]
     {
-        let client = client_as(&server, Profile::module(module));
+        let client = client_as(&server, Profile::for_module(module));
         let service = service(&format!("conformance-module-{module}"));
         let result = client.register(&service, &instance("10.0.0.1", 1, &[]));
         match result {
@@ -240,7 +240,7 @@ fn unexpected_stream_messages_are_ignored() {
     let service = service("conformance-odd-stream");
     client.subscribe(&service, "").unwrap();
     client.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    client.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    client.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
 }
 
 #[test]

@@ -76,7 +76,7 @@ fn authorization_policy_applies_to_its_namespace_on_every_api() {
         (auth.create_user("dev", "shop:*:*", "rw"), auth.create_user("boss", "*:*:*", "rw"));
     let weak = auth.create_user("weak", "shop:*:naming/*", "r");
     let wide = auth.create_user("wide", "*:*:*", "rw");
-    let client = client_as(server, Profile::module("config"));
+    let client = client_as(server, Profile::for_module("config"));
     publish_test_configs(&client, &boss);
     let query = |name: &str, tenant: &str, token: &str| {
         let query = json!({"dataId": name, "group": "G", "tenant": tenant});
@@ -225,7 +225,7 @@ fn policy_of_the_source_namespace_applies_to_linked_reads() {
     let auth = start_server(port, &[]);
     let (dev, boss) =
         (auth.create_user("dev", "team:*:*", "rw"), auth.create_user("boss", "*:*:*", "rw"));
-    let client = client_as(&auth.server, Profile::module("config"));
+    let client = client_as(&auth.server, Profile::for_module("config"));
     publish_test_configs(&client, &boss);
     crate::wire::sharing::export_and_link(&auth.server, &auth.admin_token, ["shop", "team"], "*");
     for (name, status) in [("open", 200), ("closed", 403)] {
@@ -272,5 +272,5 @@ fn existing_subscription_is_reauthorized_when_a_link_is_added() {
     let after = client(&auth.server);
     assert_eq!([subscribe(&after, "closed"), subscribe(&after, "open")], [403, 0]);
     register("open", "10.0.0.2");
-    after.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    after.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
 }

@@ -81,7 +81,7 @@ fn http_api_and_openapi_document_omit_the_disabled_module() {
 fn grpc_has_no_handlers_for_the_disabled_module() {
     for (mode, disabled) in [("naming", Module::Config), ("config", Module::Naming)] {
         let server = start_in_mode(mode);
-        let client = client_as(&server, Profile::module(mode));
+        let client = client_as(&server, Profile::for_module(mode));
         for kind in Kind::ALL.into_iter().filter(|kind| kind.has_handler()) {
             let (_, _, code, text) = summary(&call(&client, kind.name(), &json!({})));
             assert_eq!(code == 302, kind.module() == disabled, "{}: {text}", kind.name());

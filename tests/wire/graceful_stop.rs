@@ -36,7 +36,7 @@ fn shutdown_sends_goaway() {
     peer.send_unary(3, "HealthCheckRequest", b"{}").unwrap();
     peer.read_response(3, WAIT).unwrap();
     server.send_sigterm();
-    let frame = peer.expect(WAIT, |frame| frame.is(kind::GOAWAY, 0)).unwrap();
+    let frame = peer.wait_for(WAIT, |frame| frame.is(kind::GOAWAY, 0)).unwrap();
     assert_eq!(frame.error_code(), Some(0), "NO_ERROR");
     assert_eq!(&frame.payload[8..], b"app_requested");
     peer.expect_close(WAIT).unwrap();

@@ -23,7 +23,7 @@ fn publish_gray(server: &Server, data_id: &str, name: &str, rule: &str, priority
 }
 
 fn labelled_client(server: &Server, labels: &[(&str, &str)]) -> Client {
-    let mut profile = Profile::module("config");
+    let mut profile = Profile::for_module("config");
     profile.labels.extend(labels.iter().map(|(key, value)| (key.to_string(), value.to_string())));
     client_as(server, profile)
 }

@@ -38,7 +38,7 @@ fn wait_for_health(subscriber: &Client, port: u16, healthy: bool) {
         let mut hosts = info.hosts.iter();
         hosts.any(|host| host.port == i64::from(port) && host.healthy == healthy)
     };
-    subscriber.wait_service(WAIT, matches).unwrap_or_else(|error| panic!("{healthy}: {error}"));
+    subscriber.wait_for_push(WAIT, matches).unwrap_or_else(|error| panic!("{healthy}: {error}"));
 }
 
 #[test]

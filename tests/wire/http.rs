@@ -101,7 +101,7 @@ fn metrics_count_client_activity() {
     let service = service("counted");
     subscriber.subscribe(&service, "").unwrap();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     let monitor = |name: &str| format!("nacos_monitor{{module=\"naming\",name=\"{name}\"}}");
     for (series, value) in [
         (monitor("serviceCount"), 1.0),

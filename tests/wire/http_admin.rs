@@ -37,7 +37,7 @@ fn updated_metadata_overrides_registered_metadata() {
     let address = "serviceName=laid_over_clients&ip=10.0.0.1&port=80";
     client.subscribe(&name, "").unwrap();
     send_ok(&server, "PUT", &format!("{V1}/instance?{address}&enabled=false"));
-    client.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
+    client.wait_for_push(WAIT, |info| info.hosts.is_empty()).unwrap();
     client.register(&name, &instance("10.0.0.1", 80, &[("a", "2")])).unwrap();
     assert!(client.query(&name, "", false).unwrap().hosts.is_empty());
     let missing = format!("{V1}/instance?serviceName=laid_on_nothing&ip=10.0.0.1&port=80");

@@ -113,7 +113,7 @@ fn http_and_grpc_share_one_registry() {
     let service = service(name);
     subscriber.subscribe(&service, "").unwrap();
     send_ok(&server, "POST", &format!("{INSTANCE}?serviceName={name}&ip=10.0.0.1&port=80"));
-    let seen = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    let seen = subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     assert_eq!(seen.1.hosts[0].ip, "10.0.0.1");
     publisher.register(&service, &instance("10.0.0.2", 80, &[])).unwrap();
     assert_eq!(listed_hosts(&server, name), ["10.0.0.1", "10.0.0.2"]);
@@ -140,13 +140,13 @@ fn instance_without_heartbeats_turns_unhealthy_then_expires() {
     let is_unhealthy = |info: &nacre_proto::client::ServiceInfo| {
         info.hosts.first().is_some_and(|host| !host.healthy)
     };
-    subscriber.wait_service(WAIT, is_unhealthy).unwrap();
+    subscriber.wait_for_push(WAIT, is_unhealthy).unwrap();
     assert_eq!(listed_hosts(&server, name), ["!10.0.0.1"]);
     let path = format!("/nacos/v1/ns/instance/list?serviceName={name}&healthyOnly=true");
     assert_eq!(send_ok(&server, "GET", &path).json()["hosts"], json!([]));
     send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}"));
-    subscriber.wait_service(WAIT, |info| !info.hosts.is_empty() && !is_unhealthy(info)).unwrap();
-    subscriber.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
+    subscriber.wait_for_push(WAIT, |info| !info.hosts.is_empty() && !is_unhealthy(info)).unwrap();
+    subscriber.wait_for_push(WAIT, |info| info.hosts.is_empty()).unwrap();
     let heartbeat = send_ok(&server, "PUT", &format!("{INSTANCE}/beat?{query}")).json();
     assert_eq!(heartbeat["code"], 20_404, "a light heartbeat of an expired instance fails");
     let described = r#"{"ip":"10.0.0.1","port":80,"cluster":"c1","weight":2.0,"metadata":{}}"#;

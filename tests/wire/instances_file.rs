@@ -1,7 +1,7 @@
 //! Tests of the `instances` file: bytes written per change, and what is loaded after a kill.
 
 use crate::wire::support::*;
-use nacre_client::{Client, addresses, instance};
+use nacre_client::{Client, instance, sorted_addrs};
 use nacre_testkit::http::send_ok;
 use nacre_testkit::server::Server;
 use std::fs;
@@ -26,7 +26,7 @@ pub fn register_and_save(server: &Server, client: &Client, name: &str, ip: &str)
 }
 
 pub fn listed_addresses(server: &Server, name: &str) -> Vec<String> {
-    addresses(&client(server).query(&service(name), "", false).expect("query"))
+    sorted_addrs(&client(server).query(&service(name), "", false).expect("query"))
 }
 
 #[test]

@@ -56,7 +56,7 @@ fn blocked_push_does_not_time_out_and_later_changes_are_coalesced() {
     assert_eq!(stable_metric(&server, PUSHES_SENT), sent + 1.0);
     subscriber.resume_reading();
     let is_latest = |host: &nacre_proto::client::Instance| host.ip == "10.0.0.2" && host.port == 5;
-    subscriber.wait_service(WAIT, |info| info.hosts.iter().any(is_latest)).unwrap();
+    subscriber.wait_for_push(WAIT, |info| info.hosts.iter().any(is_latest)).unwrap();
 }
 
 /// The lists together exceed the send backlog limit of one connection.

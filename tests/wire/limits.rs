@@ -59,7 +59,7 @@ fn streams_over_the_limit_are_refused_and_counted() {
         peer.send_frame(kind::HEADERS, flag::END_HEADERS, 2 * number + 1, &block).unwrap();
     }
     let over = 2 * STREAMS_MAX + 1;
-    let reset = peer.expect(WAIT, |frame| frame.head.kind == kind::RST_STREAM).unwrap();
+    let reset = peer.wait_for(WAIT, |frame| frame.head.kind == kind::RST_STREAM).unwrap();
     assert_eq!((reset.head.stream, reset.error_code()), (over, Some(REFUSED_STREAM)));
     until_metric(&server, &limit_metric_name("streams"), 1.0);
     // The connection stays open, and a completed stream frees a slot.
@@ -194,7 +194,7 @@ impl BatchCaller {
             self.peer.send(&bytes).unwrap();
             let mut ended = 0;
             while ended < batch {
-                let frame = self.peer.expect(WAIT, |frame| frame.head.stream > 1).unwrap();
+                let frame = self.peer.wait_for(WAIT, |frame| frame.head.stream > 1).unwrap();
                 let ends = frame.head.has(flag::END_STREAM) && frame.head.kind == kind::HEADERS;
                 ended += usize::from(ends);
                 assert_ne!(frame.head.kind, kind::RST_STREAM, "after {sent}: {frame:?}");
@@ -344,6 +344,6 @@ fn empty_node_with_64_shards_uses_under_200_mib_and_delivers_pushes() {
         let is_listed = |info: &nacre_proto::client::ServiceInfo| {
             info.name == service.name && info.hosts.len() == 1
         };
-        subscriber.wait_service(WAIT, is_listed).unwrap();
+        subscriber.wait_for_push(WAIT, is_listed).unwrap();
     }
 }

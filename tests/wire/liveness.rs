@@ -49,8 +49,8 @@ fn unresponsive_client_is_removed_with_its_instances() {
     watcher.subscribe(&service, "").unwrap();
     let last = Instant::now();
     dead.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    watcher.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    let (push, _) = watcher.wait_service(WAIT, |info| info.hosts.is_empty()).unwrap();
+    watcher.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
+    let (push, _) = watcher.wait_for_push(WAIT, |info| info.hosts.is_empty()).unwrap();
     let after = push.at.duration_since(last);
     assert!(after >= DETECTION_TIMEOUT, "removed before the timeout: {after:?}");
     assert!(
@@ -121,6 +121,6 @@ fn frozen_client_that_resumes_in_time_keeps_its_instances() {
     until_metric(&server, "nacre_client_detections_total", 2.0);
     frozen.resume_reading();
     frozen.health_check().unwrap();
-    let removal = watcher.wait_service(DETECTION_TIMEOUT, |info| info.hosts.is_empty());
+    let removal = watcher.wait_for_push(DETECTION_TIMEOUT, |info| info.hosts.is_empty());
     assert!(removal.is_err(), "a removal was pushed: {removal:?}");
 }

@@ -102,7 +102,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
             for port in (1..=u16::MAX).take_while(|port| *port == 1 || Instant::now() < end) {
                 provider.register(&orders, &instance("127.0.0.1", port, &[])).unwrap();
                 let is_new = |host: &nacre_proto::client::Instance| host.port == i64::from(port);
-                subscriber.wait_service(WAIT, |list| list.hosts.iter().any(is_new)).unwrap();
+                subscriber.wait_for_push(WAIT, |list| list.hosts.iter().any(is_new)).unwrap();
                 assert_eq!(publish(server, "small", "c", &port.to_string()).status, 200);
                 let read = send_ok(server, "GET", &config_path("small", "c"));
                 assert_eq!(read.text(), port.to_string());

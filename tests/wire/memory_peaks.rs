@@ -152,7 +152,7 @@ fn pushes_to_many_differently_filtered_subscribers_fit_in_memory() {
     register("y");
     let is_changed = |host: &nacre_proto::client::Instance| format!("{host:?}").contains("yyyy");
     let receives = |subscriber: &nacre_client::Client| {
-        subscriber.wait_service(WAIT, |list| list.hosts.first().is_some_and(is_changed)).is_ok()
+        subscriber.wait_for_push(WAIT, |list| list.hosts.first().is_some_and(is_changed)).is_ok()
     };
     // Check in reverse order, because the last subscriber gets its push first.
     assert!(subscribers.iter().rev().any(receives));

@@ -1,7 +1,7 @@
 //! Tests of instance registration, selection and listing (`naming.md` 3-5, 12, 15, 17, 18).
 
 use crate::wire::support::*;
-use nacre_client::{Client, Profile, ServiceName, addresses, instance};
+use nacre_client::{Client, Profile, ServiceName, instance, sorted_addrs};
 use nacre_proto::client::ServiceInfo;
 use nacre_testkit::server::Server;
 use serde_json::json;
@@ -22,9 +22,9 @@ fn registration_is_pushed_within_700_ms() {
         assert!(subscriber.subscribe(&service, "").unwrap().hosts.is_empty());
         let started_at = Instant::now();
         publisher.register(&service, &instance("10.0.0.1", 8080, &[("zone", "a")])).unwrap();
-        let (push, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
+        let (push, info) = subscriber.wait_for_push(WAIT, |info| !info.hosts.is_empty()).unwrap();
         latencies.push(push.at.duration_since(started_at));
-        assert_eq!(addresses(&info), ["10.0.0.1:8080"]);
+        assert_eq!(sorted_addrs(&info), ["10.0.0.1:8080"]);
         assert!(push.request_id.is_some(), "a push needs a request ID");
         assert_push_format(&info, &service);
     }
@@ -60,10 +60,10 @@ fn disconnect_is_pushed_within_700_ms() {
                 let (publisher, subscriber) = (client(&server), client(&server));
                 publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
                 assert_eq!(subscriber.subscribe(&service, "").unwrap().hosts.len(), 1);
-                subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+                subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
                 let started_at = Instant::now();
                 disconnect(publisher);
-                let (push, _) = subscriber.wait_service(WAIT, |i| i.hosts.is_empty()).unwrap();
+                let (push, _) = subscriber.wait_for_push(WAIT, |i| i.hosts.is_empty()).unwrap();
                 push.at.duration_since(started_at)
             })
             .collect();
@@ -263,7 +263,7 @@ fn empty_service_expires_even_with_subscribers() {
     assert_elapsed(started_at.elapsed(), Duration::from_secs(2));
     // The next registration recreates the service, and the subscriber still gets pushes.
     publisher.register(&emptied, &instance("10.0.0.2", 2, &[])).unwrap();
-    subscriber.wait_service(WAIT, |info| addresses(info) == ["10.0.0.2:2"]).unwrap();
+    subscriber.wait_for_push(WAIT, |info| sorted_addrs(info) == ["10.0.0.2:2"]).unwrap();
     assert_eq!(listed().len(), 2);
 }
 
@@ -272,7 +272,7 @@ fn instances_of_a_non_naming_client_are_removed_on_disconnect() {
     let server = shared_server();
     let service = service("naming-modules");
     let watcher = client(&server);
-    let config = client_as(&server, Profile::module("ai"));
+    let config = client_as(&server, Profile::for_module("ai"));
     config.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     assert_eq!(query_addresses(&watcher, &service).len(), 1);
     config.kill();
@@ -280,5 +280,5 @@ fn instances_of_a_non_naming_client_are_removed_on_disconnect() {
 }
 
 fn query_addresses(client: &Client, service: &ServiceName) -> Vec<String> {
-    addresses(&client.query(service, "", false).unwrap())
+    sorted_addrs(&client.query(service, "", false).unwrap())
 }

@@ -196,7 +196,7 @@ fn push_counters_can_be_reset() {
     let name = service("counted");
     subscriber.subscribe(&name, "").unwrap();
     publisher.register(&name, &instance("10.0.0.1", 80, &[])).unwrap();
-    subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     let state = "/nacos/v1/ns/operator/push/state";
     let get = |query: &str| send_ok(&server, "GET", &format!("{state}{query}")).json();
     until("pushes are counted", || get("")["total"].as_u64().is_some_and(|total| total > 0));

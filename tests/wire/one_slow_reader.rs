@@ -1,7 +1,7 @@
 //! Tests that one subscriber that stops reading does not affect a thousand others.
 
 use crate::wire::support::*;
-use nacre_client::{Client, Profile, connect_many, instance};
+use nacre_client::{Client, Profile, connect_many_clients, instance};
 use nacre_testkit::server::Server;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,7 +20,8 @@ fn one_paused_subscriber_does_not_affect_the_others() {
     let server = Server::start();
     let publisher = client(&server);
     let service = service("thousand");
-    let all = connect_many(server.grpc_address(), &Profile::default(), SUBSCRIBERS).unwrap();
+    let all =
+        connect_many_clients(server.grpc_address(), &Profile::default(), SUBSCRIBERS).unwrap();
     for subscriber in &all {
         subscriber.subscribe(&service, "").unwrap();
     }
@@ -53,6 +54,6 @@ fn wait_for_push_with_port(subscribers: &[Arc<Client>], port: u16) {
         let has_port = |info: &nacre_proto::client::ServiceInfo| {
             info.hosts.first().is_some_and(|host| host.port == i64::from(port))
         };
-        subscriber.wait_service(PUSH_TIMEOUT, has_port).unwrap();
+        subscriber.wait_for_push(PUSH_TIMEOUT, has_port).unwrap();
     }
 }

@@ -243,7 +243,7 @@ fn trace_shows_pushes_and_acknowledgements() {
     }
     publisher.register(&orders, &instance("10.0.0.1", 80, &[])).expect("registered");
     for subscriber in [&good, &silent] {
-        subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).expect("a push");
+        subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).expect("a push");
     }
     let trace = ["trace", "service", "traced", "--json"];
     let subscriber_row = |id: &str, report: &Value| {

@@ -1,7 +1,7 @@
 //! Persistent instances are stored in the Raft log and survive restarts (`naming.md` 3.3).
 
 use crate::wire::support::*;
-use nacre_client::{Client, ServiceName, addresses, instance};
+use nacre_client::{Client, ServiceName, instance, sorted_addrs};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
@@ -34,22 +34,22 @@ fn persistent_instances_survive_a_disconnect_and_a_restart() {
     let (publisher, subscriber) = (client(&server), client(&server));
     subscriber.subscribe(&name, "").unwrap();
     assert_eq!(call_persistent(&publisher, &name, "registerInstance", "10.0.0.1"), success());
-    let (_, info) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    assert_eq!((addresses(&info), info.hosts[0].ephemeral), (vec!["10.0.0.1:80".into()], false));
+    let (_, info) = subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
+    assert_eq!((sorted_addrs(&info), info.hosts[0].ephemeral), (vec!["10.0.0.1:80".into()], false));
     drop(publisher);
     subscriber.query(&name, "", false).unwrap();
-    assert!(subscriber.wait_service(QUIET, |info| info.hosts.is_empty()).is_err());
+    assert!(subscriber.wait_for_push(QUIET, |info| info.hosts.is_empty()).is_err());
     assert_eq!(call_persistent(&subscriber, &name, "registerInstance", "10.0.0.2"), success());
     server.kill();
     server.start_again();
     let client = client(&server);
     let found = client.subscribe(&name, "").unwrap();
-    assert_eq!(addresses(&found), ["10.0.0.1:80", "10.0.0.2:80"], "right after startup");
+    assert_eq!(sorted_addrs(&found), ["10.0.0.1:80", "10.0.0.2:80"], "right after startup");
     assert!(found.last_ref_time > info.last_ref_time, "lastRefTime must increase");
     assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
     assert_eq!(call_persistent(&client, &name, "deregisterInstance", "10.0.0.1"), success());
     let remaining = client.query(&name, "", false).unwrap();
-    assert_eq!(addresses(&remaining), ["10.0.0.2:80"]);
+    assert_eq!(sorted_addrs(&remaining), ["10.0.0.2:80"]);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 //! contract between home and owner").
 
 use crate::wire::support::*;
-use nacre_client::{AckMode, Client, ClientError, addresses, instance};
+use nacre_client::{AckMode, Client, ClientError, instance, sorted_addrs};
 use nacre_proto::client::push::NotifySubscriberRequest;
 use nacre_testkit::server::Server;
 use std::collections::HashSet;
@@ -22,9 +22,9 @@ fn first_subscription_gets_a_response_and_one_push() {
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     let started_at = Instant::now();
     let response = subscriber.subscribe(&service, "").unwrap();
-    assert_eq!(addresses(&response), ["10.0.0.1:1"]);
-    let (push, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
-    assert_eq!(addresses(&info), ["10.0.0.1:1"]);
+    assert_eq!(sorted_addrs(&response), ["10.0.0.1:1"]);
+    let (push, info) = subscriber.wait_for_push(WAIT, |_| true).unwrap();
+    assert_eq!(sorted_addrs(&info), ["10.0.0.1:1"]);
     assert_elapsed(push.at.duration_since(started_at), REPEAT_DELAY);
     subscriber.subscribe(&service, "").unwrap();
     let more = subscriber.next_push(QUIET);
@@ -38,13 +38,13 @@ fn unsubscribed_client_gets_no_pushes() {
     let (service, marker) = (service("push-unsubscribe"), service("push-unsubscribe-marker"));
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
     subscriber.subscribe(&service, "").unwrap();
-    subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     let left = subscriber.unsubscribe(&service, "").unwrap();
-    assert_eq!(addresses(&left), ["10.0.0.1:1"], "unsubscribing also returns the list");
+    assert_eq!(sorted_addrs(&left), ["10.0.0.1:1"], "unsubscribing also returns the list");
     subscriber.drain_pushes();
     publisher.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
     subscriber.subscribe(&marker, "").unwrap();
-    let (_, first) = subscriber.wait_service(WAIT, |_| true).unwrap();
+    let (_, first) = subscriber.wait_for_push(WAIT, |_| true).unwrap();
     assert_eq!(first.name, marker.name);
     assert!(subscriber.next_push(QUIET).is_err());
 }
@@ -59,8 +59,8 @@ fn latest_cluster_filter_applies_to_pushes() {
     let mut both = [instance("10.0.0.1", 1, &[]), instance("10.0.0.2", 2, &[])];
     both[1].cluster_name = Some("blue".into());
     publisher.batch_register(&service, &both).unwrap();
-    let (_, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
-    assert_eq!(addresses(&info), ["10.0.0.2:2"]);
+    let (_, info) = subscriber.wait_for_push(WAIT, |info| !info.hosts.is_empty()).unwrap();
+    assert_eq!(sorted_addrs(&info), ["10.0.0.2:2"]);
     assert_eq!(info.clusters.as_deref(), Some("blue"));
 }
 
@@ -76,7 +76,7 @@ fn ids_of_pushes_are_unique_and_increase_on_a_connection() {
     let mut ids: Vec<u64> = Vec::new();
     let mut seen = HashSet::new();
     subscriber
-        .wait_service(WAIT, |info| {
+        .wait_for_push(WAIT, |info| {
             if !info.hosts.is_empty() {
                 seen.insert(info.name.clone());
             }
@@ -107,16 +107,16 @@ fn push_ack_must_match_the_connection_and_request_id() {
     let first = subscriber.next_push(WAIT).unwrap();
     subscriber.ack(&first).unwrap();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    let (push, _) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    let (push, _) = subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     // Acks with the right ID on another connection, or with a wrong ID, are ignored.
     other.ack(&push).unwrap();
     subscriber.ack(&first).unwrap();
-    let (again, info) = subscriber.wait_service(WAIT, |_| true).unwrap();
-    assert_eq!(addresses(&info), ["10.0.0.1:1"]);
+    let (again, info) = subscriber.wait_for_push(WAIT, |_| true).unwrap();
+    assert_eq!(sorted_addrs(&info), ["10.0.0.1:1"]);
     assert_ne!(again.request_id, push.request_id, "each retry has a new ID");
     // An error response also triggers a retry. Only an ack ends the retries.
     subscriber.nack(&again).unwrap();
-    let (third, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
+    let (third, _) = subscriber.wait_for_push(WAIT, |_| true).unwrap();
     subscriber.ack(&third).unwrap();
     // A late ack causes one more attempt, so keep acknowledging until the pushes stop.
     until("an ack ends the retries", || match subscriber.next_push(Duration::from_secs(1)) {
@@ -139,11 +139,11 @@ fn only_unacknowledged_pushes_are_retried_after_six_seconds() {
     let started_at = Instant::now();
     silent.subscribe(&service, "").unwrap();
     acking.subscribe(&service, "").unwrap();
-    acking.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    silent.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
-    let (second, info) = silent.wait_service(WAIT, |_| true).unwrap();
+    acking.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
+    silent.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
+    let (second, info) = silent.wait_for_push(WAIT, |_| true).unwrap();
     assert_elapsed(second.at.duration_since(started_at), RETRY_AFTER);
-    assert_eq!(addresses(&info), ["10.0.0.1:1"]);
+    assert_eq!(sorted_addrs(&info), ["10.0.0.1:1"]);
     assert!(acking.drain_pushes().is_empty(), "an acknowledged push is not retried");
     assert!(!silent.is_closed(), "a missing ack does not close the connection");
 }
@@ -178,7 +178,7 @@ fn changes_are_coalesced_for_a_slow_subscriber() {
         pushes += 1;
         info.hosts.first().is_some_and(|host| host.port == 100)
     };
-    subscriber.wait_service(WAIT, count).unwrap();
+    subscriber.wait_for_push(WAIT, count).unwrap();
     // Each push waits for the previous ack, so slower registrations allow more pushes.
     let pushes_max = (took.as_millis() as u64 / ACK_DELAY_MS + 2).max(5);
     assert!(pushes <= pushes_max, "{pushes} pushes for registers within {took:?}");
@@ -200,7 +200,7 @@ fn pushed_states_and_timestamps_are_monotonic() {
     for subscriber in &subscribers {
         let (mut last_port, mut last_time) = (0, 0);
         subscriber
-            .wait_service(WAIT, |info| {
+            .wait_for_push(WAIT, |info| {
                 let port = info.hosts.first().map_or(0, |host| host.port);
                 assert!(port >= last_port, "{port} after {last_port}");
                 assert!(info.last_ref_time >= last_time);
@@ -220,7 +220,7 @@ fn configured_push_delay_applies_to_the_first_push() {
     subscriber.wait_push(WAIT, "first push", |_| true).unwrap();
     let started_at = Instant::now();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    let (push, _) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    let (push, _) = subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     assert_elapsed(push.at.duration_since(started_at), Duration::from_millis(600));
 }
 
@@ -316,11 +316,11 @@ fn wait_until_converged(services: &[nacre_client::ServiceName], watchers: &[Clie
             for push in watcher.drain_pushes() {
                 let Ok(notify) = push.parse::<NotifySubscriberRequest>() else { continue };
                 let info = notify.service_info;
-                last.insert(info.name.clone(), addresses(&info));
+                last.insert(info.name.clone(), sorted_addrs(&info));
             }
         }
         services.iter().all(|service| {
-            let live = addresses(&watchers[0].query(service, "", false).unwrap());
+            let live = sorted_addrs(&watchers[0].query(service, "", false).unwrap());
             last.iter().all(|last| last.get(&service.name) == Some(&live))
         })
     });

@@ -1,7 +1,7 @@
 //! Stopping or starting the server must not send clients an empty instance list.
 
 use crate::wire::support::*;
-use nacre_client::{addresses, instance};
+use nacre_client::{instance, sorted_addrs};
 use nacre_proto::client::push::NotifySubscriberRequest;
 use nacre_testkit::server::Server;
 use std::fs;
@@ -14,7 +14,7 @@ fn shutdown_does_not_push_an_empty_list() {
     let (publisher, subscriber) = (client(&server), client(&server));
     subscriber.subscribe(&service, "").unwrap();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     assert_eq!(server.terminate().code(), Some(0));
     while let Ok(push) = subscriber.next_push(WAIT) {
         let notify = push.parse::<NotifySubscriberRequest>().ok();
@@ -26,8 +26,8 @@ fn shutdown_does_not_push_an_empty_list() {
     let (publisher, subscriber) = (client(&server), client(&server));
     assert!(subscriber.subscribe(&service, "").unwrap().hosts.is_empty());
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    let (_, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
-    assert_eq!(addresses(&info), ["10.0.0.1:1"]);
+    let (_, info) = subscriber.wait_for_push(WAIT, |info| !info.hosts.is_empty()).unwrap();
+    assert_eq!(sorted_addrs(&info), ["10.0.0.1:1"]);
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn killed_server_pushes_nothing_and_restarts_on_its_data() {
     let (publisher, subscriber) = (client(&server), client(&server));
     subscriber.subscribe(&service, "").unwrap();
     publisher.register(&service, &instance("10.0.0.1", 1, &[])).unwrap();
-    let (_, before) = subscriber.wait_service(WAIT, |info| info.hosts.len() == 1).unwrap();
+    let (_, before) = subscriber.wait_for_push(WAIT, |info| info.hosts.len() == 1).unwrap();
     server.kill();
     while let Ok(push) = subscriber.next_push(WAIT) {
         let notify = push.parse::<NotifySubscriberRequest>().ok();
@@ -48,7 +48,7 @@ fn killed_server_pushes_nothing_and_restarts_on_its_data() {
     let (publisher, subscriber) = (client(&server), client(&server));
     publisher.register(&service, &instance("10.0.0.2", 2, &[])).unwrap();
     let after = subscriber.subscribe(&service, "").unwrap();
-    assert_eq!(addresses(&after), ["10.0.0.2:2"], "ephemeral instances do not survive");
+    assert_eq!(sorted_addrs(&after), ["10.0.0.2:2"], "ephemeral instances do not survive");
     assert!(after.last_ref_time > before.last_ref_time, "lastRefTime must increase");
 }
 
@@ -81,7 +81,7 @@ fn instances_survive_two_quick_restarts() {
     }
     for service in &services {
         let info = client(&server).subscribe(service, "").unwrap();
-        assert_eq!(addresses(&info), ["10.0.0.1:1"], "{service:?}");
+        assert_eq!(sorted_addrs(&info), ["10.0.0.1:1"], "{service:?}");
     }
 }
 
@@ -102,5 +102,5 @@ fn restored_instances_are_retained_while_providers_reconnect() {
     let _second = register(&server, 299);
     until("the retention is extended", || server.log().contains("while their clients return"));
     let info = client(&server).subscribe(&services[299], "").unwrap();
-    assert_eq!(addresses(&info), ["10.0.0.1:1"]);
+    assert_eq!(sorted_addrs(&info), ["10.0.0.1:1"]);
 }

@@ -2,7 +2,7 @@
 //! and PHP SDKs are not available from the package registries that the tests use.
 
 use crate::wire::support::*;
-use nacre_client::{AckMode, Client, Profile, Push, addresses, instance};
+use nacre_client::{AckMode, Client, Profile, Push, instance, sorted_addrs};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{send_ok, send_with};
 use nacre_testkit::server::Server;
@@ -13,7 +13,7 @@ const HYPERF: &str = "Nacos-Hyperf-Client:v3.1";
 const CONFIG_NOTIFY: &str = "ConfigChangeNotifyRequest";
 
 fn connect_as_sdk(server: &Server, version: &str, module: &str) -> Client {
-    let profile = Profile { version: version.into(), ..Profile::module(module) };
+    let profile = Profile { version: version.into(), ..Profile::for_module(module) };
     client_as(server, profile.without_abilities())
 }
 
@@ -121,10 +121,10 @@ fn push_that_overtakes_the_subscribe_response_is_sent_again() {
             let name = service(&format!("overtaken-{at}-{attempt}"));
             subscriber.subscribe(&name, "").unwrap();
             publisher.register(&name, &instance("127.0.0.9", 1, &[])).unwrap();
-            let next = || subscriber.wait_service(WAIT, |info| info.name == name.name).unwrap().1;
+            let next = || subscriber.wait_for_push(WAIT, |info| info.name == name.name).unwrap().1;
             let is_overtaken = !next().hosts.is_empty();
             if is_overtaken {
-                assert_eq!(addresses(&next()), ["127.0.0.9:1"], "{version}");
+                assert_eq!(sorted_addrs(&next()), ["127.0.0.9:1"], "{version}");
             }
             is_overtaken
         });
@@ -166,7 +166,7 @@ fn all_ips_json_key_uses_the_spelling_that_each_sdk_expects() {
             };
             request("ServiceQueryRequest", false);
             request("SubscribeServiceRequest", true);
-            let (push, _) = subscriber.wait_service(WAIT, |_| true).unwrap();
+            let (push, _) = subscriber.wait_for_push(WAIT, |_| true).unwrap();
             check(&parse_json(&push.body)["serviceInfo"]);
             request("ServiceQueryRequest", false);
             request("SubscribeServiceRequest", false);

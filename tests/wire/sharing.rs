@@ -155,7 +155,7 @@ fn only_client_reads_follow_namespace_links_and_only_to_exported_names() {
         tenants.auth.admin_ok("DELETE", &target, "");
     }
     let emptied =
-        tenants.consumer.wait_service(WAIT, |it| it.name == "lent" && it.hosts.is_empty());
+        tenants.consumer.wait_for_push(WAIT, |it| it.name == "lent" && it.hosts.is_empty());
     emptied.expect("a push without the source");
     assert_eq!(tenants.routes_that_expose("lent"), BTreeSet::new());
 }
@@ -198,8 +198,9 @@ fn sources_api_shows_the_source_namespace_of_each_instance() {
     assert_eq!(caller.subscribe(&service("s"), "").unwrap().hosts[0].port, 1);
 
     own.kill();
-    let (_, list) = caller.wait_service(WAIT, |it| it.hosts.iter().all(|it| it.port != 1)).unwrap();
-    assert_eq!(nacre_client::addresses(&list), ["127.0.0.1:2"]);
+    let (_, list) =
+        caller.wait_for_push(WAIT, |it| it.hosts.iter().all(|it| it.port != 1)).unwrap();
+    assert_eq!(nacre_client::sorted_addrs(&list), ["127.0.0.1:2"]);
     assert_eq!(sources()["instances"][0]["source"], source);
     until_metric(&server, "nacre_service_fallbacks", 1.0);
     // An address that is registered in both namespaces is listed once.
@@ -242,7 +243,7 @@ fn rollout_in_the_source_namespace_reaches_linked_listeners() {
     export_and_link(&server, "", ["public", "dev"], "*");
     http::send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=c&group=DEFAULT_GROUP&content=old");
     let (listener, mut context) =
-        (client_as(&server, Profile::module("config")), grpc_body("dev", "c"));
+        (client_as(&server, Profile::for_module("config")), grpc_body("dev", "c"));
     let read = || grpc(&listener, "ConfigQueryRequest", &grpc_body("dev", "c"), &[]);
     context["md5"] = read()["md5"].take();
     call(

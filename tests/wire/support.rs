@@ -45,7 +45,7 @@ pub fn client(server: &Server) -> Client {
 }
 
 pub fn config_client(server: &Server) -> Client {
-    client_as(server, Profile::module("config"))
+    client_as(server, Profile::for_module("config"))
 }
 
 pub fn client_as(server: &Server, profile: Profile) -> Client {
@@ -133,7 +133,7 @@ pub fn assert_caught_up_or_ejected(client: &Client, paused: Instant, port: i64) 
     let paused = paused.elapsed();
     client.resume_reading();
     let last =
-        client.wait_service(WAIT, |info| info.hosts.first().is_some_and(|host| host.port == port));
+        client.wait_for_push(WAIT, |info| info.hosts.first().is_some_and(|host| host.port == port));
     match last {
         Ok(_) => {}
         Err(ClientError::Closed(_)) if paused > SAFE_PAUSE => {}

@@ -89,7 +89,7 @@ fn reenabled_pushes_deliver_the_latest_state() {
     let info = client(&server).query(&service, "", false).unwrap();
     assert_eq!(info.hosts[0].port, 3);
     set_switch(&server, "pushEnabled", "true");
-    let (_, info) = subscriber.wait_service(WAIT, |info| !info.hosts.is_empty()).unwrap();
+    let (_, info) = subscriber.wait_for_push(WAIT, |info| !info.hosts.is_empty()).unwrap();
     assert_eq!(info.hosts[0].port, 3, "the first push has the latest state");
 }
 

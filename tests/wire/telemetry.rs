@@ -27,7 +27,7 @@ fn count_and_max(run: &Run, name: &str) -> (u64, Duration) {
         return (0, Duration::ZERO);
     };
     assert_eq!(slices.len(), 1);
-    let histogram = slices[0].histogram();
+    let histogram = slices[0].decode_histogram();
     (histogram.len(), Duration::from_nanos(histogram.max()))
 }
 

@@ -131,10 +131,10 @@ fn production_load_is_served_with_authentication_and_tls() {
         run: "production".to_owned(),
     };
     let report = production::run(&plan, &target).expect("a run");
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!(report.get("clients_held"), Some(80.0));
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(report.value("clients_held"), Some(80.0));
     for name in ["naming_restarts", "config_restarts", "change_each_ns_p50", "known_ns_p50"] {
-        assert!(report.get(name) > Some(0.0), "{name}: {}", report.text());
+        assert!(report.value(name) > Some(0.0), "{name}: {}", report.render());
     }
 }
 
@@ -149,8 +149,8 @@ fn many_clients_over_tls_are_served() {
     let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..Target::new("nacre", address) };
     let report = idle::run(&plan, &target).expect("a run");
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!(report.get("clients_held"), Some(300.0));
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(report.value("clients_held"), Some(300.0));
     let metrics = get_text(server.http_port(), "/nacos/actuator/prometheus").expect("metrics");
     assert!(metrics.contains("nacre_tls_handshakes_total{port=\"grpc\",outcome=\"done\"} 300"));
     let untrusted = Certificates::generate();
@@ -158,5 +158,5 @@ fn many_clients_over_tls_are_served() {
     let tls = TlsConfig::from_ca_file(Path::new(&ca_file), address.ip()).expect("a certificate");
     let target = Target { tls: Some(tls), ..target };
     let report = idle::run(&plan, &target).expect("a run");
-    assert!(report.text().contains("invalid peer certificate"), "{}", report.text());
+    assert!(report.render().contains("invalid peer certificate"), "{}", report.render());
 }

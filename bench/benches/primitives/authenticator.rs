@@ -32,7 +32,7 @@ const NOW: Now = Now { tick_ms: 5, unix_ms: 1_000_000 };
 const KEY: [u8; 64] = [7; 64];
 const QUERY: &str = r#"{"tenant":"dev","group":"DEFAULT_GROUP","dataId":"application.yaml"}"#;
 
-fn authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::JobQueue) {
+fn new_authenticator(tables: Arc<Tables>, clients: bool) -> (Authenticator, worker::JobQueue) {
     let policy = AuthPolicy { clients, token_ttl_s: 60, ..AuthPolicy::default() };
     let (job_sender, job_queue) = worker::password_queue();
     let core_waker = Arc::new(CoreWaker::new(event_fd().expect("a descriptor")));
@@ -72,7 +72,7 @@ pub fn run_benchmarks(gauge: &mut BenchRunner) {
     for (name, budget_ns, clients) in
         [("auth: off", AUTH_OFF_BUDGET_NS, false), ("auth: a known token", AUTH_ON_BUDGET_NS, true)]
     {
-        let (authenticator, _inbox) = authenticator(tables.clone(), clients);
+        let (authenticator, _inbox) = new_authenticator(tables.clone(), clients);
         gauge.measure(name, budget_ns, USERS, |at| {
             let headers = [
                 ("app", "unknown"),

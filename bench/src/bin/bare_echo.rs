@@ -21,13 +21,13 @@ enum WaitMode {
     Epoll(OwnedFd),
 }
 
-struct Endpoint {
+struct EchoEndpoint {
     socket: TcpStream,
     wait: WaitMode,
     byte: [u8; 1],
 }
 
-impl Endpoint {
+impl EchoEndpoint {
     fn new(socket: TcpStream, mode: &str) -> io::Result<Self> {
         socket.set_nodelay(true)?;
         let wait = match mode {
@@ -82,7 +82,7 @@ impl Endpoint {
 
 #[allow(unsafe_code)]
 fn submit_entry(ring: &mut IoUring, request: &io_uring::squeue::Entry) -> io::Result<()> {
-    // SAFETY: the request writes one byte into the calling `Endpoint`, which waits for the
+    // SAFETY: the request writes one byte into the calling `EchoEndpoint`, which waits for the
     // completion before it does anything else.
     unsafe { ring.submission().push(request) }.map_err(io::Error::other)
 }
@@ -106,14 +106,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let peer_mode = mode.clone();
     let other = std::thread::spawn(move || -> io::Result<()> {
         pin_to_core(0);
-        let mut end = Endpoint::new(listener.accept()?.0, &peer_mode)?;
+        let mut end = EchoEndpoint::new(listener.accept()?.0, &peer_mode)?;
         while end.receive()? {
             end.send()?;
         }
         Ok(())
     });
     pin_to_core(1);
-    let mut end = Endpoint::new(TcpStream::connect(address)?, &mode)?;
+    let mut end = EchoEndpoint::new(TcpStream::connect(address)?, &mode)?;
     let mut times = hdrhistogram::Histogram::<u64>::new(SIGNIFICANT_DIGITS)?;
     let until = Instant::now() + Duration::try_from_secs_f64(seconds)?;
     while Instant::now() < until {

@@ -143,7 +143,7 @@ fn cpu_ns() -> u64 {
     ran.parse().expect("a number")
 }
 
-fn measure(what: &str, budget_ns: u64, times: usize, mut run: impl FnMut(usize)) {
+fn measure_cpu(what: &str, budget_ns: u64, times: usize, mut run: impl FnMut(usize)) {
     let (allocations_before, started) = (allocations(), cpu_ns());
     (0..times).for_each(&mut run);
     let each_ns = (cpu_ns() - started) / times as u64;
@@ -158,33 +158,33 @@ fn main() {
     for instances_each in [1, 10] {
         println!("{INSTANCES} instances, {instances_each} a service");
         let mut fixture = OwnerFixture::new(instances_each);
-        measure("register, first", 3_000, INSTANCES, |at| fixture.register(at, "1"));
+        measure_cpu("register, first", 3_000, INSTANCES, |at| fixture.register(at, "1"));
         let published = fixture.bytes_per_instance();
         fixture.flush_directory();
         let listed = fixture.bytes_per_instance();
-        measure("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));
+        measure_cpu("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));
         let services = fixture.names.len();
         let cold = 1_500 + 300 * instances_each as u64;
-        measure("query, first after a change", cold, services, |at| fixture.query(at));
-        measure("query, all services in turn", 1_500, services, |at| fixture.query(at));
-        measure("query, a hundred services", 500, INSTANCES, |at| fixture.query(at % 100));
+        measure_cpu("query, first after a change", cold, services, |at| fixture.query(at));
+        measure_cpu("query, all services in turn", 1_500, services, |at| fixture.query(at));
+        measure_cpu("query, a hundred services", 500, INSTANCES, |at| fixture.query(at % 100));
         let viewed = fixture.bytes_per_instance();
-        measure("list, page of 10 anywhere", 2_000, 20_000, |at| fixture.list_services(at));
+        measure_cpu("list, page of 10 anywhere", 2_000, 20_000, |at| fixture.list_services(at));
         let scan = 60 * services as u64;
-        measure("watch, a suffix nobody has", scan, 20, |at| {
+        measure_cpu("watch, a suffix nobody has", scan, 20, |at| {
             fixture.fuzzy_watch(at, &format!("public>>*>>*xyz{at}"));
         });
-        measure("withdraw", 1_500, INSTANCES, |at| fixture.withdraw(at));
+        measure_cpu("withdraw", 1_500, INSTANCES, |at| fixture.withdraw(at));
         println!(
             "bytes an instance: {published} published, {listed} listed, {viewed} with views\n"
         );
     }
     let mut fixture = OwnerFixture::new(INSTANCES);
     println!("{INSTANCES} instances of one service");
-    measure("register, first", 1_500, INSTANCES, |at| fixture.register(at, "1"));
-    measure("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));
+    measure_cpu("register, first", 1_500, INSTANCES, |at| fixture.register(at, "1"));
+    measure_cpu("register, changed metadata", 1_500, INSTANCES, |at| fixture.register(at, "2"));
     let view = 200 * INSTANCES as u64;
-    measure("register and query: the whole list anew", view, 10, |at| {
+    measure_cpu("register and query: the whole list anew", view, 10, |at| {
         fixture.register(at, "3");
         fixture.query(0);
     });

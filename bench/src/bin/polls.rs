@@ -51,7 +51,7 @@ fn now() -> Instant {
     Instant::now()
 }
 
-fn post(address: &str, path: &str, header: &str, body: &str) -> Result<TcpStream> {
+fn post_form(address: &str, path: &str, header: &str, body: &str) -> Result<TcpStream> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     let length = body.len();
@@ -65,7 +65,7 @@ fn post(address: &str, path: &str, header: &str, body: &str) -> Result<TcpStream
 
 fn publish_config(address: &str, content: &str) -> Result<()> {
     let body = format!("dataId={DATA_ID}&group={GROUP}&content={}", content.replace(' ', "+"));
-    let mut stream = post(address, "/nacos/v1/cs/configs", "", &body)?;
+    let mut stream = post_form(address, "/nacos/v1/cs/configs", "", &body)?;
     let response = read_response(&mut stream)?;
     if response.starts_with("HTTP/1.1 200") { Ok(()) } else { Err(Error::other(response)) }
 }
@@ -76,7 +76,7 @@ fn open_long_poll(address: &str) -> Result<TcpStream> {
     const MD5: &str = "8b04d5e3775d298e78455efc5ca404d5";
     let body = format!("Listening-Configs={DATA_ID}%02{GROUP}%02{MD5}%01");
     let header = format!("Long-Pulling-Timeout: {POLL_TIMEOUT_MS}\r\n");
-    post(address, "/nacos/v1/cs/configs/listener", &header, &body)
+    post_form(address, "/nacos/v1/cs/configs/listener", &header, &body)
 }
 
 /// Reads a response with a single `read`, which is enough for short responses.

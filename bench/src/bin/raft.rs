@@ -75,7 +75,7 @@ impl Machine for MockMachine {
     fn finish_load(&mut self) {}
 }
 
-fn command(number: u64) -> Bytes {
+fn build_command(number: u64) -> Bytes {
     let mut bytes = Vec::with_capacity(8 + CONTENT_BYTES);
     bytes.extend_from_slice(&(number % KEYS).to_le_bytes());
     // Pseudo-random bytes, so that no layer can compress them.
@@ -130,7 +130,7 @@ async fn measure_throughput(group: &Group<MockMachine>, seconds: u64) {
             while now() < until {
                 let number = next.replace(next.get() + 1);
                 let sent = now();
-                group.propose_and_wait(command(number)).await.expect("a healthy disk");
+                group.propose_and_wait(build_command(number)).await.expect("a healthy disk");
                 let micros = sent.elapsed().as_micros() as u64;
                 latencies.borrow_mut().record(micros).expect("in range");
             }
@@ -172,7 +172,7 @@ async fn measure_latency(group: &Group<MockMachine>, seconds: u64) -> Histogram<
     while now() < until {
         number += 1;
         let sent = now();
-        group.propose_and_wait(command(number)).await.expect("a healthy disk");
+        group.propose_and_wait(build_command(number)).await.expect("a healthy disk");
         took.record(sent.elapsed().as_micros() as u64).expect("in range");
     }
     took
@@ -200,7 +200,7 @@ fn print_latencies(what: &str, latencies: &Histogram<u64>) {
     );
 }
 
-fn print_fdatasync(dir: &Path, when: &str) {
+fn print_fdatasync_latency(dir: &Path, when: &str) {
     let took = measure_fdatasync_us(dir, FSYNCS, Duration::ZERO);
     print_latencies(&format!("fdatasync of 4 KiB, {when}"), &took);
     let took = measure_fdatasync_us(dir, PACED_FSYNCS, PAUSE);
@@ -220,12 +220,12 @@ fn main() {
     let dir = Path::new(&dir).join("raft-bench");
     let _ = fs::remove_dir_all(&dir);
     fs::create_dir_all(&dir).expect("a folder");
-    print_fdatasync(&dir, "before");
+    print_fdatasync_latency(&dir, "before");
     // Write in a child process that exits without a clean shutdown, leaving only its files.
     let mut child = Command::new(std::env::current_exe().expect("this program"));
     child.arg(&dir).arg(seconds.to_string()).arg("write");
     assert!(child.status().expect("the child process runs").success());
-    print_fdatasync(&dir, "after");
+    print_fdatasync_latency(&dir, "after");
     measure_restart(&dir);
     let _ = fs::remove_dir_all(&dir);
 }

@@ -40,7 +40,7 @@ fn key(at: usize) -> ConfigKey {
         .expect("a valid name")
 }
 
-fn entry(at: usize, md5: Md5) -> Arc<Entry> {
+fn config_entry(at: usize, md5: Md5) -> Arc<Entry> {
     let details = Details { config_type: "properties", ..Details::default() };
     let (id, content) = (at as u64 + 1, "some.key=and.its.value");
     let draft = VariantParams { content, md5, id, created_ms: 1, modified_ms: 1, details };
@@ -147,7 +147,7 @@ fn main() {
     let tables = Tables::default();
     let mut writer = TablesWriter::default();
     let md5 = Md5::digest("some.key=and.its.value");
-    (0..CONFIGS).for_each(|at| writer.insert(entry(at, md5)));
+    (0..CONFIGS).for_each(|at| writer.insert(config_entry(at, md5)));
     let before = cpu_us();
     writer.flush_to(&tables);
     println!("{CONFIGS} configs shown for the first time: {:.0} ms", (cpu_us() - before) / 1_000.0);
@@ -208,7 +208,7 @@ fn main() {
         assert_eq!(walk.total(), 0);
     });
     measure_cpu_time("one more name, shown", 500, |turn| {
-        writer.insert(entry(CONFIGS + turn, md5));
+        writer.insert(config_entry(CONFIGS + turn, md5));
         writer.flush_to(&tables);
     });
 }

@@ -33,7 +33,7 @@ pub fn instance(ip: &str, port: u16, metadata: &[(&str, &str)]) -> Instance {
     Instance { metadata: Some(metadata), ..Instance::new(ip, port) }
 }
 
-pub fn addresses(info: &ServiceInfo) -> Vec<String> {
+pub fn sorted_addrs(info: &ServiceInfo) -> Vec<String> {
     let mut all: Vec<_> = info.hosts.iter().map(|h| format!("{}:{}", h.ip, h.port)).collect();
     all.sort();
     all
@@ -96,7 +96,7 @@ impl Client {
         service: &ServiceName,
         clusters: &str,
     ) -> Result<ServiceInfo, ClientError> {
-        self.call_subscribe(service, clusters, true)
+        self.set_subscribed(service, clusters, true)
     }
 
     pub fn unsubscribe(
@@ -104,10 +104,10 @@ impl Client {
         service: &ServiceName,
         clusters: &str,
     ) -> Result<ServiceInfo, ClientError> {
-        self.call_subscribe(service, clusters, false)
+        self.set_subscribed(service, clusters, false)
     }
 
-    fn call_subscribe(
+    fn set_subscribed(
         &self,
         service: &ServiceName,
         clusters: &str,
@@ -196,7 +196,7 @@ impl Client {
     }
 
     /// Waits for a `NotifySubscriberRequest` that satisfies `predicate`, dropping all other pushes.
-    pub fn wait_service(
+    pub fn wait_for_push(
         &self,
         timeout: Duration,
         mut predicate: impl FnMut(&ServiceInfo) -> bool,

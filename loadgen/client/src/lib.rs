@@ -15,7 +15,7 @@ mod session;
 mod socket;
 mod stream;
 
-pub use calls::{ServiceName, addresses, instance};
+pub use calls::{ServiceName, instance, sorted_addrs};
 pub use error::ClientError;
 
 use nacre_proto::client::push::SetupAckRequest;
@@ -61,16 +61,16 @@ pub struct Profile {
 
 impl Default for Profile {
     fn default() -> Self {
-        Self::module("naming")
+        Self::for_module("naming")
     }
 }
 
 impl Profile {
     /// The profile of a Java 3.1.1 client for one module (`naming`, `config`, `lock` or `ai`).
-    pub fn module(module: &str) -> Self {
+    pub fn for_module(for_module: &str) -> Self {
         let labels = [
             ("source", "sdk"),
-            ("module", module),
+            ("module", for_module),
             ("AppName", "unknown"),
             ("tls.enable", "false"),
         ];
@@ -235,7 +235,7 @@ impl Client {
         self.server_check.as_ref().map(|check| check.connection_id.as_str())
     }
 
-    pub fn server_check(&self) -> Option<&ServerCheckResponse> {
+    pub fn server_check_response(&self) -> Option<&ServerCheckResponse> {
         self.server_check.as_ref()
     }
 
@@ -363,15 +363,15 @@ impl Client {
     }
 
     pub fn dropped_push_count(&self) -> u64 {
-        self.session.ack_policy().pushes_lost()
+        self.session.ack_policy().lost_push_count()
     }
 
     pub fn pause_reading(&self) {
-        self.session.socket().set_reading(false);
+        self.session.socket().set_reads_enabled(false);
     }
 
     pub fn resume_reading(&self) {
-        self.session.socket().set_reading(true);
+        self.session.socket().set_reads_enabled(true);
     }
 
     pub fn is_closed(&self) -> bool {
@@ -399,7 +399,7 @@ impl Client {
     }
 }
 
-pub fn connect_many(
+pub fn connect_many_clients(
     addr: SocketAddr,
     profile: &Profile,
     count: usize,

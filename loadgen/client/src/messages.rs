@@ -65,7 +65,7 @@ impl<R: Message + Default> GrpcStream<R> {
                     || frame.is(kind::HEADERS, STREAM_ID) && frame.head.has(flag::END_STREAM)
             };
             let is_relevant = |frame: &Frame| frame.is(kind::DATA, STREAM_ID) || is_end(frame);
-            let frame = self.peer.expect(timeout, is_relevant)?;
+            let frame = self.peer.wait_for(timeout, is_relevant)?;
             if is_end(&frame) {
                 return Err(std::io::Error::other("the server ended the stream").into());
             }

@@ -104,7 +104,8 @@ impl RawPeer {
     pub fn handshake(addr: SocketAddr, timeout: Duration) -> Result<Self, RawError> {
         let mut peer = Self::connect(addr)?;
         peer.send_preface(&[])?;
-        let server = peer.expect(timeout, |f| f.is(kind::SETTINGS, 0) && !f.head.has(flag::ACK))?;
+        let server =
+            peer.wait_for(timeout, |f| f.is(kind::SETTINGS, 0) && !f.head.has(flag::ACK))?;
         debug_assert_eq!(server.head.len % 6, 0);
         peer.send_frame(kind::SETTINGS, flag::ACK, 0, &[])?;
         Ok(peer)
@@ -181,7 +182,7 @@ impl RawPeer {
     }
 
     /// Reads frames until one satisfies `predicate`. Acknowledges PINGs and drops all other frames.
-    pub fn expect(
+    pub fn wait_for(
         &mut self,
         timeout: Duration,
         mut predicate: impl FnMut(&Frame) -> bool,
@@ -199,12 +200,12 @@ impl RawPeer {
     }
 
     pub fn expect_goaway(&mut self, timeout: Duration) -> Result<u32, RawError> {
-        let frame = self.expect(timeout, |frame| frame.is(kind::GOAWAY, 0))?;
+        let frame = self.wait_for(timeout, |frame| frame.is(kind::GOAWAY, 0))?;
         Ok(frame.error_code().unwrap_or(u32::MAX))
     }
 
     pub fn expect_close(&mut self, timeout: Duration) -> Result<(), RawError> {
-        match self.expect(timeout, |_| false) {
+        match self.wait_for(timeout, |_| false) {
             Err(RawError::Closed | RawError::Reset) => Ok(()),
             Err(error) => Err(error),
             Ok(_) => unreachable!("the predicate matches no frame"),
@@ -222,7 +223,7 @@ impl RawPeer {
         let mut response = RawResponse::default();
         loop {
             let left = deadline.saturating_duration_since(clock::now());
-            let Frame { head, payload } = self.expect(left, |frame| {
+            let Frame { head, payload } = self.wait_for(left, |frame| {
                 frame.head.stream == stream || frame.head.kind == kind::HEADERS
             })?;
             match head.kind {
@@ -267,7 +268,7 @@ impl RawPeer {
         Ok(())
     }
 
-    pub fn reset(self) -> Result<(), RawError> {
+    pub fn close_with_rst(self) -> Result<(), RawError> {
         Ok(tokio::net::TcpSocket::from_std_stream(self.stream).set_zero_linger()?)
     }
 

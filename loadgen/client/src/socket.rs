@@ -26,7 +26,7 @@ impl SharedSocket {
         self.stream.set_zero_linger()
     }
 
-    pub(super) fn set_reading(&self, reading: bool) {
+    pub(super) fn set_reads_enabled(&self, reading: bool) {
         self.reading.store(reading, Ordering::SeqCst);
         if reading {
             self.resumed.notify_one();

@@ -48,7 +48,7 @@ impl AckPolicy {
         self.responds_to_detection.store(enabled, Ordering::SeqCst);
     }
 
-    pub(super) fn pushes_lost(&self) -> u64 {
+    pub(super) fn lost_push_count(&self) -> u64 {
         self.pushes_lost.load(Ordering::SeqCst)
     }
 
@@ -89,7 +89,7 @@ impl StreamReader {
     }
 
     fn handle_push(&self, envelope: &Envelope<'_>) {
-        let request_id = request_id(envelope.body);
+        let request_id = parse_request_id(envelope.body);
         if let Some(after) = self.ack_policy.ack_delay(envelope.kind) {
             self.acknowledge(envelope.kind, request_id.as_deref().unwrap_or_default(), after);
         }
@@ -135,7 +135,7 @@ pub(super) fn ack_body(request_id: &str, result_code: i64) -> Vec<u8> {
     .into_bytes()
 }
 
-fn request_id(body: &[u8]) -> Option<String> {
+fn parse_request_id(body: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     #[serde(rename_all = "camelCase")]
     struct RequestIdField {

@@ -1,6 +1,6 @@
 //! Command-line arguments of the scenarios that simulate many full naming clients.
 
-use super::{CommonArgs, parse_duration, run_name};
+use super::{CommonArgs, parse_duration, unique_service_prefix};
 use clap::Args;
 use nacre_loadgen::scenario::{churn, fleet, mixed, node_loss, production, reconnect, rolling};
 use std::io;
@@ -46,7 +46,7 @@ impl FleetArgs {
             hold: self.hold,
             change_every,
             timeout: self.patience,
-            run: run_name(scenario, round),
+            run: unique_service_prefix(scenario, round),
         }
     }
 }
@@ -93,7 +93,7 @@ impl ProductionArgs {
                 hold: self.hold,
                 timeout: self.patience,
                 keeps_configs: self.keep_configs,
-                run: run_name("production", round),
+                run: unique_service_prefix("production", round),
             };
             production::run(&plan, target)
         })
@@ -151,7 +151,7 @@ impl ChurnArgs {
                 settle: shared.settle,
                 hold: shared.hold,
                 timeout: shared.patience,
-                run: run_name("churn", round),
+                run: unique_service_prefix("churn", round),
             };
             churn::run(&plan, target)
         })
@@ -176,7 +176,7 @@ pub(super) struct ReconnectArgs {
 impl ReconnectArgs {
     pub(super) fn run(self) -> io::Result<bool> {
         self.crowd.common.run_rounds("reconnect", |target, round| {
-            let plan = reconnect::Plan {
+            let plan = reconnect::ReconnectPlan {
                 fleet: self.crowd.to_plan(Duration::ZERO, "reconnect", round),
                 restart: self.restart_command.clone(),
                 wait: self.wait,
@@ -272,7 +272,7 @@ impl RollingArgs {
                 keepalive: self.keepalive,
                 timeout: self.patience,
                 idle_priority: self.idle_priority,
-                run: run_name("rolling", round),
+                run: unique_service_prefix("rolling", round),
             };
             rolling::run(&plan, target)
         })

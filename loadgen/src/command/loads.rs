@@ -1,6 +1,6 @@
 //! Command-line arguments of scenarios with single requests, pushes and configurations.
 
-use super::{CommonArgs, TargetAddress, parse_duration, run_name};
+use super::{CommonArgs, TargetAddress, parse_duration, unique_service_prefix};
 use clap::Args;
 use nacre_loadgen::scenario::unary::{self, Request};
 use nacre_loadgen::scenario::{Driver, Target, closes, config, echo, fanout, idle, locks};
@@ -59,7 +59,7 @@ impl UnaryArgs {
                 warmup: self.warmup,
                 duration: self.duration,
                 services: self.services.unwrap_or(if uses_many_keys { 64_000 } else { 1 }).max(1),
-                run: run_name("unary", round),
+                run: unique_service_prefix("unary", round),
             };
             unary::run(&plan, &Target { driver: self.driver, ..target.clone() })
         })
@@ -138,7 +138,7 @@ impl FanoutArgs {
                 } else {
                     Duration::ZERO
                 }),
-                run: run_name("fanout", round),
+                run: unique_service_prefix("fanout", round),
             };
             fanout::run(&plan, &Target { driver: self.driver, ..target.clone() })
         })
@@ -192,7 +192,7 @@ impl ConfigArgs {
                 keepalive: self.keepalive,
                 hold: self.hold,
                 timeout: self.patience,
-                run: run_name("config", round),
+                run: unique_service_prefix("config", round),
             };
             config::run(&plan, target)
         })
@@ -234,7 +234,7 @@ pub(super) struct EchoArgs {
 
 impl EchoArgs {
     pub(super) fn run(self) -> io::Result<bool> {
-        let plan = echo::Plan {
+        let plan = echo::EchoPlan {
             connections: self.connections.max(1),
             in_flight: self.in_flight.max(1),
             rate: self.rate.filter(|rate| *rate > 0),
@@ -296,7 +296,7 @@ impl LocksArgs {
                 is_contended: self.contended,
                 warmup: self.warmup,
                 duration: self.duration,
-                run: run_name("locks", round),
+                run: unique_service_prefix("locks", round),
             };
             locks::run(&plan, target)
         })

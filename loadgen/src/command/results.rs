@@ -107,7 +107,7 @@ fn table_row(name: &str, cells: impl Iterator<Item = String>) -> String {
 }
 
 fn format_median(reports: &[Report], name: &str) -> String {
-    let mut values: Vec<f64> = reports.iter().filter_map(|report| report.get(name)).collect();
+    let mut values: Vec<f64> = reports.iter().filter_map(|report| report.value(name)).collect();
     values.sort_by(f64::total_cmp);
     match values.get(values.len() / 2) {
         None => "-".to_owned(),

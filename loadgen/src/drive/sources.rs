@@ -22,7 +22,7 @@ impl SourceAddresses {
             let addresses = bind.iter().copied().map(address).collect();
             return Self { addresses, clients_per_address: clients.div_ceil(bind.len()).max(1) };
         }
-        let clients_each = clients_per_source();
+        let clients_each = clients_per_source_ip();
         if clients <= clients_each || !matches!(target, IpAddr::V4(ip) if ip.is_loopback()) {
             return Self::default();
         }
@@ -31,14 +31,14 @@ impl SourceAddresses {
         Self { addresses: addresses.collect(), clients_per_address: clients_each }
     }
 
-    pub(crate) fn get(&self, client: usize) -> Option<RawSocketAddr> {
+    pub(crate) fn for_client(&self, client: usize) -> Option<RawSocketAddr> {
         self.addresses.get(client.checked_div(self.clients_per_address)?).copied()
     }
 }
 
 /// Returns the number of clients per source address: a third of the ephemeral port range. The
 /// kernel searches the even ports first, so connects become slow once half the range is in use.
-fn clients_per_source() -> usize {
+fn clients_per_source_ip() -> usize {
     let text = std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range");
     let text = text.unwrap_or_default();
     let mut bounds = text.split_whitespace().map(|bound| bound.parse::<usize>().ok());
@@ -56,14 +56,14 @@ mod tests {
     #[test]
     fn source_addresses_are_added_when_ports_run_out() {
         let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
-        let each = clients_per_source();
+        let each = clients_per_source_ip();
         assert!(each > 0 && each < 32_768 / 2, "{each}");
-        assert!(SourceAddresses::new(loopback, each, &[]).get(0).is_none());
+        assert!(SourceAddresses::new(loopback, each, &[]).for_client(0).is_none());
         let many = SourceAddresses::new(loopback, 10 * each, &[]);
         assert_eq!(many.addresses.len(), 10);
-        assert!((0..10 * each).all(|client| many.get(client).is_some()));
+        assert!((0..10 * each).all(|client| many.for_client(client).is_some()));
         let elsewhere = Ipv4Addr::new(192, 0, 2, 1).into();
-        assert!(SourceAddresses::new(elsewhere, 10 * each, &[]).get(0).is_none());
+        assert!(SourceAddresses::new(elsewhere, 10 * each, &[]).for_client(0).is_none());
     }
 
     #[test]
@@ -71,6 +71,6 @@ mod tests {
         let bind: Vec<IpAddr> = (1..=3).map(|at| Ipv4Addr::new(127, 2, 0, at).into()).collect();
         let sources = SourceAddresses::new(bind[0], 10, &bind);
         assert_eq!((sources.addresses.len(), sources.clients_per_address), (3, 4));
-        assert!((0..10).all(|client| sources.get(client).is_some()));
+        assert!((0..10).all(|client| sources.for_client(client).is_some()));
     }
 }

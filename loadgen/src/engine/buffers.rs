@@ -29,9 +29,9 @@ impl BufferRing {
     pub(super) fn new() -> Self {
         // SAFETY: both layouts have a non-zero size; failure is handled.
         let (entries, memory) =
-            unsafe { (alloc_zeroed(ring_layout()), alloc_zeroed(memory_layout())) };
+            unsafe { (alloc_zeroed(ring_layout()), alloc_zeroed(buffers_layout())) };
         if entries.is_null() || memory.is_null() {
-            handle_alloc_error(memory_layout());
+            handle_alloc_error(buffers_layout());
         }
         Self { entries: entries.cast(), memory, tail: 0 }
     }
@@ -45,18 +45,18 @@ impl BufferRing {
         for id in 0..COUNT {
             self.recycle(id);
         }
-        self.publish();
+        self.publish_recycled();
         Ok(())
     }
 
-    pub(super) fn get(&self, id: u16, len: usize) -> &[u8] {
+    pub(super) fn filled(&self, id: u16, len: usize) -> &[u8] {
         assert!(id < COUNT && len <= BUFFER_BYTES, "the kernel names only buffers it was given");
         // SAFETY: in bounds by the assertion; the kernel has handed this buffer back and does not
         // write to it until `recycle`, which needs `&mut self`.
         unsafe { std::slice::from_raw_parts(self.memory.add(usize::from(id) * BUFFER_BYTES), len) }
     }
 
-    /// Returns a buffer to the ring; the kernel sees it after [`Self::publish`].
+    /// Returns a buffer to the ring; the kernel sees it after [`Self::publish_recycled`].
     pub(super) fn recycle(&mut self, id: u16) {
         debug_assert!(id < COUNT);
         let at = usize::from(self.tail % COUNT);
@@ -70,7 +70,7 @@ impl BufferRing {
         self.tail = self.tail.wrapping_add(1);
     }
 
-    pub(super) fn publish(&self) {
+    pub(super) fn publish_recycled(&self) {
         // SAFETY: the tail is a field of the first entry, aligned and alive; only the kernel
         // reads it, and this thread alone writes.
         let tail = unsafe { &*BufRingEntry::tail(self.entries).cast::<AtomicU16>() };
@@ -83,7 +83,7 @@ impl Drop for BufferRing {
         // SAFETY: allocated in `new` with these layouts; the io_uring is gone by now.
         unsafe {
             dealloc(self.entries.cast(), ring_layout());
-            dealloc(self.memory, memory_layout());
+            dealloc(self.memory, buffers_layout());
         }
     }
 }
@@ -93,7 +93,7 @@ fn ring_layout() -> Layout {
     Layout::from_size_align(bytes, PAGE_BYTES).expect("a small power-of-two alignment")
 }
 
-fn memory_layout() -> Layout {
+fn buffers_layout() -> Layout {
     Layout::from_size_align(usize::from(COUNT) * BUFFER_BYTES, PAGE_BYTES)
         .expect("a small alignment")
 }

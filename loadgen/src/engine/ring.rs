@@ -139,13 +139,13 @@ impl Ring {
         let target = DestinationSlot::try_from_slot_target(at).expect("slots are few");
         let socket =
             opcode::Socket::new(to.family(), libc::SOCK_STREAM, 0).file_index(Some(target)).build();
-        self.queue_linked(at, socket);
+        self.queue_linked_setup(at, socket);
         self.queue_socket_option(at, libc::IPPROTO_TCP, libc::TCP_NODELAY);
         if let Some((from_raw, from_len)) = from_raw {
             // Defer the port choice to the connect, so that only the (source, destination) pair
             // must be unique, not the source alone.
             self.queue_socket_option(at, libc::IPPROTO_IP, libc::IP_BIND_ADDRESS_NO_PORT);
-            self.queue_linked(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
+            self.queue_linked_setup(at, opcode::Bind::new(Fixed(at), from_raw, from_len).build());
         }
         let connect = opcode::Connect::new(Fixed(at), to_raw, to_len).build();
         self.queue(at, Operation::Connect, connect);
@@ -159,11 +159,11 @@ impl Ring {
             (&raw const SOCKOPT_ON).cast(),
             size_of::<i32>() as u32,
         );
-        self.queue_linked(at, option.build());
+        self.queue_linked_setup(at, option.build());
     }
 
     /// Queues a socket setup operation, linked to the next entry. It yields a CQE only on failure.
-    fn queue_linked(&mut self, at: u32, entry: Entry) {
+    fn queue_linked_setup(&mut self, at: u32, entry: Entry) {
         self.queue(at, Operation::Prepare, entry.flags(Flags::IO_LINK | Flags::SKIP_SUCCESS));
     }
 
@@ -224,7 +224,7 @@ impl Ring {
     /// Submits queued entries and runs deferred task work. Returns true if completions or more work
     /// are pending: the kernel does only part per call and gives no wake-up for the rest.
     pub(super) fn submit(&mut self) -> io::Result<bool> {
-        self.push_queued()?;
+        self.move_to_submission_queue()?;
         let idle = {
             let submissions = self.uring.submission();
             submissions.is_empty() && !submissions.taskrun() && !submissions.cq_overflow()
@@ -233,18 +233,18 @@ impl Ring {
             self.uring.submit()?;
         }
         self.retired_addresses.clear();
-        let more = self.uring.submission().taskrun() || self.must_rearm();
+        let more = self.uring.submission().taskrun() || self.has_receives_to_rearm();
         Ok(more || !self.uring.completion().is_empty())
     }
 
     pub(super) fn submit_and_wait(&mut self, timeout: Duration) -> io::Result<()> {
-        self.push_queued()?;
-        let done = self.enter(timeout);
+        self.move_to_submission_queue()?;
+        let done = self.enter_kernel(timeout);
         self.retired_addresses.clear();
         done
     }
 
-    fn enter(&mut self, timeout: Duration) -> io::Result<()> {
+    fn enter_kernel(&mut self, timeout: Duration) -> io::Result<()> {
         if timeout.is_zero() {
             return self.uring.submit().map(drop);
         }
@@ -265,13 +265,13 @@ impl Ring {
 
     /// Moves queued entries into the submission queue, and submits when it is full. A batch never
     /// ends inside a linked chain, because the kernel would cut the chain there.
-    fn push_queued(&mut self) -> io::Result<()> {
+    fn move_to_submission_queue(&mut self) -> io::Result<()> {
         let mut rest = &self.queued[..];
         while !rest.is_empty() {
             let mut submissions = self.uring.submission();
             let capacity = submissions.capacity() - submissions.len();
             let mut count = rest.len().min(capacity);
-            while count > 0 && count < rest.len() && is_linked(&rest[count - 1]) {
+            while count > 0 && count < rest.len() && is_linked_to_next(&rest[count - 1]) {
                 count -= 1;
             }
             // SAFETY: addresses live in boxed slots until connect completes, sent bytes in their
@@ -292,10 +292,10 @@ impl Ring {
         let mut completed = std::mem::take(&mut self.completed);
         completed.extend(self.uring.completion());
         for entry in completed.drain(..) {
-            self.complete(&entry, &mut on_event);
+            self.handle_cqe(&entry, &mut on_event);
         }
         self.completed = completed;
-        self.buffers.publish();
+        self.buffers.publish_recycled();
         // Re-arm at most half as many receives as there are buffers. Otherwise most would fail
         // again with ENOBUFS, and a burst on n sockets would cost n² receives.
         for _ in 0..buffers::COUNT / 2 {
@@ -308,11 +308,15 @@ impl Ring {
     }
 
     /// Whether receives are waiting to be re-armed. No completion will wake the thread for them.
-    pub(super) fn must_rearm(&self) -> bool {
+    pub(super) fn has_receives_to_rearm(&self) -> bool {
         !self.rearm.is_empty()
     }
 
-    fn complete(&mut self, entry: &cqueue::Entry, on_event: &mut impl FnMut(u32, SocketEvent<'_>)) {
+    fn handle_cqe(
+        &mut self,
+        entry: &cqueue::Entry,
+        on_event: &mut impl FnMut(u32, SocketEvent<'_>),
+    ) {
         let data = entry.user_data();
         let (at, generation) = (data as u32, (data >> 32) as u16);
         let job = data >> 56;
@@ -364,7 +368,7 @@ impl Ring {
         let live = current && self.slots[at as usize].open;
         if let Some(id) = cqueue::buffer_select(entry.flags()) {
             if live && result > 0 {
-                on_event(at, SocketEvent::Received(self.buffers.get(id, result as usize)));
+                on_event(at, SocketEvent::Received(self.buffers.filled(id, result as usize)));
             }
             self.buffers.recycle(id);
         }
@@ -418,7 +422,7 @@ impl Ring {
     }
 }
 
-fn is_linked(entry: &Entry) -> bool {
+fn is_linked_to_next(entry: &Entry) -> bool {
     // Every entry of a linked chain except the last is an `Operation::Prepare`.
     entry.get_user_data() >> 56 == Operation::Prepare as u64
 }

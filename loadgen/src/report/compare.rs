@@ -205,7 +205,7 @@ impl SeriesSamples {
         };
         let runs: Vec<Vec<TimeSlice>> = runs.iter().map(slices_of).collect();
         if single {
-            return Self(runs.concat().iter().map(TimeSlice::histogram).collect());
+            return Self(runs.concat().iter().map(TimeSlice::decode_histogram).collect());
         }
         Self(runs.iter().map(|slices| merge_histograms(slices)).collect())
     }
@@ -234,7 +234,7 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     /// Builds a 10 s run with latencies of about `ns`, in which every `every`th request stalls.
-    fn run(seed: u64, ns: u64, every: u64) -> Run {
+    fn synthetic_run(seed: u64, ns: u64, every: u64) -> Run {
         let mut series = Series::default();
         let mut random = seed;
         for at in 0..20_000u64 {
@@ -244,7 +244,7 @@ mod tests {
             series.record(at * 500_000, ns + scatter + stall);
         }
         let mut report = Report::new("t", "unary", "w".into());
-        report.series("latency", "latency", &series);
+        report.add_series("latency", "latency", &series);
         report.add_figure("requests_per_s", 1e9 / ns as f64, "r", String::new());
         // Tests create identical runs in parallel, so each file gets its own directory.
         static NEXT_DIR: AtomicU64 = AtomicU64::new(0);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     fn runs(seeds: std::ops::Range<u64>, ns: u64, every: u64) -> Vec<Run> {
-        seeds.map(|seed| run(seed, ns, every)).collect()
+        seeds.map(|seed| synthetic_run(seed, ns, every)).collect()
     }
 
     #[test]
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn single_runs_get_a_wider_spread() {
+    fn comparing_single_runs_tolerates_more_noise() {
         let old = runs(1..2, 100_000, u64::MAX);
         let verdict = compare_runs(&old, &runs(2..3, 112_000, u64::MAX), 1.1).unwrap();
         assert_eq!(verdict.regressions, 0, "{}", verdict.text);
@@ -294,18 +294,19 @@ mod tests {
     }
 
     #[test]
-    fn comparison_without_common_figure_fails() {
-        let mut empty = run(1, 1_000, u64::MAX);
+    fn comparing_runs_without_a_common_metric_fails() {
+        let mut empty = synthetic_run(1, 1_000, u64::MAX);
         empty.series.clear();
         empty.figures.clear();
-        let error = compare_runs(&[run(1, 1_000, u64::MAX)], &[empty], 1.1).expect_err("an error");
+        let error = compare_runs(&[synthetic_run(1, 1_000, u64::MAX)], &[empty], 1.1)
+            .expect_err("an error");
         assert!(error.to_string().contains("no figure in common"), "{error}");
     }
 
     #[test]
     fn comparison_without_common_workload_fails() {
-        let mut other = run(1, 1_000, u64::MAX);
+        let mut other = synthetic_run(1, 1_000, u64::MAX);
         other.workload = "else".into();
-        assert!(compare_runs(&[run(1, 1_000, u64::MAX)], &[other], 1.1).is_err());
+        assert!(compare_runs(&[synthetic_run(1, 1_000, u64::MAX)], &[other], 1.1).is_err());
     }
 }

@@ -141,7 +141,7 @@ fn draw_over_time(curves: &[Curve<'_>], top: f64, out: &mut String) {
         for slice in curve.slices {
             let middle = (slice.start + slice.length / 2).as_secs_f64();
             seconds = seconds.max((slice.start + slice.length).as_secs_f64());
-            let histogram = slice.histogram();
+            let histogram = slice.decode_histogram();
             let at = |quantile| histogram.value_at_quantile(quantile);
             points.push((middle, at(0.5), at(0.99)));
         }
@@ -235,7 +235,7 @@ mod tests {
             series.record(at * 1_000_000, 10_000 + at * 1_000);
         }
         let mut report = Report::new("a<b", "test", "x & y".into());
-        report.series("latency", "latency", &series);
+        report.add_series("latency", "latency", &series);
         let dir = std::env::temp_dir().join(format!("nacre-curve-{}", std::process::id()));
         let path = report.write(&dir, "one").unwrap();
         let drawn = render_svg(&[Run::read(&path).unwrap()]);

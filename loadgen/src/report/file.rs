@@ -47,7 +47,7 @@ impl Report {
             .begin_log_with(&mut bytes, &mut serializer)?;
         for (name, slices) in &self.histograms {
             for slice in slices {
-                let histogram = slice.histogram();
+                let histogram = slice.decode_histogram();
                 writer
                     .write_histogram(&histogram, slice.start, slice.length, Tag::new(name))
                     .map_err(|error| io::Error::other(format!("{error:?}")))?;
@@ -245,7 +245,7 @@ fn decode_base64(text: &str) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::series::{Series, new_latency_histogram, record};
+    use crate::series::{Series, new_latency_histogram, record_latency};
     use std::time::Duration;
 
     #[test]
@@ -256,7 +256,7 @@ mod tests {
             series.record(now_s * 1_000_000_000, ns);
         }
         let mut report = Report::new("nacre", "test", "x".into());
-        report.series("latency", "latency", &series);
+        report.add_series("latency", "latency", &series);
         report.add_figure("requests_per_s", 4.25, "requests/s", "4".into());
         report.fail("something".into());
         let run = Run::parse(Path::new("f"), &report.encode_log().unwrap()).unwrap();
@@ -266,7 +266,7 @@ mod tests {
         let (name, slices) = &run.series[0];
         assert_eq!((name.as_str(), slices.len()), ("latency", 4));
         assert_eq!(slices[3].start, Duration::from_secs(3));
-        assert_eq!(&merge_histograms(slices), series.total());
+        assert_eq!(&merge_histograms(slices), series.total_histogram());
         let text = run.to_text();
         assert!(text.contains("FAULT: something") && text.contains("4.250"), "{text}");
     }
@@ -275,7 +275,7 @@ mod tests {
     fn invalid_result_files_are_rejected() {
         let mut report = Report::new("nacre", "test", "x".into());
         let mut histogram = new_latency_histogram();
-        record(&mut histogram, 5);
+        record_latency(&mut histogram, 5);
         report.add_histogram("a", "a", &histogram, Duration::from_secs(1));
         let good = String::from_utf8(report.encode_log().unwrap()).unwrap();
         let parse = |text: &str| Run::parse(Path::new("f"), text.as_bytes());

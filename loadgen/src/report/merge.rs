@@ -49,7 +49,7 @@ impl Report {
         let mut merged = Self::new(&parts[0].target, &parts[0].scenario, parts[0].workload.clone());
         for name in parts.iter().flat_map(Self::figure_names).filter(|name| !name.contains("_ns_"))
         {
-            let values: Vec<f64> = parts.iter().filter_map(|part| part.get(name)).collect();
+            let values: Vec<f64> = parts.iter().filter_map(|part| part.value(name)).collect();
             merged.add_hidden_figure(name, merge_rule(&parts, name).apply(&values));
         }
         for line in parts.iter().flat_map(|part| &part.lines) {
@@ -59,12 +59,12 @@ impl Report {
             match &line.source {
                 RowSource::Text => {}
                 RowSource::Series(name) => {
-                    let slices = merge_slices(&parts, name);
+                    let slices = merge_intervals(&parts, name);
                     merged.add_slices(name, &line.label, &merge_histograms(&slices), slices);
                 }
                 RowSource::Count(name) | RowSource::Figure(name) => {
                     let text =
-                        format_figure(&parts, line, name, merged.get(name).unwrap_or_default());
+                        format_figure(&parts, line, name, merged.value(name).unwrap_or_default());
                     merged.lines.push(TableRow { text, ..line.clone() });
                 }
             }
@@ -88,7 +88,7 @@ fn merge_rule(parts: &[Report], name: &str) -> MergeRule {
 
 /// Formats a merged figure. If a thread's report has the same value, reuses that report's text.
 fn format_figure(parts: &[Report], line: &TableRow, name: &str, value: f64) -> String {
-    let same = parts.iter().filter(|part| part.get(name) == Some(value));
+    let same = parts.iter().filter(|part| part.value(name) == Some(value));
     match same.flat_map(|part| &part.lines).find(|other| other.source == line.source) {
         Some(other) => other.text.clone(),
         None if name.contains("bytes") => format_bytes(value),
@@ -97,7 +97,7 @@ fn format_figure(parts: &[Report], line: &TableRow, name: &str, value: f64) -> S
     }
 }
 
-fn merge_slices(parts: &[Report], name: &str) -> Vec<TimeSlice> {
+fn merge_intervals(parts: &[Report], name: &str) -> Vec<TimeSlice> {
     let mut by_start = BTreeMap::<_, Vec<TimeSlice>>::new();
     let series = parts.iter().flat_map(|part| &part.histograms).filter(|(it, _)| *it == name);
     for slice in series.flat_map(|(_, slices)| slices) {
@@ -123,7 +123,7 @@ mod tests {
         report.add_figure("own_cpu_share", busy, "generator CPU", format!("{busy} busy"));
         let mut series = Series::default();
         (0..requests).for_each(|_| series.record(0, latency_ns));
-        report.series("latency", "latency", &series);
+        report.add_series("latency", "latency", &series);
         report
     }
 
@@ -132,13 +132,13 @@ mod tests {
         let mut slow = thread_report(5, 900, 0.75);
         slow.fail("lost 1".into());
         let merged = Report::merge(vec![thread_report(95, 100, 0.5), slow]);
-        let get = |name| merged.get(name).unwrap();
+        let get = |name| merged.value(name).unwrap();
         assert_eq!((get("pushes"), get("requests_per_s")), (100.0, 100.0));
         assert!((get("server_cpu_us_per_request") - 10.0).abs() < 1e-9);
         assert_eq!((get("latency_ns_p90"), get("latency_ns_p99")), (100.0, 900.0));
         let slices = &merged.histograms[0].1;
         assert_eq!((slices.len(), merge_histograms(slices).len()), (1, 100));
-        let text = merged.text();
+        let text = merged.render();
         assert!(text.contains("0.75 busy") && text.contains("FAULT: thread 1: lost 1"), "{text}");
     }
 }

@@ -132,7 +132,7 @@ impl ClientGroup {
             change_response: Series::default(),
             change_each: Series::default(),
             change_last: Series::default(),
-            checkers: kinds.map(ResponseChecker::any_success),
+            checkers: kinds.map(ResponseChecker::accept_any),
             pushes: 0,
             changed: 0,
             skipped: 0,
@@ -246,10 +246,10 @@ impl ClientGroup {
 
     /// Starts all calls that are due, and returns when the next one is due.
     pub(super) fn start_due_calls(&mut self, drive: &mut EventLoop) -> u64 {
-        let mut wake_ns = self.start_keepalives(drive).min(self.start_changes(drive));
-        wake_ns = wake_ns.min(self.restart_due_client(drive));
+        let mut wake_ns = self.start_due_keepalives(drive).min(self.start_due_changes(drive));
+        wake_ns = wake_ns.min(self.restart_next_due_client(drive));
         if let Some(mut redo) = self.redo.take() {
-            wake_ns = wake_ns.min(redo.start_due(self, drive));
+            wake_ns = wake_ns.min(redo.redo_due(self, drive));
             self.redo = Some(redo);
         }
         if let Some(mut mix) = self.mix.take() {
@@ -259,7 +259,7 @@ impl ClientGroup {
         wake_ns
     }
 
-    fn start_keepalives(&mut self, drive: &mut EventLoop) -> u64 {
+    fn start_due_keepalives(&mut self, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.keepalives.pop_due(drive.now_ns()) else {
                 break;
@@ -272,7 +272,7 @@ impl ClientGroup {
     }
 
     /// Restarts a client if that is due, and returns when the next restart is due.
-    fn restart_due_client(&mut self, drive: &mut EventLoop) -> u64 {
+    fn restart_next_due_client(&mut self, drive: &mut EventLoop) -> u64 {
         let Self { topology, oracle, deployments, .. } = self;
         let is_quiescent = |client: u32| {
             (0..topology.per_client)
@@ -286,7 +286,7 @@ impl ClientGroup {
     }
 
     /// Gives a restarted client's next registration new metadata, to measure its push latency.
-    fn begin_deployed_change(&mut self, client: u32, now_ns: u64) {
+    fn begin_change_after_restart(&mut self, client: u32, now_ns: u64) {
         let step = usize::from(self.setup_steps[client as usize]);
         if step >= self.topology.per_client || !self.deployments.is_restarting(client) {
             return;
@@ -298,7 +298,7 @@ impl ClientGroup {
         }
     }
 
-    fn start_changes(&mut self, drive: &mut EventLoop) -> u64 {
+    fn start_due_changes(&mut self, drive: &mut EventLoop) -> u64 {
         for _ in 0..STARTS_PER_ITERATION {
             let Some((number, intended_ns)) = self.changes.pop_due(drive.now_ns()) else { break };
             let started = (0..CHANGE_ATTEMPTS)
@@ -355,13 +355,13 @@ impl ClientGroup {
         let client = cx.client;
         self.setup_steps[client as usize] += 1;
         self.steps_done += 1;
-        self.begin_deployed_change(client, cx.now_ns);
+        self.begin_change_after_restart(client, cx.now_ns);
         match self.next_setup_request(client) {
             Some((message, tag)) => self.start_call(cx, &message, tag),
             None => {
                 self.complete += 1;
                 self.deployments.finish_restart(client);
-                self.redo.iter_mut().for_each(|redo| redo.on_client_complete(client, cx.now_ns));
+                self.redo.iter_mut().for_each(|redo| redo.on_client_restored(client, cx.now_ns));
             }
         }
     }
@@ -376,7 +376,7 @@ impl ClientGroup {
         let step = std::mem::take(&mut self.setup_steps[client as usize]);
         let was_complete = usize::from(step) == self.topology.setup_step_count();
         self.complete -= usize::from(was_complete);
-        self.oracle.forget_pushes(client as usize);
+        self.oracle.clear_push_history(client as usize);
         // Other clients now receive lists without this client's instances, which is not an error.
         self.oracle.set_steady(false);
         was_complete
@@ -431,10 +431,10 @@ impl ClientGroup {
     ) {
         report.add_count("pushes", self.pushes, "pushes");
         report.add_count("changes", self.changed, "changes");
-        report.series("keepalive", "keep-alive", &self.keepalive);
-        report.series("change_answer", "change to its answer", &self.change_response);
-        report.series("change_each", "change to each subscriber", &self.change_each);
-        report.series("change_last", "change to last subscriber", &self.change_last);
+        report.add_series("keepalive", "keep-alive", &self.keepalive);
+        report.add_series("change_answer", "change to its answer", &self.change_response);
+        report.add_series("change_each", "change to each subscriber", &self.change_each);
+        report.add_series("change_last", "change to last subscriber", &self.change_last);
         self.mix.iter().for_each(|mix| mix.report_results(report));
         report_lost_connections(drive, report);
         let errors = self.oracle.errors();
@@ -494,7 +494,7 @@ impl Scenario for ClientGroup {
                 if self.redo.as_mut().is_some_and(|redo| redo.schedule_redo(client, cx.now_ns)) {
                     return;
                 }
-                self.begin_deployed_change(client, cx.now_ns);
+                self.begin_change_after_restart(client, cx.now_ns);
                 if let Some((message, tag)) = self.next_setup_request(client) {
                     self.start_call(&mut cx, &message, tag);
                 }

@@ -67,8 +67,8 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!("{connections} connections come and go beside {stay} clients");
     let mut report = Report::new(&target.name, "closes", workload);
     let address = target.address;
-    let idle =
-        client::connect_many(address, &Profile::default(), stay).map_err(io::Error::other)?;
+    let idle = client::connect_many_clients(address, &Profile::default(), stay)
+        .map_err(io::Error::other)?;
     let before = ResourceUsage::read(address, target.server.as_ref())?;
     if before.socket_count() < stay as u64 {
         let reason =
@@ -77,7 +77,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     }
     let started = clock::now();
     let mut cycler = ConnectionCycler { plan, address, done: 0, closed_by_server: 0, unclosed: 0 };
-    if let Err(error) = cycler.run(started) {
+    if let Err(error) = cycler.cycle_connections(started) {
         report.fail(format!("after {} connections: {error}", cycler.done));
     }
     cycler.report_results(started.elapsed(), &mut report);
@@ -93,7 +93,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 impl ConnectionCycler<'_> {
-    fn run(&mut self, started: Instant) -> Result<(), RawError> {
+    fn cycle_connections(&mut self, started: Instant) -> Result<(), RawError> {
         let total = self.plan.connections;
         let mut progress = ProgressBar::new("connections", 0, total as u64, 0);
         while self.done < total && !interrupt::is_interrupted() {
@@ -121,7 +121,9 @@ impl ConnectionCycler<'_> {
         let left = || deadline.saturating_duration_since(clock::now());
         for mut peer in valid {
             // Read everything first: closing with unread bytes would send RST instead of FIN.
-            peer.expect(left(), |frame| frame.is(kind::SETTINGS, 0) && frame.head.has(flag::ACK))?;
+            peer.wait_for(left(), |frame| {
+                frame.is(kind::SETTINGS, 0) && frame.head.has(flag::ACK)
+            })?;
         }
         for mut peer in invalid {
             match peer.expect_close(left()) {

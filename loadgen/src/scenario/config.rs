@@ -21,7 +21,7 @@ use crate::series::Series;
 use crate::session::{Event, Shared};
 use crate::team::{self, ThreadGroup};
 use content::ContentGenerator;
-use listener::{Listeners, Step};
+use listener::{Action, Listeners};
 use nacre_proto::client::request::HealthCheckRequest;
 use serde::Deserialize;
 use std::collections::VecDeque;
@@ -91,16 +91,16 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.query_rate,
         plan.hold.as_secs_f64()
     );
-    target.check_one_per_thread(plan.clients, "clients")?;
-    target.check_one_per_thread(plan.configs / plan.per_client.max(1), "sets of configs")?;
+    target.check_enough_for_threads(plan.clients, "clients")?;
+    target.check_enough_for_threads(plan.configs / plan.per_client.max(1), "sets of configs")?;
     // Each thread has its own configs. Listeners per config do not depend on the thread count.
     target.run_on_threads("config", workload, |target, report| {
         let team = &target.team;
         let plan = Plan {
-            clients: team.share(plan.clients),
-            configs: team.share(plan.configs),
-            publish_rate: team.share(plan.publish_rate),
-            query_rate: team.share(plan.query_rate),
+            clients: team.thread_share(plan.clients),
+            configs: team.thread_share(plan.configs),
+            publish_rate: team.thread_share(plan.publish_rate),
+            query_rate: team.thread_share(plan.query_rate),
             run: team.name_prefix(&plan.run),
             ..*plan
         };
@@ -112,7 +112,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     let mut drive = target.new_event_loop("config", plan.clients)?;
     let mut clients = ConfigClients::set_up(plan, &mut drive)?;
     clients.barrier(&target.team, &mut drive)?;
-    drive.limit_sends(WORK_PER_ITERATION);
+    drive.set_sends_per_iteration(WORK_PER_ITERATION);
     let server = target.server.as_ref();
     clients.start_load(&drive);
     clients.start_measurement(&mut drive);
@@ -129,7 +129,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Notification {
+struct ConfigNotification {
     data_id: String,
 }
 
@@ -158,7 +158,7 @@ pub(super) struct ConfigClients<'a> {
     /// Upper bound on how long each notification waited unread in the socket.
     unread: Series,
     /// Queued listener requests, sent after the sockets have been read.
-    steps: VecDeque<(u32, u8, Step)>,
+    steps: VecDeque<(u32, u8, Action)>,
     content: Series,
     content_last: Series,
     notifications: u64,
@@ -194,7 +194,7 @@ impl<'a> ConfigClients<'a> {
             counted_tag: 0,
             published: 0,
             health_check: Shared::encode(&HealthCheckRequest::default()),
-            checkers: kinds.map(ResponseChecker::any_success),
+            checkers: kinds.map(ResponseChecker::accept_any),
             publish: Series::default(),
             query: Series::default(),
             keepalive: Series::default(),
@@ -245,8 +245,8 @@ impl<'a> ConfigClients<'a> {
 
     /// The listen request of a client that has not fetched any config yet.
     fn initial_listen_request(&self, client: usize) -> Vec<u8> {
-        let configs = (0..self.plan.per_client).map(|at| self.listeners.config_number(client, at));
-        wire::listen(&self.plan.run, configs.map(|config| (config, String::new())))
+        let configs = (0..self.plan.per_client).map(|at| self.listeners.config_index(client, at));
+        wire::encode_listen(&self.plan.run, configs.map(|config| (config, String::new())))
     }
 
     /// Publishes or removes every config, with a limited number of calls in progress.
@@ -263,7 +263,7 @@ impl<'a> ConfigClients<'a> {
         while self.completed < total && drive.ready_count() > 0 && !drive.is_interrupted() {
             while started < total && started < self.completed + IN_FLIGHT {
                 let message = match tag {
-                    TAG_REMOVE => wire::remove(&self.plan.run, started),
+                    TAG_REMOVE => wire::encode_remove(&self.plan.run, started),
                     _ => wire::publish(&self.plan.run, started, self.contents.generate(started, 0)),
                 };
                 let client = (started % self.plan.clients) as u32;
@@ -355,7 +355,7 @@ impl<'a> ConfigClients<'a> {
             let (client, at) =
                 (number as usize % self.plan.clients, number as usize % self.plan.per_client);
             let message =
-                wire::encode_query(&self.plan.run, self.listeners.config_number(client, at), false);
+                wire::encode_query(&self.plan.run, self.listeners.config_index(client, at), false);
             let seen = u32::from(self.listeners.last_seen_sequence(client, at));
             let tag = TAG_SCHEDULED_QUERY | (at as u32) << 8 | seen << 16;
             self.start_call(client as u32, &message, tag, intended_ns, drive);
@@ -450,8 +450,8 @@ impl<'a> ConfigClients<'a> {
         }
     }
 
-    fn queue_listener_step(&mut self, client: u32, at: usize, step: Step) {
-        if step != Step::Idle {
+    fn queue_listener_step(&mut self, client: u32, at: usize, step: Action) {
+        if step != Action::Idle {
             self.steps.push_back((client, at as u8, step));
         }
     }
@@ -460,15 +460,15 @@ impl<'a> ConfigClients<'a> {
         for _ in 0..WORK_PER_ITERATION {
             let Some((client, at, step)) = self.steps.pop_front() else { return };
             let run = &self.plan.run;
-            let config = self.listeners.config_number(client as usize, usize::from(at));
+            let config = self.listeners.config_index(client as usize, usize::from(at));
             let (message, tag) = match step {
-                Step::Idle => continue,
-                Step::Listen(version) => {
+                Action::Idle => continue,
+                Action::Listen(version) => {
                     let md5 = version
                         .map_or_else(String::new, |version| self.contents.md5_hex(config, version));
-                    (wire::listen(run, [(config, md5)]), TAG_LISTEN)
+                    (wire::encode_listen(run, [(config, md5)]), TAG_LISTEN)
                 }
-                Step::Query => (wire::encode_query(run, config, true), TAG_QUERY),
+                Action::Query => (wire::encode_query(run, config, true), TAG_QUERY),
             };
             self.start_call(client, &message, tag | u32::from(at) << 8, drive.now_ns(), drive);
         }
@@ -490,7 +490,7 @@ impl<'a> ConfigClients<'a> {
                     .collect();
                 let range = if kind == TAG_LISTEN { at..at + 1 } else { 0..self.plan.per_client };
                 for at in range {
-                    let differs = changed.contains(&self.listeners.config_number(client, at));
+                    let differs = changed.contains(&self.listeners.config_index(client, at));
                     let step = self.listeners.on_listen_response(client, at, differs);
                     self.queue_listener_step(cx.client, at, step);
                 }
@@ -506,7 +506,7 @@ impl<'a> ConfigClients<'a> {
                 };
                 let at = at & 0xff;
                 let sequence =
-                    self.verify_content(self.listeners.config_number(client, at), is_valid, body);
+                    self.verify_content(self.listeners.config_index(client, at), is_valid, body);
                 self.stale += u64::from(sequence.is_some_and(|now| is_older_sequence(now, seen)));
                 if kind == TAG_QUERY {
                     let (step, delivery) = self.listeners.on_query_response(client, at, sequence);
@@ -550,7 +550,7 @@ impl<'a> ConfigClients<'a> {
 
     fn on_notify(&mut self, cx: &mut EventContext<'_>, body: &[u8]) {
         self.notifications += 1;
-        let notified = serde_json::from_slice::<Notification>(body).ok();
+        let notified = serde_json::from_slice::<ConfigNotification>(body).ok();
         let config = notified.and_then(|notified| wire::config_number(&notified.data_id));
         let client = cx.client as usize;
         let Some(at) = config.and_then(|config| self.listeners.find_listener(client, config))
@@ -574,9 +574,13 @@ impl<'a> ConfigClients<'a> {
         if self.unread.is_empty() {
             return;
         }
-        let median = |series: &Series| series.total().value_at_quantile(0.5) as f64;
+        let median = |series: &Series| series.total_histogram().value_at_quantile(0.5) as f64;
         let (unread, notify) = (median(&self.unread), median(&self.notify));
-        report.series("notify_blind", "of which unread by the generator, at most", &self.unread);
+        report.add_series(
+            "notify_blind",
+            "of which unread by the generator, at most",
+            &self.unread,
+        );
         if unread > notify * UNREAD_SHARE_MAX {
             let percent = unread / notify * 100.0;
             report.add_note(format!(
@@ -588,14 +592,14 @@ impl<'a> ConfigClients<'a> {
     pub(super) fn report_results(&self, behind: usize, drive: &EventLoop, report: &mut Report) {
         report.add_count("published", self.published, "published");
         report.add_count("notifications", self.notifications, "notifications");
-        report.series("publish", "publish", &self.publish);
-        report.series("query", "query", &self.query);
-        report.series("keepalive", "keep-alive", &self.keepalive);
-        report.series("notify", "publish to each notification", &self.notify);
-        report.series("notify_last", "publish to last notification", &self.notify_last);
+        report.add_series("publish", "publish", &self.publish);
+        report.add_series("query", "query", &self.query);
+        report.add_series("keepalive", "keep-alive", &self.keepalive);
+        report.add_series("notify", "publish to each notification", &self.notify);
+        report.add_series("notify_last", "publish to last notification", &self.notify_last);
         self.report_generator_latency(report);
-        report.series("known", "publish to content, each listener", &self.content);
-        report.series("known_last", "publish to content, last listener", &self.content_last);
+        report.add_series("known", "publish to content, each listener", &self.content);
+        report.add_series("known_last", "publish to content, last listener", &self.content_last);
         report_lost_connections(drive, report);
         if self.skipped > 0 {
             let skipped = self.skipped;

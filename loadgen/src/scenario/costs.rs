@@ -28,12 +28,12 @@ pub(super) struct CostSnapshot {
 impl CostSnapshot {
     /// Takes a snapshot now. The server's values are zero if it is not measured.
     pub(super) fn capture(server: Option<&ProcessProbe>, drive: &EventLoop) -> io::Result<Self> {
-        Self::take(server, drive.now_ns())
+        Self::capture_at(server, drive.now_ns())
     }
 
     /// Takes a snapshot at `at_ns`. A server that has exited counts as zero usage; the run then
     /// fails because of its lost connections, not here.
-    pub(super) fn take(server: Option<&ProcessProbe>, at_ns: u64) -> io::Result<Self> {
+    pub(super) fn capture_at(server: Option<&ProcessProbe>, at_ns: u64) -> io::Result<Self> {
         let all = |probe: &ProcessProbe| {
             Ok::<_, io::Error>((
                 probe.cpu_ns()?,
@@ -74,7 +74,7 @@ impl CostSnapshot {
         report.add_figure("requests_per_s", rate, "requests/s", format!("{rate:.0}"));
         self.report_server_usage(before, Some(("request", done)), report);
         self.report_generator_cpu(before, report);
-        report.series("latency", "latency", latency);
+        report.add_series("latency", "latency", latency);
     }
 
     /// Reports the server's CPU time since `before`, in total and, if events are counted, per
@@ -113,7 +113,7 @@ impl CostSnapshot {
         report.add_figure("server_resident_bytes", resident, "server resident", text);
     }
 
-    pub(super) fn report_after_close(&self, report: &mut Report) {
+    pub(super) fn report_memory_after_close(&self, report: &mut Report) {
         if self.has_server {
             let resident = self.server_resident as f64;
             report.add_figure(
@@ -165,7 +165,7 @@ impl CostSnapshot {
         report.add_text_row(&format!("CPU/{item}"), text);
     }
 
-    pub(super) fn note_bottleneck(&self, before: &Self, what: &str, report: &mut Report) {
+    pub(super) fn warn_if_bottleneck(&self, before: &Self, what: &str, report: &mut Report) {
         let own = self.time_share(before, |costs| costs.own_cpu_ns);
         let starved = self.time_share(before, |costs| costs.own_starved_ns);
         if own + starved > GENERATOR_CPU_MAX {

@@ -35,7 +35,7 @@ impl RestartScheduler {
     }
 
     /// Schedules `rate` deployments per second, and resets the counts.
-    pub(super) fn start(&mut self, rate: usize, now_ns: u64) {
+    pub(super) fn start_at_rate(&mut self, rate: usize, now_ns: u64) {
         self.schedule = Schedule::new(Duration::from_secs(1), rate, now_ns);
         (self.started, self.skipped) = (0, 0);
     }

@@ -5,7 +5,7 @@
 //! of its protocol layers. Response bytes are only counted; surplus bytes are an error.
 
 use super::schedule::Schedule;
-use super::{CostSnapshot, Target, report_losses};
+use super::{CostSnapshot, Target, report_conn_loss};
 use crate::drive::sources::SourceAddresses;
 use crate::drive::{CONNECT_TIMEOUT, CONNECTING_MAX, count_loss_reason};
 use crate::engine::{Engine, RawSocketAddr, SocketEvent, interrupt};
@@ -29,7 +29,7 @@ const PADDING: u8 = 7;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct EchoPlan {
     pub connections: usize,
     /// The number of concurrent requests over all connections, in closed-loop mode.
     pub in_flight: usize,
@@ -90,7 +90,7 @@ struct EchoDriver {
     now_ns: u64,
 }
 
-pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
+pub fn run(plan: &EchoPlan, target: &Target) -> io::Result<Report> {
     let mut echo = EchoDriver::new(plan)?;
     echo.connect_all(target)?;
     echo.schedule.restart(echo.now_ns);
@@ -104,11 +104,11 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     echo.load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
     echo.load.latency.restart(begin_ns, plan.duration);
     echo.run_until(begin_ns)?;
-    let before = CostSnapshot::take(server, echo.now_ns)?;
+    let before = CostSnapshot::capture_at(server, echo.now_ns)?;
     echo.load.done = 0;
     echo.run_until(echo.load.window.1)?;
     let done = echo.load.done;
-    let after = CostSnapshot::take(server, echo.now_ns)?;
+    let after = CostSnapshot::capture_at(server, echo.now_ns)?;
     echo.drain_in_flight()?;
     let pace = match plan.rate {
         Some(rate) => format!("open loop {rate}/s"),
@@ -124,7 +124,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let mut report = Report::new(&target.name, "echo", workload);
     let load = &echo.load;
     after.report_requests(&before, done, &load.latency, &mut report);
-    report_losses(load.lost, &load.reasons, &mut report);
+    report_conn_loss(load.lost, &load.reasons, &mut report);
     if load.in_flight > 0 {
         let (count, seconds) = (load.in_flight, DRAIN_TIMEOUT.as_secs());
         report.fail(format!("{count} requests unanswered {seconds} s after the end"));
@@ -133,7 +133,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 }
 
 impl EchoDriver {
-    fn new(plan: &Plan) -> io::Result<Self> {
+    fn new(plan: &EchoPlan) -> io::Result<Self> {
         let load = EchoState {
             response_bytes: plan.response_bytes,
             conns: std::iter::repeat_with(EchoConnection::default).take(plan.connections).collect(),
@@ -161,7 +161,7 @@ impl EchoDriver {
         let (mut opened, mut last_change) = (0, (0, self.now_ns));
         while self.load.connected < connections {
             while opened < connections && opened < self.load.connected + CONNECTING_MAX {
-                self.engine.connect(opened as u32, address, sources.get(opened));
+                self.engine.connect(opened as u32, address, sources.for_client(opened));
                 opened += 1;
             }
             self.run_once(Duration::from_millis(100))?;

@@ -19,7 +19,7 @@ use crate::team::{self, ThreadGroup};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use subscribers::{Broadcast, STALL_TIMEOUT, Subscribers};
+use subscribers::{BroadcastChange, STALL_TIMEOUT, Subscribers};
 
 const WARMUP_CHANGES: u64 = 3;
 
@@ -58,19 +58,19 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         let every = plan.bystander_interval.as_secs_f64() * 1e3;
         workload += &format!(", {} bystanders, a change every {every} ms", plan.bystanders);
     }
-    target.check_one_per_thread(plan.subscribers, "subscribers")?;
+    target.check_enough_for_threads(plan.subscribers, "subscribers")?;
     if target.driver == Driver::H2 && plan.bystanders > 0 {
         return Err(io::Error::other("--driver h2 does not support --bystanders"));
     }
-    let broadcast = Arc::new(Broadcast::new(plan.subscribers));
+    let broadcast = Arc::new(BroadcastChange::new(plan.subscribers));
     target.run_on_threads("fanout", workload, |target, report| {
-        let subscribers = target.team.share(plan.subscribers);
+        let subscribers = target.team.thread_share(plan.subscribers);
         let bystanders = if target.team.is_leader() { plan.bystanders } else { 0 };
         let plan = Plan { subscribers, bystanders, ..plan.clone() };
         let audience = Subscribers::new(bystanders as u32, subscribers, broadcast.clone());
         match target.driver {
             Driver::Native => run_on_native_driver(&plan, audience, target, report),
-            Driver::H2 => h2::run(&plan, audience, target, report),
+            Driver::H2 => h2::run_fanout(&plan, audience, target, report),
         }
     })
 }
@@ -85,34 +85,34 @@ fn run_on_native_driver(
     let drive = &mut target.new_event_loop("naming", plan.bystanders + plan.subscribers + 1)?;
     let mut clients = FanoutClients::open(plan, team, audience, drive)?;
     clients.subscribe_all(drive)?;
-    clients.barrier(drive)?;
+    clients.wait_for_all_threads(drive)?;
     if team.is_leader() {
         for sequence in 1..=WARMUP_CHANGES {
             clients.broadcast(sequence, drive)?;
         }
     }
-    clients.barrier(drive)?;
+    clients.wait_for_all_threads(drive)?;
     let quiet = clients.measure_baseline(drive)?;
     clients.audience.start_measurement(plan, drive.now_ns());
-    clients.barrier(drive)?;
+    clients.wait_for_all_threads(drive)?;
     let before = CostSnapshot::capture(server, drive)?;
     if team.is_leader() {
         clients.send_measured_changes(drive)?;
     }
-    clients.barrier(drive)?;
+    clients.wait_for_all_threads(drive)?;
     let after = CostSnapshot::capture(server, drive)?;
     after.report_server_usage(&before, Some(("push", clients.audience.pushes_measured)), report);
     after.report_generator_cpu(&before, report);
     clients.report_results(quiet, drive, report)?;
     // Wait until all threads have reported, because the publisher's disconnect changes the list.
-    clients.barrier(drive)
+    clients.wait_for_all_threads(drive)
 }
 
 /// Reports the push latencies of unrelated clients, before (`quiet`) and during (`loaded`) load.
 pub(super) fn report_bystanders(quiet: &Series, loaded: &Series, report: &mut Report) {
-    report.series("beside_quiet", "bystanders, before", quiet);
-    report.series("beside", "bystanders, meanwhile", loaded);
-    let p99 = |series: &Series| series.total().value_at_quantile(0.99);
+    report.add_series("beside_quiet", "bystanders, before", quiet);
+    report.add_series("beside", "bystanders, meanwhile", loaded);
+    let p99 = |series: &Series| series.total_histogram().value_at_quantile(0.99);
     if !quiet.is_empty() && !loaded.is_empty() {
         let ratio = p99(loaded) as f64 / p99(quiet).max(1) as f64;
         let (before, during) = (format_ns(p99(quiet)), format_ns(p99(loaded)));
@@ -160,7 +160,7 @@ impl<'a> FanoutClients<'a> {
             plan.bystanders + plan.subscribers + usize::from(team.is_leader()),
             &mut clients,
         )?;
-        drive.limit_sends(ACKS_PER_ITERATION);
+        drive.set_sends_per_iteration(ACKS_PER_ITERATION);
         Ok(clients)
     }
 
@@ -171,7 +171,7 @@ impl<'a> FanoutClients<'a> {
         drive.run_once(Duration::from_nanos(wait), self)
     }
 
-    fn barrier(&mut self, drive: &mut EventLoop) -> io::Result<()> {
+    fn wait_for_all_threads(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         let team = self.team;
         team.barrier(|| {
             self.run_once(drive.now_ns() + team::POLL_INTERVAL.as_nanos() as u64, drive)
@@ -197,7 +197,7 @@ impl<'a> FanoutClients<'a> {
         if self.team.is_leader() {
             self.publish_change(0, drive)?;
         }
-        self.barrier(drive)?;
+        self.wait_for_all_threads(drive)?;
         let message = Shared::encode(&feed::subscribe_request(&self.plan.run, 0, true));
         for at in 0..self.plan.subscribers {
             let client = (self.plan.bystanders + at) as u32;
@@ -262,7 +262,9 @@ impl<'a> FanoutClients<'a> {
         self.swap_bystander_series();
         match published {
             // During the measurement, a failure is reported instead of aborting the run.
-            Err(error) if self.audience.first_measured != u64::MAX => self.audience.fail(&error),
+            Err(error) if self.audience.first_measured != u64::MAX => {
+                self.audience.record_error(&error)
+            }
             other => other?,
         }
         Ok(())

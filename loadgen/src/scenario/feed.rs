@@ -63,11 +63,11 @@ pub enum RequestSource {
     /// Fixed messages that all clients send in rotation.
     Cycle(Vec<Vec<u8>>),
     /// Registrations: each client cycles through its own services.
-    Register(WriteRequests),
+    Register(WriteGenerator),
 }
 
 /// Generates registrations or publishes. Client `c` owns the services `c`, `c + clients`, ...
-pub struct WriteRequests {
+pub struct WriteGenerator {
     message: Vec<u8>,
     service_offset: usize,
     sequence_offset: usize,
@@ -77,7 +77,7 @@ pub struct WriteRequests {
     sequence: u64,
 }
 
-impl WriteRequests {
+impl WriteGenerator {
     pub fn for_services(run: &str, services: usize, clients: usize) -> Self {
         let message = Shared::encode(&register_request(run, 0, instance(0, 0, 0)));
         Self::from_template(message, &service_name(run, 0), services, clients)
@@ -126,8 +126,8 @@ impl WriteRequests {
         let service = (client + (*calls % own) * self.clients) % self.services;
         *calls += 1;
         self.sequence += 1;
-        put_digits(&mut self.message[self.service_offset..][..SERVICE_DIGITS], service as u64);
-        put_digits(&mut self.message[self.sequence_offset..][..SEQUENCE_DIGITS], self.sequence);
+        write_decimal(&mut self.message[self.service_offset..][..SERVICE_DIGITS], service as u64);
+        write_decimal(&mut self.message[self.sequence_offset..][..SEQUENCE_DIGITS], self.sequence);
         &self.message
     }
 }
@@ -157,7 +157,7 @@ impl RequestSource {
     }
 }
 
-fn put_digits(out: &mut [u8], mut value: u64) {
+fn write_decimal(out: &mut [u8], mut value: u64) {
     for digit in out.iter_mut().rev() {
         *digit = b'0' + (value % 10) as u8;
         value /= 10;
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn each_client_cycles_through_its_own_services() {
-        let mut feed = RequestSource::Register(WriteRequests::for_services("load", 5, 2));
+        let mut feed = RequestSource::Register(WriteGenerator::for_services("load", 5, 2));
         let mut names = |client| -> Vec<String> {
             (0..4).map(|number| service_and_sequence(feed.next_message(client, number)).0).collect()
         };

@@ -40,7 +40,7 @@ impl Plan {
         }
     }
 
-    pub(super) fn phases(&self) -> PhaseSettings {
+    pub(super) fn phase_settings(&self) -> PhaseSettings {
         PhaseSettings { warmup_clients: self.warmup_clients, settle: self.settle, hold: self.hold }
     }
 
@@ -58,10 +58,7 @@ impl Plan {
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     target.run_on_threads("fleet", plan.describe_workload(), |target, report| {
-        phases::connect(plan.group_settings(), &plan.phases(), target, report)?.run_measurement(
-            &plan.phases(),
-            target,
-            report,
-        )
+        phases::connect(plan.group_settings(), &plan.phase_settings(), target, report)?
+            .run_measurement(&plan.phase_settings(), target, report)
     })
 }

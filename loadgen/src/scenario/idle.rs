@@ -34,11 +34,11 @@ impl Scenario for IdleClients {
 }
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
-    target.check_one_per_thread(plan.clients, "clients")?;
+    target.check_enough_for_threads(plan.clients, "clients")?;
     let workload = format!("{} clients held {} s", plan.clients, plan.hold.as_secs_f64());
     target.run_on_threads("idle", workload, |target, report| {
-        let clients = target.team.share(plan.clients);
-        let warmup_clients = target.team.share(plan.warmup_clients);
+        let clients = target.team.thread_share(plan.clients);
+        let warmup_clients = target.team.thread_share(plan.warmup_clients);
         run_thread(&Plan { clients, warmup_clients, ..*plan }, target, report)
     })
 }
@@ -49,11 +49,11 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     let warm = plan.warmup_clients.min(plan.clients);
     let server = target.server.as_ref();
     drive.open_clients(warm, &mut idle)?;
-    drive.barrier(&mut idle)?;
+    drive.wait_at_barrier(&mut idle)?;
     drive.run_for(plan.settle, &mut idle)?;
     let first = CostSnapshot::capture(server, &drive)?;
     drive.open_clients(plan.clients, &mut idle)?;
-    drive.barrier(&mut idle)?;
+    drive.wait_at_barrier(&mut idle)?;
     let connected = CostSnapshot::capture(server, &drive)?;
     drive.run_for(plan.settle, &mut idle)?;
     let pushes = idle.pushes;
@@ -68,7 +68,7 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
         let rate = grown as f64 * 1e9 / (connected.at_ns - first.at_ns).max(1) as f64;
         report.add_figure("connects_per_s", rate, "connects/s", format!("{rate:.0}"));
         connected.report_cpu_per_item(&first, "connect", grown as u64, report);
-        connected.note_bottleneck(&first, "the connect rate", report);
+        connected.warn_if_bottleneck(&first, "the connect rate", report);
     }
     report.add_count("detections", detections, "detections answered");
     before.report_memory(&first, grown, report);
@@ -82,9 +82,9 @@ fn run_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<(
     if drive.is_interrupted() {
         report.add_note("interrupted: figures are of the part that was run".to_owned());
     }
-    drive.barrier(&mut idle)?;
+    drive.wait_at_barrier(&mut idle)?;
     drive.close_all();
     drive.run_for(plan.settle, &mut idle)?;
-    CostSnapshot::capture(server, &drive)?.report_after_close(report);
+    CostSnapshot::capture(server, &drive)?.report_memory_after_close(report);
     Ok(())
 }

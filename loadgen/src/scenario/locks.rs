@@ -80,15 +80,15 @@ async fn measure_locks(plan: &Plan, target: &Target, report: &mut Report) -> io:
     let tasks: Vec<_> = sessions.into_iter().enumerate().map(spawn).collect();
 
     sleep_interruptibly(&target.team, plan.warmup).await;
-    let before = CostSnapshot::take(target.server.as_ref(), target.team.now_ns())?;
+    let before = CostSnapshot::capture_at(target.server.as_ref(), target.team.now_ns())?;
     totals.borrow_mut().latency.restart(before.at_ns, plan.duration);
     totals.borrow_mut().handover.restart(before.at_ns, plan.duration);
     totals.borrow_mut().lock_cycles = 0;
     sleep_interruptibly(&target.team, plan.duration).await;
-    let after = CostSnapshot::take(target.server.as_ref(), target.team.now_ns())?;
+    let after = CostSnapshot::capture_at(target.server.as_ref(), target.team.now_ns())?;
     let measured = totals.replace(LockStats { is_finished: true, ..LockStats::default() });
     after.report_requests(&before, measured.lock_cycles, &measured.latency, report);
-    report.series("handover", "handover", &measured.handover);
+    report.add_series("handover", "handover", &measured.handover);
 
     for task in tasks {
         if let Err(error) = h2_driver::timeout(DRAIN_TIMEOUT, "the last call", task).await {

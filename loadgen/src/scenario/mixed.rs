@@ -16,11 +16,11 @@ pub struct Plan {
 
 pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let workload = format!("{}, {} mixed calls/s", plan.fleet.describe_workload(), plan.rate);
-    let phases = plan.fleet.phases();
+    let phases = plan.fleet.phase_settings();
     target.run_on_threads("mixed", workload, |target, report| {
         let mut connected = phases::connect(plan.fleet.group_settings(), &phases, target, report)?;
         let mut mix = MixedCalls::new(
-            target.team.share(plan.rate),
+            target.team.thread_share(plan.rate),
             &target.team.name_prefix(&plan.fleet.run),
         );
         mix.start_measurement(phases.hold, connected.drive.now_ns());

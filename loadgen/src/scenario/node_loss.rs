@@ -36,7 +36,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     let fleet = fleet::Plan { change_every: Duration::ZERO, ..plan.fleet.clone() };
     target.run_on_threads("node-loss", workload, |target, report| {
         let mut connected =
-            phases::connect(fleet.group_settings(), &fleet.phases(), target, report)?;
+            phases::connect(fleet.group_settings(), &fleet.phase_settings(), target, report)?;
         prepare_for_node_loss(&mut connected, plan, target, report)?;
         await_failover(&mut connected, plan, report)?;
         // Disconnects load the cluster, so wait until every thread has finished measuring.
@@ -131,7 +131,7 @@ fn report_failover(ConnectedGroup { group, drive }: &mut ConnectedGroup, report:
         );
     }
     report.add_count("asked_to_leave", redo.redirected, "clients redirected");
-    report.series("outage", "outage of each client", &redo.outage);
+    report.add_series("outage", "outage of each client", &redo.outage);
     let (errors, missing) = (group.oracle.errors(), group.oracle.missing_instances());
     report.add_count("missing_instances", missing, "live instances ever missing");
     report.add_count("incomplete_lists", errors.incomplete, "lists without a live instance");

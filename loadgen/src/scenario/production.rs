@@ -92,13 +92,13 @@ fn run_naming_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::R
     group.wait_for_convergence(drive)?;
     group.barrier(&target.team, drive)?;
     group.set_keepalive(plan.keepalive, drive.now_ns());
-    group.deployments.start(plan.deploy_rate, drive.now_ns());
+    group.deployments.start_at_rate(plan.deploy_rate, drive.now_ns());
     group.run_for(plan.warmup, drive)?;
 
     group.start_measurement(plan.hold, drive);
     // Lists may lack the instances of restarting applications, so this is not a steady state.
     group.oracle.set_steady(false);
-    group.deployments.start(plan.deploy_rate, drive.now_ns());
+    group.deployments.start_at_rate(plan.deploy_rate, drive.now_ns());
     let before = CostSnapshot::capture(target.server.as_ref(), drive)?;
     group.run_for(plan.hold, drive)?;
     let after = CostSnapshot::capture(target.server.as_ref(), drive)?;
@@ -132,11 +132,11 @@ fn run_config_thread(plan: &Plan, target: &Target, report: &mut Report) -> io::R
     clients.barrier(&target.team, drive)?;
     clients.barrier(&target.team, drive)?;
     clients.start_load(drive);
-    clients.deployments.start(plan.deploy_rate, drive.now_ns());
+    clients.deployments.start_at_rate(plan.deploy_rate, drive.now_ns());
     clients.run_for(plan.warmup, drive)?;
 
     clients.start_measurement(drive);
-    clients.deployments.start(plan.deploy_rate, drive.now_ns());
+    clients.deployments.start_at_rate(plan.deploy_rate, drive.now_ns());
     let before = CostSnapshot::capture(None, drive)?;
     clients.run_for(plan.hold, drive)?;
     let after = CostSnapshot::capture(None, drive)?;

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 /// The settings of a reconnect run. `fleet.hold` is how long clients wait before the restart.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct ReconnectPlan {
     pub fleet: fleet::Plan,
     /// A shell command that restarts the server. Without one, the run awaits an external restart.
     pub restart: Option<String>,
@@ -25,12 +25,16 @@ pub struct Plan {
     pub redo: Duration,
 }
 
-pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
+pub fn run(plan: &ReconnectPlan, target: &Target) -> io::Result<Report> {
     let redo = plan.redo.as_secs_f64();
     let workload = format!("{}, redo every {redo} s", plan.fleet.describe_workload());
     target.run_on_threads("reconnect", workload, |target, report| {
-        let mut fleet =
-            phases::connect(plan.fleet.group_settings(), &plan.fleet.phases(), target, report)?;
+        let mut fleet = phases::connect(
+            plan.fleet.group_settings(),
+            &plan.fleet.phase_settings(),
+            target,
+            report,
+        )?;
         let clients = fleet.group.client_count();
         fleet
             .group
@@ -66,7 +70,7 @@ fn check_restart_command(command: &mut Child, report: &mut Report) -> io::Result
 impl ConnectedGroup {
     /// Keeps the clients connected for the `hold` time or until the server stops. If the server is
     /// still up, checks that every client has the correct instance list.
-    fn run_until_restart(&mut self, plan: &Plan, report: &mut Report) -> io::Result<()> {
+    fn run_until_restart(&mut self, plan: &ReconnectPlan, report: &mut Report) -> io::Result<()> {
         let Self { group, drive } = self;
         group.start_measurement(plan.fleet.hold, drive);
         let end_ns = drive.now_ns() + plan.fleet.hold.as_nanos() as u64;
@@ -86,7 +90,7 @@ impl ConnectedGroup {
     /// Waits until the server has stopped and every client has recovered, or recovery stalls.
     fn await_recovery(
         &mut self,
-        plan: &Plan,
+        plan: &ReconnectPlan,
         target: &Target,
         report: &mut Report,
     ) -> io::Result<()> {
@@ -136,7 +140,7 @@ impl ConnectedGroup {
         report.add_figure("whole_again_s", seconds, "first loss to last complete client", text);
         report.add_count("clients_lost", redo.lost, "clients lost");
         report.add_count("asked_to_leave", redo.redirected, "clients asked to reconnect");
-        report.series("outage", "outage of each client", &redo.outage);
+        report.add_series("outage", "outage of each client", &redo.outage);
         let errors = self.group.oracle.errors();
         report.add_count("empty_lists", errors.emptied, "empty lists shown meanwhile");
         report.add_count("shrunk_lists", errors.shrunk, "partial lists shown meanwhile");

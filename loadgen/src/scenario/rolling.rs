@@ -71,7 +71,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         plan.every.as_millis(),
         plan.bystanders
     );
-    target.check_one_per_thread(plan.subscribers, "subscribers")?;
+    target.check_enough_for_threads(plan.subscribers, "subscribers")?;
     let threads = target.threads;
     let deployment = Deployment::default();
     target.run_on_n_threads(SUBSCRIBER_THREAD + threads, "rolling", workload, |target, report| {
@@ -81,7 +81,7 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
         }
         match index {
             BYSTANDER_THREAD => run_bystanders(plan, target, report),
-            PROVIDER_THREAD => providers::run(plan, &deployment, target, report),
+            PROVIDER_THREAD => providers::run_providers(plan, &deployment, target, report),
             _ => {
                 let clients = team::share(plan.subscribers, index - SUBSCRIBER_THREAD, threads);
                 subscribers::run(plan, clients, &deployment, target, report)

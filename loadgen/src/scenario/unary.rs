@@ -9,12 +9,12 @@ mod h2;
 mod load;
 
 use super::config::wire;
-use super::feed::{self, RequestSource, WriteRequests};
+use super::feed::{self, RequestSource, WriteGenerator};
 use super::{CostSnapshot, Driver, Target};
 use crate::check::ResponseChecker;
 use crate::drive::{EventLoop, Traffic};
 use crate::report::Report;
-use load::{Pacer, UnaryWorkload};
+use load::{OpenLoopPacer, UnaryWorkload};
 use nacre_proto::client::request::{
     BatchInstanceRequest, HealthCheckRequest, ServerCheckRequest, ServiceListRequest,
     ServiceQueryRequest, SubscribeServiceRequest,
@@ -71,18 +71,18 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
     {
         return Err(io::Error::other("etcd requests need --driver h2"));
     }
-    target.check_one_per_thread(plan.connections, "connections")?;
+    target.check_enough_for_threads(plan.connections, "connections")?;
     match plan.rate {
-        Some(rate) => target.check_one_per_thread(rate as usize, "calls per second")?,
-        None => target.check_one_per_thread(plan.in_flight, "calls in flight")?,
+        Some(rate) => target.check_enough_for_threads(rate as usize, "calls per second")?,
+        None => target.check_enough_for_threads(plan.in_flight, "calls in flight")?,
     }
     target.run_on_threads(request_name(plan.request), describe_workload(plan), |target, report| {
         let team = &target.team;
         let plan = Plan {
-            connections: team.share(plan.connections),
-            in_flight: team.share(plan.in_flight),
-            rate: plan.rate.map(|rate| team.share(rate as usize) as u64),
-            services: team.share(plan.services).max(1),
+            connections: team.thread_share(plan.connections),
+            in_flight: team.thread_share(plan.in_flight),
+            rate: plan.rate.map(|rate| team.thread_share(rate as usize) as u64),
+            services: team.thread_share(plan.services).max(1),
             run: team.name_prefix(&plan.run),
             ..*plan
         };
@@ -95,22 +95,22 @@ pub fn run(plan: &Plan, target: &Target) -> io::Result<Report> {
 
 fn run_on_native_driver(plan: &Plan, target: &Target, report: &mut Report) -> io::Result<()> {
     let mut drive = target.new_event_loop("naming", plan.connections)?;
-    connect_and_seed(plan, &mut drive)?;
-    let (feed, checker) = measured_requests(plan);
+    connect_and_seed_data(plan, &mut drive)?;
+    let (feed, checker) = requests_and_response_checker(plan);
     let mut load = UnaryWorkload::new(feed, checker, plan.rate.is_none());
-    drive.barrier(&mut load)?;
+    drive.wait_at_barrier(&mut load)?;
     let begin_ns = drive.now_ns() + plan.warmup.as_nanos() as u64;
     load.window = (begin_ns, begin_ns + plan.duration.as_nanos() as u64);
     load.latency.restart(begin_ns, plan.duration);
-    let mut pacer = Pacer::new(plan, drive.now_ns());
+    let mut pacer = OpenLoopPacer::new(plan, drive.now_ns());
     pacer.run_until(begin_ns, &mut drive, &mut load)?;
     end_warmup(&mut load.checker, report);
     let server = target.server.as_ref();
     let before = CostSnapshot::capture(server, &drive)?;
-    let first = drive.traffic();
+    let first = drive.traffic_bytes();
     load.succeeded = 0;
     pacer.run_until(load.window.1, &mut drive, &mut load)?;
-    let (done, last) = (load.succeeded, drive.traffic());
+    let (done, last) = (load.succeeded, drive.traffic_bytes());
     let after = CostSnapshot::capture(server, &drive)?;
     let late = pacer.backlog_len();
     load.drain_in_flight(&mut drive)?;
@@ -164,10 +164,10 @@ fn describe_workload(plan: &Plan) -> String {
     format!("{connections} connections, {services} services, {load}, {seconds} s")
 }
 
-fn connect_and_seed(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
+fn connect_and_seed_data(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     let empty = RequestSource::Cycle(Vec::new());
     let mut setup =
-        UnaryWorkload::new(empty, ResponseChecker::any_success("InstanceResponse"), true);
+        UnaryWorkload::new(empty, ResponseChecker::accept_any("InstanceResponse"), true);
     drive.open_clients(plan.connections, &mut setup)?;
     if drive.ready_count() == 0 {
         let (_, reasons) = drive.lost_connections();
@@ -181,9 +181,9 @@ fn connect_and_seed(plan: &Plan, drive: &mut EventLoop) -> io::Result<()> {
     }
     setup.window = (0, u64::MAX);
     setup.start_closed_loop(drive, plan.connections, plan.in_flight.max(plan.connections));
-    while !setup.stop_if_all_sent() || setup.finished() < setup.limit {
+    while !setup.stop_if_all_sent() || setup.completed() < setup.limit {
         drive.run_once(Duration::from_millis(100), &mut setup)?;
-        setup.retry_blocked(drive);
+        setup.retry_blocked_calls(drive);
         setup.check_preparation(drive)?;
         if drive.is_interrupted() {
             return Err(io::Error::new(io::ErrorKind::Interrupted, "interrupted while preparing"));
@@ -204,25 +204,29 @@ fn setup_requests(plan: &Plan) -> Option<(RequestSource, ResponseChecker)> {
         Request::ServiceQuery => {
             let feed =
                 RequestSource::cycle((0..plan.services).map(|at| batch_request(&plan.run, at)));
-            Some((feed, ResponseChecker::any_success("BatchInstanceResponse")))
+            Some((feed, ResponseChecker::accept_any("BatchInstanceResponse")))
         }
         Request::Register | Request::ServiceList | Request::Subscribe => {
-            Some((register_requests(plan), ResponseChecker::any_success("InstanceResponse")))
+            Some((register_requests(plan), ResponseChecker::accept_any("InstanceResponse")))
         }
         Request::ConfigPublish | Request::ConfigQuery => {
-            Some((publish_requests(plan), ResponseChecker::any_success("ConfigPublishResponse")))
+            Some((publish_requests(plan), ResponseChecker::accept_any("ConfigPublishResponse")))
         }
         Request::EtcdPut | Request::EtcdRange => Some(etcd::put_requests(plan)),
     }
 }
 
 fn register_requests(plan: &Plan) -> RequestSource {
-    RequestSource::Register(WriteRequests::for_services(&plan.run, plan.services, plan.connections))
+    RequestSource::Register(WriteGenerator::for_services(
+        &plan.run,
+        plan.services,
+        plan.connections,
+    ))
 }
 
 fn publish_requests(plan: &Plan) -> RequestSource {
     let (configs, clients) = (plan.services, plan.connections);
-    RequestSource::Register(WriteRequests::for_configs(&plan.run, configs, clients, CONTENT_BYTES))
+    RequestSource::Register(WriteGenerator::for_configs(&plan.run, configs, clients, CONTENT_BYTES))
 }
 
 fn batch_request(run: &str, service: usize) -> BatchInstanceRequest {
@@ -236,23 +240,23 @@ fn batch_request(run: &str, service: usize) -> BatchInstanceRequest {
     }
 }
 
-fn measured_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
+fn requests_and_response_checker(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let service = |at| Some(feed::service_name(&plan.run, at));
     let (public, group) = (Some("public".to_owned()), Some("DEFAULT_GROUP".to_owned()));
     match plan.request {
         Request::HealthCheck => (
             RequestSource::cycle([HealthCheckRequest::default()]),
-            ResponseChecker::any_success("HealthCheckResponse"),
+            ResponseChecker::accept_any("HealthCheckResponse"),
         ),
         Request::ServerCheck => (
             RequestSource::cycle([ServerCheckRequest::default()]),
-            ResponseChecker::any_success("ServerCheckResponse"),
+            ResponseChecker::accept_any("ServerCheckResponse"),
         ),
         Request::Register => {
-            (register_requests(plan), ResponseChecker::any_success("InstanceResponse"))
+            (register_requests(plan), ResponseChecker::accept_any("InstanceResponse"))
         }
         Request::ConfigPublish => {
-            (publish_requests(plan), ResponseChecker::any_success("ConfigPublishResponse"))
+            (publish_requests(plan), ResponseChecker::accept_any("ConfigPublishResponse"))
         }
         Request::EtcdPut => etcd::put_requests(plan),
         Request::EtcdRange => etcd::range_requests(plan),
@@ -286,7 +290,7 @@ fn measured_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
                 ..ServiceListRequest::default()
             });
             let min_count = plan.services;
-            let test = move |body: &[u8]| check_page(body, min_count);
+            let test = move |body: &[u8]| check_service_list_page(body, min_count);
             let checker = ResponseChecker::new("ServiceListResponse", Box::new(test));
             (RequestSource::cycle(requests), checker)
         }
@@ -323,7 +327,7 @@ fn check_content_length(body: &[u8]) -> Result<(), String> {
     }
 }
 
-fn check_page(body: &[u8], services: usize) -> Result<(), String> {
+fn check_service_list_page(body: &[u8], services: usize) -> Result<(), String> {
     let response: ServiceListResponse = serde_json::from_slice(body).map_err(|e| e.to_string())?;
     let names = response.service_names.map_or(0, |names| names.len());
     if response.count < services as i64 || names != PAGE_SIZE.min(services) {

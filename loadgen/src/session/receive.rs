@@ -41,7 +41,7 @@ impl Session {
         let used = self.handle_frames(&joined, script, on_event)?;
         joined.drain(..used);
         if joined.is_empty() {
-            script.recycle(joined);
+            script.recycle_buffer(joined);
         } else {
             self.partial_frame = joined;
         }
@@ -90,7 +90,7 @@ impl Session {
             }
             kind::SETTINGS => self.handle_settings(head, payload, script),
             kind::PING if !head.has(flag::ACK) => {
-                self.reserve_output(script);
+                self.ensure_output_buffer(script);
                 frame::put_frame(kind::PING, flag::ACK, 0, payload, &mut self.out);
                 Ok(())
             }
@@ -140,7 +140,7 @@ impl Session {
                 _ => {}
             }
         }
-        self.reserve_output(script);
+        self.ensure_output_buffer(script);
         frame::put_frame(kind::SETTINGS, flag::ACK, 0, &[], &mut self.out);
         Ok(())
     }
@@ -174,7 +174,7 @@ impl Session {
         if head.has(flag::END_STREAM) {
             self.end_call(at, script, on_event)?;
         } else if call.body.len() / WINDOW_STEP_BYTES > steps {
-            self.reserve_output(script);
+            self.ensure_output_buffer(script);
             frame::put_window_update(head.stream, WINDOW_STEP_BYTES as u32, &mut self.out);
         }
         Ok(())
@@ -184,7 +184,7 @@ impl Session {
         let len = head.len as u32;
         self.recv_consumed += len;
         if self.recv_consumed > WINDOW_BYTES / 2 {
-            self.reserve_output(script);
+            self.ensure_output_buffer(script);
             frame::put_window_update(0, std::mem::take(&mut self.recv_consumed), &mut self.out);
         }
         if head.stream == self.push_stream {
@@ -223,13 +223,13 @@ impl Session {
             return Err(SessionError::Malformed("push over 10 MiB"));
         }
         if rest.is_empty() {
-            script.recycle(pushed);
+            script.recycle_buffer(pushed);
         } else if !is_fresh && rest.len() == pushed.len() {
             self.partial_push = pushed;
         } else {
             let mut partial = script.take_buffer();
             partial.extend_from_slice(rest);
-            script.recycle(pushed);
+            script.recycle_buffer(pushed);
             self.partial_push = partial;
         }
         Ok(())
@@ -327,7 +327,7 @@ impl Session {
             self.cancel_upload(stream);
             let call = self.calls.remove(at);
             let PendingCall { tag, intended_ns, body, .. } = call;
-            script.recycle(body);
+            script.recycle_buffer(body);
             if tag > TAG_INTERNAL {
                 return Err(SessionError::Reset(code));
             }
@@ -354,7 +354,7 @@ impl Session {
             _ => Err(SessionError::Malformed("answer is not one message")),
         };
         if tag > TAG_INTERNAL {
-            self.on_internal_response(tag, outcome?, script, on_event)?;
+            self.on_setup_response(tag, outcome?, script, on_event)?;
         } else {
             let event = match outcome {
                 Ok(message) => Event::Response { tag, intended_ns, message },
@@ -362,13 +362,13 @@ impl Session {
             };
             on_event(self, script, event);
         }
-        script.recycle(body);
+        script.recycle_buffer(body);
         Ok(())
     }
 
     /// Handles the response to a setup call: ServerCheck, or a HealthCheck that tests whether a
     /// server without ability negotiation has registered the connection.
-    fn on_internal_response(
+    fn on_setup_response(
         &mut self,
         tag: u32,
         message: &[u8],

@@ -58,7 +58,7 @@ impl Shared {
             repeated: repeated_header_block(),
             plain_unary: unindexed_header_block(authority, UNARY_PATH),
             plain_stream: unindexed_header_block(authority, STREAM_PATH),
-            table_bytes: table_bytes(authority),
+            table_bytes: hpack_table_bytes(authority),
             server_check: Self::encode(&ServerCheckRequest::default()),
             setup: Self::setup_message(module),
             health_check: Self::encode(&HealthCheckRequest::default()),
@@ -114,7 +114,7 @@ impl Shared {
         self.free_buffers.pop().unwrap_or_default()
     }
 
-    pub fn recycle(&mut self, mut buffer: Vec<u8>) {
+    pub fn recycle_buffer(&mut self, mut buffer: Vec<u8>) {
         let is_reusable = buffer.capacity() > 0 && buffer.capacity() <= POOLED_BYTES_MAX;
         if is_reusable && self.free_buffers.len() < POOLED_BUFFERS_MAX {
             buffer.clear();
@@ -193,7 +193,7 @@ fn put_method_and_scheme(block: &mut Vec<u8>) {
     hpack::put_field(":scheme", "http", Indexing::Incremental, block);
 }
 
-fn table_bytes(authority: &str) -> usize {
+fn hpack_table_bytes(authority: &str) -> usize {
     let named = [(":authority", authority), (":path", UNARY_PATH), (":path", STREAM_PATH)];
     named.iter().chain(&FIELDS).map(|(name, value)| hpack::entry_bytes(name, value)).sum()
 }

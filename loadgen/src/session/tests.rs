@@ -67,7 +67,7 @@ impl ScriptedServer {
         self.send_to_session(&response_frames(stream, kind, body)).unwrap();
     }
 
-    fn start_health_check(&mut self, tag: u32) -> bool {
+    fn start_health_check_call(&mut self, tag: u32) -> bool {
         let message = Shared::encode(&HealthCheckRequest::default());
         self.session.call(&mut self.script, &message, tag, 0)
     }
@@ -163,7 +163,7 @@ fn responses_are_decoded_for_any_chunk_size() {
     };
     for step in [1, 2, 7, 9, 64, whole.len()] {
         let mut peer = ScriptedServer::after_setup();
-        assert!(peer.start_health_check(4));
+        assert!(peer.start_health_check_call(4));
         for chunk in whole.chunks(step) {
             peer.send_to_session(chunk).unwrap();
         }
@@ -176,7 +176,7 @@ fn responses_are_decoded_for_any_chunk_size() {
 #[test]
 fn long_response_is_reassembled_and_triggers_window_updates() {
     let mut peer = ScriptedServer::after_setup();
-    assert!(peer.start_health_check(0));
+    assert!(peer.start_health_check_call(0));
     let text = "x".repeat(600 << 10);
     peer.take_requests();
     peer.respond(5, "HealthCheckResponse", &json!({"message": text}));
@@ -200,7 +200,7 @@ fn long_response_is_reassembled_and_triggers_window_updates() {
 fn failed_call_does_not_affect_other_calls() {
     let mut peer = ScriptedServer::after_setup();
     for tag in 0..4 {
-        assert!(peer.start_health_check(tag));
+        assert!(peer.start_health_check_call(tag));
     }
     let mut bytes = Vec::new();
     frame::put_frame(kind::RST_STREAM, 0, 5, &8u32.to_be_bytes(), &mut bytes);
@@ -225,11 +225,11 @@ fn calls_respect_flow_control_and_the_stream_limit() {
     let mut bytes = Vec::new();
     frame::put_settings(&[(setting::MAX_CONCURRENT_STREAMS, 2)], &mut bytes);
     peer.send_to_session(&bytes).unwrap();
-    assert!(peer.start_health_check(0));
-    assert!(!peer.start_health_check(1), "the push stream counts towards the limit");
+    assert!(peer.start_health_check_call(0));
+    assert!(!peer.start_health_check_call(1), "the push stream counts towards the limit");
     peer.respond(5, "HealthCheckResponse", &json!({}));
     let mut started = 0;
-    while peer.start_health_check(2) {
+    while peer.start_health_check_call(2) {
         started += 1;
         let stream = peer.session.next_stream - 2;
         peer.respond(stream, "HealthCheckResponse", &json!({}));
@@ -239,24 +239,24 @@ fn calls_respect_flow_control_and_the_stream_limit() {
     let mut bytes = Vec::new();
     frame::put_window_update(0, 1_000, &mut bytes);
     peer.send_to_session(&bytes).unwrap();
-    assert!(peer.start_health_check(3));
+    assert!(peer.start_health_check_call(3));
     let mut bytes = Vec::new();
     frame::put_settings(&[(setting::INITIAL_WINDOW_SIZE, 3)], &mut bytes);
     frame::put_window_update(0, 100_000, &mut bytes);
     peer.send_to_session(&bytes).unwrap();
     peer.respond(peer.session.next_stream - 2, "HealthCheckResponse", &json!({}));
-    assert!(!peer.start_health_check(4), "a stream's window is too small for the message");
+    assert!(!peer.start_health_check_call(4), "a stream's window is too small for the message");
 }
 
 #[test]
-fn sends_literals_to_server_without_hpack_table() {
+fn headers_are_sent_as_literals_if_the_hpack_table_is_too_small() {
     for size in [0, 300, 2_000] {
         let mut peer = ScriptedServer::after_setup();
         let mut bytes = Vec::new();
         frame::put_settings(&[(setting::HEADER_TABLE_SIZE, size)], &mut bytes);
         peer.send_to_session(&bytes).unwrap();
         for tag in 0..3 {
-            assert!(peer.start_health_check(tag));
+            assert!(peer.start_health_check_call(tag));
         }
         let paths: Vec<_> = peer.take_requests().into_iter().map(|seen| seen.path).collect();
         assert_eq!(paths, vec!["/Request/request"; 3], "with a table of {size}");
@@ -265,17 +265,17 @@ fn sends_literals_to_server_without_hpack_table() {
 }
 
 #[test]
-fn health_check_size_matches_the_echo_scenario_default() {
+fn health_check_request_size_equals_the_echo_scenario_default() {
     let mut peer = ScriptedServer::after_setup();
     for tag in 0..3 {
-        assert!(peer.start_health_check(tag));
+        assert!(peer.start_health_check_call(tag));
         let bytes = peer.session.take_output().len();
         assert_eq!(bytes, crate::scenario::echo::REQUEST_BYTES, "call {tag}");
     }
 }
 
 #[test]
-fn acks_carry_the_push_type_and_id() {
+fn push_acks_carry_the_push_type_and_request_id() {
     let mut peer = ScriptedServer::after_setup();
     assert!(peer.session.acknowledge(&mut peer.script, "NotifySubscriberRequest", "17"));
     let ack = peer.take_requests().remove(0);
@@ -317,7 +317,7 @@ fn invalid_http2_ends_the_session() {
 #[test]
 fn header_block_split_over_continuation_frames_is_decoded() {
     let mut peer = ScriptedServer::after_setup();
-    assert!(peer.start_health_check(0));
+    assert!(peer.start_health_check_call(0));
     let mut block = Vec::new();
     hpack::put_field(":status", "200", Indexing::Incremental, &mut block);
     hpack::put_field("x", "y", Indexing::Incremental, &mut block);
@@ -360,7 +360,7 @@ fn corrupt_input_fails_the_session_without_panic() {
             bytes[at] = (random >> 32) as u8;
         }
         let mut peer = ScriptedServer::after_setup();
-        assert!(peer.start_health_check(0));
+        assert!(peer.start_health_check_call(0));
         rejected += usize::from(peer.send_to_session(&bytes).is_err());
         assert!(peer.session.partial_frame.len() <= bytes.len());
     }

@@ -3,7 +3,7 @@
 use crate::registry::MockRegistry;
 use nacre_client::http2::frame::kind;
 use nacre_client::raw::{RawError, RawPeer};
-use nacre_client::{AckMode, Client, ClientError, Profile, ServiceName, addresses, instance};
+use nacre_client::{AckMode, Client, ClientError, Profile, ServiceName, instance, sorted_addrs};
 use nacre_proto::client::push::NotifySubscriberRequest;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -42,8 +42,8 @@ fn client_registers_queries_lists_and_receives_pushes() {
     let instance = instance("10.0.0.1", 8080, &[("zone", "a")]);
     assert!(subscriber.subscribe(&service, "").unwrap().hosts.is_empty());
     publisher.register(&service, &instance).unwrap();
-    let (push, info) = subscriber.wait_service(TIMEOUT, |info| info.hosts.len() == 1).unwrap();
-    assert_eq!(addresses(&info), ["10.0.0.1:8080"]);
+    let (push, info) = subscriber.wait_for_push(TIMEOUT, |info| info.hosts.len() == 1).unwrap();
+    assert_eq!(sorted_addrs(&info), ["10.0.0.1:8080"]);
     assert_eq!(info.hosts[0].metadata.as_ref().unwrap()["zone"], "a");
     let ack = format!("NotifySubscriberResponse {}", push.request_id.unwrap());
     wait_until("the ack", || registry.acks().contains(&ack));
@@ -51,7 +51,7 @@ fn client_registers_queries_lists_and_receives_pushes() {
     let (count, names) = subscriber.list_services("public", "DEFAULT_GROUP", 1, 10).unwrap();
     assert_eq!((count, names), (1, vec!["orders".to_owned()]));
     publisher.kill();
-    subscriber.wait_service(TIMEOUT, |info| info.hosts.is_empty()).unwrap();
+    subscriber.wait_for_push(TIMEOUT, |info| info.hosts.is_empty()).unwrap();
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn server_sees_disconnect_by_fin_rst_and_goaway() {
     let mut peer = RawPeer::handshake(registry.addr, TIMEOUT).unwrap();
     peer.send_setup(1, b"{}").unwrap();
     wait_until("the raw stream", || registry.stream_count() == 1);
-    peer.reset().unwrap();
+    peer.close_with_rst().unwrap();
     wait_until("the end of the raw stream", || registry.stream_count() == 0);
 }
 

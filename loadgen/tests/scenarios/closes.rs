@@ -42,9 +42,9 @@ fn forward_and_leak(mut from: TcpStream, mut to: TcpStream) {
 fn no_leak_is_reported_when_the_server_releases_sockets() {
     let registry = MockRegistry::start(true);
     let report = closes::run(&PLAN, &Target::new("registry", registry.addr)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!(report.get("connections"), Some(200.0));
-    assert_eq!(report.get("closed_by_server"), Some(100.0), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(report.value("connections"), Some(200.0));
+    assert_eq!(report.value("closed_by_server"), Some(100.0), "{}", report.render());
 }
 
 #[test]
@@ -52,8 +52,8 @@ fn leaked_sockets_are_detected() {
     let address = start_leaking_proxy(MockRegistry::start(true).addr);
     let plan = Plan { timeout: Duration::from_secs(1), ..PLAN };
     let report = closes::run(&plan, &Target::new("hoarder", address)).unwrap();
-    let text = report.text();
+    let text = report.render();
     assert!(text.contains("32 not closed by the server within 1 s"), "{text}");
     assert!(text.contains("sockets of closed connections are still held by the server"), "{text}");
-    assert!(report.get("sockets_kept") > Some(100.0), "{text}");
+    assert!(report.value("sockets_kept") > Some(100.0), "{text}");
 }

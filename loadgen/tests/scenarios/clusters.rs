@@ -40,50 +40,53 @@ fn run_node_loss(target: &Target, disturb: impl FnOnce() + Send) -> Report {
 #[test]
 fn clients_of_a_lost_node_fail_over_to_the_next_one() {
     let (nodes, target) = start_cluster();
-    nodes[0].retain_instances();
+    nodes[0].keep_instances_after_disconnect();
     let report = run_node_loss(&target, || nodes[0].disconnect_all());
-    assert!(report.is_success(), "{}", report.text());
-    let counts = ["clients_lost", "clients_returned", "missing_instances"].map(|it| report.get(it));
-    assert_eq!(counts, [16.0, 16.0, 0.0].map(Some), "{}", report.text());
-    assert!(report.get("whole_again_s").unwrap() > 0.0, "{}", report.text());
-    assert_eq!(nodes.map(|node| node.accepted_count()), [16, 32, 16]);
+    assert!(report.is_success(), "{}", report.render());
+    let counts =
+        ["clients_lost", "clients_returned", "missing_instances"].map(|it| report.value(it));
+    assert_eq!(counts, [16.0, 16.0, 0.0].map(Some), "{}", report.render());
+    assert!(report.value("whole_again_s").unwrap() > 0.0, "{}", report.render());
+    assert_eq!(nodes.map(|node| node.accepted_connections()), [16, 32, 16]);
 }
 
 #[test]
-fn instances_that_vanish_with_their_node_are_detected() {
+fn load_test_detects_instances_lost_when_their_node_fails() {
     let (nodes, target) = start_cluster();
     let report = run_node_loss(&target, || nodes[0].disconnect_all());
-    assert!(report.text().contains("live instances were missing"), "{}", report.text());
-    let missing = report.get("missing_instances").unwrap();
-    assert!((1.0..=16.0).contains(&missing), "{}", report.text());
+    assert!(report.render().contains("live instances were missing"), "{}", report.render());
+    let missing = report.value("missing_instances").unwrap();
+    assert!((1.0..=16.0).contains(&missing), "{}", report.render());
 }
 
 #[test]
 fn an_instance_that_is_missing_from_one_push_is_detected() {
     let (nodes, target) = start_cluster();
-    nodes[0].retain_instances();
+    nodes[0].keep_instances_after_disconnect();
     let report = run_node_loss(&target, || {
         nodes[0].inject_fault(RegistryFault::MissingHost);
         nodes[0].disconnect_all();
     });
-    assert!(report.text().contains("live instances were missing"), "{}", report.text());
+    assert!(report.render().contains("live instances were missing"), "{}", report.render());
 }
 
 #[test]
 fn redirected_clients_ack_and_reconnect_to_the_named_node() {
     let (nodes, target) = start_cluster();
-    nodes[0].retain_instances();
+    nodes[0].keep_instances_after_disconnect();
     let report = run_node_loss(&target, || {
         let port = (nodes[2].addr.port() - 1_000).to_string();
         let redirect = json!({"requestId": "9", "serverIp": "127.0.0.1", "serverPort": port});
         nodes[0].broadcast("ConnectResetRequest", &redirect);
-        wait_for("all clients on the last node", || nodes[2].accepted_count() == 16 + CLIENTS);
-        let accepted = nodes.each_ref().map(MockRegistry::accepted_count);
+        wait_for("all clients on the last node", || {
+            nodes[2].accepted_connections() == 16 + CLIENTS
+        });
+        let accepted = nodes.each_ref().map(MockRegistry::accepted_connections);
         assert_eq!(accepted, [16, 16, 16 + CLIENTS]);
         let acks = || nodes[0].acks().iter().filter(|it| *it == "ConnectResetResponse 9").count();
         wait_for("the acknowledgements", || acks() > 0);
         nodes[2].disconnect_all();
     });
-    assert_eq!(report.get("asked_to_leave"), Some(CLIENTS as f64), "{}", report.text());
-    assert_eq!(report.get("missing_instances"), Some(0.0), "{}", report.text());
+    assert_eq!(report.value("asked_to_leave"), Some(CLIENTS as f64), "{}", report.render());
+    assert_eq!(report.value("missing_instances"), Some(0.0), "{}", report.render());
 }

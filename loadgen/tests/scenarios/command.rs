@@ -27,7 +27,7 @@ fn run_loadgen(arguments: &[&str]) -> Output {
 
 /// `ulimit -n 300` leaves 44 sockets per io_uring, so 100 clients need three rings.
 #[test]
-fn fleet_runs_on_several_rings_and_writes_a_result_file() {
+fn fleet_runs_on_several_io_urings_and_writes_a_result_file() {
     let registry = MockRegistry::start(true);
     let out = temp_dir("rings");
     let port = registry.addr.port() - 1_000;
@@ -161,7 +161,7 @@ fn compare_flags_only_the_slowed_server() {
 }
 
 #[test]
-fn targets_alternate_and_share_a_summary_table() {
+fn multiple_targets_run_alternately_and_share_a_summary_table() {
     let (one, two) = (MockRegistry::start(true), MockRegistry::start(false));
     let target = |name: &str, registry: &MockRegistry| {
         format!("{name}=127.0.0.1:{}", registry.addr.port() - 1_000)

@@ -28,9 +28,9 @@ fn churn_plan() -> churn::Plan {
 fn churn_run_ends_with_correct_instance_lists() {
     let registry = MockRegistry::start(true);
     let report = churn::run(&churn_plan(), &probed_target(&registry)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert!(report.get("changes").unwrap() >= 10.0, "{}", report.text());
-    assert!(report.get("change_each_ns_p99").is_some(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert!(report.value("changes").unwrap() >= 10.0, "{}", report.render());
+    assert!(report.value("change_each_ns_p99").is_some(), "{}", report.render());
 }
 
 #[test]
@@ -39,22 +39,22 @@ fn lost_push_is_detected_among_many_subscriptions() {
     registry.inject_fault(RegistryFault::LostPush);
     let plan = churn::Plan { timeout: Duration::from_secs(1), ..churn_plan() };
     let report = churn::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.text().contains("have a wrong list"), "{}", report.text());
+    assert!(report.render().contains("have a wrong list"), "{}", report.render());
 }
 
 #[test]
-fn mixed_calls_succeed_during_a_fleet_run() {
+fn mixed_calls_succeed_while_many_clients_are_connected() {
     let registry = MockRegistry::start(true);
     let plan = mixed::Plan { fleet: fleet_plan(), rate: 400 };
     let report = mixed::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
     for name in ["query_ns_p99", "list_ns_p99", "register_ns_p99", "deregister_ns_p99"] {
-        assert!(report.get(name).unwrap() > 0.0, "{name}: {}", report.text());
+        assert!(report.value(name).unwrap() > 0.0, "{name}: {}", report.render());
     }
 }
 
-fn reconnect_plan() -> reconnect::Plan {
-    reconnect::Plan {
+fn reconnect_plan() -> reconnect::ReconnectPlan {
+    reconnect::ReconnectPlan {
         fleet: fleet::Plan { change_every: Duration::ZERO, ..fleet_plan() },
         restart: None,
         wait: Duration::from_secs(20),
@@ -76,11 +76,11 @@ fn clients_recover_with_correct_lists_after_restart() {
     });
     let report = reconnect::run(&plan, &probed_target(&registry)).unwrap();
     restarter.join().unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!(report.get("clients_lost"), Some(47.0), "{}", report.text());
-    assert!(report.get("outage_ns_max").unwrap() > 0.0, "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(report.value("clients_lost"), Some(47.0), "{}", report.render());
+    assert!(report.value("outage_ns_max").unwrap() > 0.0, "{}", report.render());
     // Clients that have reconnected receive lists that are still incomplete.
-    assert!(report.get("shrunk_lists").unwrap() > 0.0, "{}", report.text());
+    assert!(report.value("shrunk_lists").unwrap() > 0.0, "{}", report.render());
 }
 
 #[test]
@@ -95,21 +95,21 @@ fn clients_reconnect_on_connect_reset() {
     });
     let report = reconnect::run(&reconnect_plan(), &probed_target(&registry)).unwrap();
     redirector.join().unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!(report.get("asked_to_leave"), Some(47.0), "{}", report.text());
-    assert_eq!(report.get("clients_lost"), Some(47.0), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(report.value("asked_to_leave"), Some(47.0), "{}", report.render());
+    assert_eq!(report.value("clients_lost"), Some(47.0), "{}", report.render());
 }
 
 #[test]
 fn reconnect_run_fails_if_the_server_never_stops() {
     let registry = MockRegistry::start(true);
-    let plan = reconnect::Plan {
+    let plan = reconnect::ReconnectPlan {
         wait: Duration::from_millis(50),
         restart: Some("exit 3".into()),
         ..reconnect_plan()
     };
     let report = reconnect::run(&plan, &probed_target(&registry)).unwrap();
-    let text = report.text();
+    let text = report.render();
     assert!(text.contains("did not stop"), "{text}");
 }
 
@@ -131,7 +131,7 @@ fn server_killed_mid_run_still_produces_report() {
     let target = Target::new("killed", registry.addr).with_probe(server);
     let report = fleet::run(&plan, &target).unwrap();
     killer.join().unwrap();
-    let text = report.text();
+    let text = report.render();
     assert!(text.contains("47 connections lost"), "{text}");
     assert!(text.contains("the server's process has ended"), "{text}");
 }
@@ -155,19 +155,19 @@ fn config_plan() -> config::Plan {
 fn config_run_ends_with_every_listener_up_to_date() {
     let registry = MockRegistry::start(true);
     let report = config::run(&config_plan(), &probed_target(&registry)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert!(report.get("published").unwrap() > 10.0, "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert!(report.value("published").unwrap() > 10.0, "{}", report.render());
     for name in
         ["publish_ns_p99", "query_ns_p99", "notify_ns_p99", "notify_blind_ns_p99", "known_ns_p99"]
     {
-        assert!(report.get(name).unwrap() > 0.0, "{name}: {}", report.text());
+        assert!(report.value(name).unwrap() > 0.0, "{name}: {}", report.render());
     }
     assert_eq!(registry.config_count(), 0, "the run removes its configs");
 }
 
 /// The content is larger than the HTTP/2 flow-control windows of both client and server.
 #[test]
-fn a_config_of_a_megabyte_reaches_its_listeners() {
+fn one_megabyte_config_reaches_its_listeners() {
     let registry = MockRegistry::start(true);
     let plan = config::Plan {
         clients: 3,
@@ -180,8 +180,8 @@ fn a_config_of_a_megabyte_reaches_its_listeners() {
         ..config_plan()
     };
     let report = config::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert!(report.get("known_last_ns_max").is_some(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert!(report.value("known_last_ns_max").is_some(), "{}", report.render());
 }
 
 fn run_config_with_fault(fault: RegistryFault) -> Report {
@@ -189,19 +189,19 @@ fn run_config_with_fault(fault: RegistryFault) -> Report {
     registry.inject_fault(fault);
     let plan = config::Plan { timeout: Duration::from_secs(1), ..config_plan() };
     let report = config::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(!report.is_success(), "{fault:?}: {}", report.text());
+    assert!(!report.is_success(), "{fault:?}: {}", report.render());
     report
 }
 
 #[test]
 fn lost_config_notifications_are_detected() {
-    let text = run_config_with_fault(RegistryFault::LostNotification).text();
+    let text = run_config_with_fault(RegistryFault::LostNotification).render();
     assert!(text.contains("without the last content"), "{text}");
 }
 
 #[test]
 fn stale_config_content_is_detected() {
-    let text = run_config_with_fault(RegistryFault::StaleContent).text();
+    let text = run_config_with_fault(RegistryFault::StaleContent).render();
     assert!(text.contains("older than one before"), "{text}");
 }
 

@@ -3,7 +3,7 @@
 use nacre_loadgen::probe::ProcessProbe;
 use nacre_loadgen::report::Report;
 use nacre_loadgen::scenario::Target;
-use nacre_loadgen::scenario::echo::{self, Plan};
+use nacre_loadgen::scenario::echo::{self, EchoPlan};
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
@@ -16,8 +16,8 @@ const RESPONSE_BYTES: usize = 205;
 /// Number of requests that a faulty server handles correctly before its fault.
 const CORRECT_REQUESTS: u64 = 5;
 
-fn plan() -> Plan {
-    Plan {
+fn plan() -> EchoPlan {
+    EchoPlan {
         connections: 3,
         in_flight: 7,
         rate: None,
@@ -29,10 +29,10 @@ fn plan() -> Plan {
 }
 
 /// Returns how many bytes to send for the complete requests so far; `None` closes the connection.
-type Responder = fn(requests: u64, answered: u64) -> Option<usize>;
+type ResponseSizeFn = fn(requests: u64, answered: u64) -> Option<usize>;
 
 /// Starts a server that splits its writes mid-response. Returns its address and request counter.
-fn start_server(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
+fn start_server(responder: ResponseSizeFn) -> (SocketAddr, Arc<AtomicU64>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let requests = Arc::new(AtomicU64::new(0));
@@ -46,7 +46,7 @@ fn start_server(responder: Responder) -> (SocketAddr, Arc<AtomicU64>) {
     (address, requests)
 }
 
-fn serve_connection(mut stream: TcpStream, responder: Responder, counter: &AtomicU64) {
+fn serve_connection(mut stream: TcpStream, responder: ResponseSizeFn, counter: &AtomicU64) {
     stream.set_nodelay(true).unwrap();
     let (mut bytes, mut responded, mut chunk) = (0, 0, [0; 1_000]);
     while let Ok(read @ 1..) = stream.read(&mut chunk) {
@@ -63,31 +63,31 @@ fn serve_connection(mut stream: TcpStream, responder: Responder, counter: &Atomi
     }
 }
 
-fn run_echo(plan: &Plan, address: SocketAddr) -> Report {
+fn run_echo(plan: &EchoPlan, address: SocketAddr) -> Report {
     echo::run(plan, &Target::new("bytes", address).with_probe(ProcessProbe::current_process()))
         .unwrap()
 }
 
 #[test]
-fn responses_are_counted_by_bytes() {
+fn responses_split_across_writes_are_counted_by_their_bytes() {
     let (address, requests) = start_server(|requests, _| Some(requests as usize * RESPONSE_BYTES));
     // Run long enough to record CPU time even on a busy machine.
-    let report = run_echo(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
-    assert!(report.is_success(), "{}", report.text());
-    let measured = report.get("requests_per_s").unwrap();
+    let report = run_echo(&EchoPlan { duration: Duration::from_secs(1), ..plan() }, address);
+    assert!(report.is_success(), "{}", report.render());
+    let measured = report.value("requests_per_s").unwrap();
     // The measured rate excludes warm-up and draining, so it should be below the server's count.
     // The factor 1.5 allows for a shortened measurement on a busy machine.
     let seen = requests.load(Ordering::Relaxed) as f64;
     assert!(measured >= 7.0 && measured <= seen * 1.5, "{measured} {seen}");
-    assert!(report.get("server_cpu_us_per_request").unwrap() > 0.0, "{}", report.text());
+    assert!(report.value("server_cpu_us_per_request").unwrap() > 0.0, "{}", report.render());
 }
 
 #[test]
 fn open_loop_sends_only_scheduled_requests() {
     let (address, requests) = start_server(|requests, _| Some(requests as usize * RESPONSE_BYTES));
-    let plan = Plan { rate: Some(100), duration: Duration::from_secs(1), ..plan() };
+    let plan = EchoPlan { rate: Some(100), duration: Duration::from_secs(1), ..plan() };
     let report = run_echo(&plan, address);
-    assert!(report.is_success(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
     // 102 requests are due in 1.02 s. On a busy machine the run may end before the last are sent.
     let seen = requests.load(Ordering::Relaxed);
     assert!((1..=102).contains(&seen), "{seen}");
@@ -99,8 +99,8 @@ fn missing_response_is_detected() {
         let dropped = (answered..answered + requests).contains(&CORRECT_REQUESTS);
         Some((requests as usize - usize::from(dropped)) * RESPONSE_BYTES)
     });
-    let report = run_echo(&Plan { duration: Duration::from_secs(1), ..plan() }, address);
-    assert!(report.text().contains("3 requests unanswered"), "{}", report.text());
+    let report = run_echo(&EchoPlan { duration: Duration::from_secs(1), ..plan() }, address);
+    assert!(report.render().contains("3 requests unanswered"), "{}", report.render());
 }
 
 #[test]
@@ -109,8 +109,8 @@ fn oversized_response_is_detected() {
         let extra = usize::from(answered > CORRECT_REQUESTS) * RESPONSE_BYTES * 3;
         Some(requests as usize * RESPONSE_BYTES + extra)
     });
-    let report = run_echo(&Plan { duration: Duration::from_secs(60), ..plan() }, address);
-    let text = report.text();
+    let report = run_echo(&EchoPlan { duration: Duration::from_secs(60), ..plan() }, address);
+    let text = report.render();
     assert!(text.contains("connections lost") && text.contains("more bytes"), "{text}");
 }
 
@@ -119,9 +119,9 @@ fn server_disconnect_is_reported() {
     let (address, _) = start_server(|requests, answered| {
         (answered < CORRECT_REQUESTS).then_some(requests as usize * RESPONSE_BYTES)
     });
-    let plan = Plan { duration: Duration::from_secs(60), ..plan() };
+    let plan = EchoPlan { duration: Duration::from_secs(60), ..plan() };
     let report = run_echo(&plan, address);
-    assert!(report.text().contains("3 connections lost"), "{}", report.text());
+    assert!(report.render().contains("3 connections lost"), "{}", report.render());
 }
 
 #[test]

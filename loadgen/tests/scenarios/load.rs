@@ -37,8 +37,8 @@ pub fn probed_target(registry: &MockRegistry) -> Target {
 fn run(plan: &Plan, registry: &MockRegistry) -> Report {
     for _ in 0..5 {
         let report = unary::run(plan, &probed_target(registry)).unwrap();
-        assert!(report.is_success(), "{}", report.text());
-        if report.get("requests_per_s").unwrap() > 0.0 {
+        assert!(report.is_success(), "{}", report.render());
+        if report.value("requests_per_s").unwrap() > 0.0 {
             return report;
         }
         while registry.stream_count() > 0 {
@@ -49,7 +49,7 @@ fn run(plan: &Plan, registry: &MockRegistry) -> Report {
 }
 
 #[test]
-fn unary_run_succeeds_for_every_naming_request_kind() {
+fn unary_scenario_succeeds_for_every_naming_request_kind() {
     for negotiates in [true, false] {
         let registry = MockRegistry::start(negotiates);
         for request in [
@@ -74,12 +74,12 @@ fn open_loop_sends_at_the_configured_rate() {
     let registry = MockRegistry::start(true);
     let plan =
         Plan { rate: Some(500), duration: Duration::from_secs(1), ..plan(Request::HealthCheck) };
-    let rate = run(&plan, &registry).get("requests_per_s").unwrap();
+    let rate = run(&plan, &registry).value("requests_per_s").unwrap();
     assert!((450.0..550.0).contains(&rate), "{rate}");
 }
 
 #[test]
-fn run_succeeds_with_more_calls_in_flight_than_the_stream_limit() {
+fn load_run_succeeds_with_more_calls_in_flight_than_the_stream_limit() {
     let registry = MockRegistry::start(true);
     let duration = Duration::from_secs(1);
     run(
@@ -89,7 +89,7 @@ fn run_succeeds_with_more_calls_in_flight_than_the_stream_limit() {
 }
 
 #[test]
-fn idle_clients_stay_connected_and_ack_detections() {
+fn idle_clients_stay_connected_and_ack_liveness_checks() {
     let registry = MockRegistry::start(true);
     let plan = idle::Plan {
         clients: 40,
@@ -106,8 +106,8 @@ fn idle_clients_stay_connected_and_ack_detections() {
     });
     let report = idle::run(&plan, &probed_target(&registry)).unwrap();
     detector.join().unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!(report.get("clients_held"), Some(40.0));
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(report.value("clients_held"), Some(40.0));
     assert_eq!(registry.acks(), vec!["ClientDetectionResponse 7"; 40]);
     while registry.stream_count() > 0 {
         std::thread::yield_now();
@@ -127,12 +127,12 @@ fn fanout_change_reaches_every_subscriber() {
         run: "fanout".into(),
     };
     let report = fanout::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert!(report.text().contains("change to last subscriber"), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert!(report.render().contains("change to last subscriber"), "{}", report.render());
 }
 
 #[test]
-fn bystanders_are_measured_before_and_during_a_broadcast() {
+fn unrelated_clients_latency_is_measured_before_and_during_a_broadcast() {
     let registry = MockRegistry::start(true);
     let plan = fanout::Plan {
         subscribers: 30,
@@ -144,9 +144,9 @@ fn bystanders_are_measured_before_and_during_a_broadcast() {
         run: "fanout".into(),
     };
     let report = fanout::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert!(report.get("beside_quiet_ns_p99").unwrap() > 0.0, "{}", report.text());
-    assert!(report.get("acked_ns_max") >= report.get("last_ns_max"), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert!(report.value("beside_quiet_ns_p99").unwrap() > 0.0, "{}", report.render());
+    assert!(report.value("acked_ns_max") >= report.value("last_ns_max"), "{}", report.render());
 }
 
 pub fn fleet_plan() -> fleet::Plan {
@@ -164,13 +164,13 @@ pub fn fleet_plan() -> fleet::Plan {
 }
 
 #[test]
-fn fleet_run_ends_with_correct_instance_lists() {
+fn fleet_scenario_ends_with_correct_instance_lists() {
     let registry = MockRegistry::start(false);
     let plan = fleet_plan();
     let report = fleet::run(&plan, &probed_target(&registry)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!(report.get("clients_held"), Some(47.0));
-    assert!(report.text().contains("change to last subscriber"), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!(report.value("clients_held"), Some(47.0));
+    assert!(report.render().contains("change to last subscriber"), "{}", report.render());
 }
 
 fn run_fleet_with_fault(fault: RegistryFault) -> String {
@@ -187,12 +187,12 @@ fn run_fleet_with_fault(fault: RegistryFault) -> String {
     let plan = fleet::Plan { hold, timeout: Duration::from_millis(500), ..fleet_plan() };
     let report = fleet::run(&plan, &Target::new("liar", registry.addr)).unwrap();
     injector.join().unwrap();
-    assert!(!report.is_success(), "{fault:?}: {}", report.text());
-    report.text()
+    assert!(!report.is_success(), "{fault:?}: {}", report.render());
+    report.render()
 }
 
 #[test]
-fn stale_lists_and_wrong_responses_are_detected() {
+fn load_generator_detects_stale_lists_and_wrong_responses() {
     let text = run_fleet_with_fault(RegistryFault::StalePush);
     assert!(text.contains("older than one before"), "{text}");
     let text = run_fleet_with_fault(RegistryFault::DuplicatePush);
@@ -205,20 +205,20 @@ fn stale_lists_and_wrong_responses_are_detected() {
     registry.inject_fault(RegistryFault::WrongType);
     let plan = plan(Request::HealthCheck);
     let report = unary::run(&plan, &Target::new("liar", registry.addr)).unwrap();
-    assert!(report.text().contains("wrong answers"), "{}", report.text());
+    assert!(report.render().contains("wrong answers"), "{}", report.render());
 }
 
 #[test]
-fn lost_push_is_detected() {
+fn load_generator_detects_a_lost_push() {
     let registry = MockRegistry::start(true);
     let plan = fleet::Plan { timeout: Duration::from_millis(300), ..fleet_plan() };
     registry.inject_fault(RegistryFault::LostPush);
     let report = fleet::run(&plan, &Target::new("liar", registry.addr)).unwrap();
-    assert!(report.text().contains("have a wrong list"), "{}", report.text());
+    assert!(report.render().contains("have a wrong list"), "{}", report.render());
 }
 
 #[test]
-fn server_disconnect_is_reported() {
+fn server_disconnect_is_reported_by_the_load_generator() {
     let registry = MockRegistry::start(true);
     let plan = Plan { duration: Duration::from_secs(60), ..plan(Request::HealthCheck) };
     let gone = registry.clone();
@@ -232,7 +232,9 @@ fn server_disconnect_is_reported() {
     killer.join().unwrap();
     // The loss must be reported whether or not the last client completed its setup.
     match report {
-        Ok(report) => assert!(report.text().contains("3 connections lost"), "{}", report.text()),
+        Ok(report) => {
+            assert!(report.render().contains("3 connections lost"), "{}", report.render())
+        }
         Err(error) => assert!(error.to_string().contains("no client could set up"), "{error}"),
     }
 }

@@ -21,7 +21,7 @@ const STREAM_QUEUE_MAX: usize = 4_096;
 /// Sentinel queue entry that ends the stream with trailers, as grpc-java does after a half-close.
 const END_OF_STREAM: &str = "";
 
-type Outbox = mpsc::Sender<(String, Vec<u8>)>;
+type PushSender = mpsc::Sender<(String, Vec<u8>)>;
 
 /// An injectable server bug that the load generator must detect.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -47,10 +47,10 @@ pub enum RegistryFault {
 }
 
 #[derive(Default)]
-struct Config {
+struct StoredConfig {
     content: String,
     previous: String,
-    listeners: BTreeMap<u64, Outbox>,
+    listeners: BTreeMap<u64, PushSender>,
 }
 
 #[derive(Default)]
@@ -63,9 +63,9 @@ struct State {
     /// Instances by service and connection id.
     services: BTreeMap<String, BTreeMap<u64, Vec<Value>>>,
     /// Subscribers by service and connection id.
-    subscribers: BTreeMap<String, BTreeMap<u64, Outbox>>,
-    streams: BTreeMap<u64, Outbox>,
-    configs: BTreeMap<String, Config>,
+    subscribers: BTreeMap<String, BTreeMap<u64, PushSender>>,
+    streams: BTreeMap<u64, PushSender>,
+    configs: BTreeMap<String, StoredConfig>,
     health_checks: u64,
     queries: u64,
     notifications: u64,
@@ -76,7 +76,7 @@ struct State {
 }
 
 #[derive(Default)]
-struct Node {
+struct MockNode {
     disconnect: tokio::sync::Notify,
     accepted: AtomicUsize,
 }
@@ -85,7 +85,7 @@ struct Node {
 #[derive(Clone)]
 pub struct MockRegistry {
     pub addr: SocketAddr,
-    node: Arc<Node>,
+    node: Arc<MockNode>,
     state: Arc<Mutex<State>>,
 }
 
@@ -100,7 +100,7 @@ impl MockRegistry {
     }
 
     fn spawn_listener(state: Arc<Mutex<State>>) -> Self {
-        let node = Arc::new(Node::default());
+        let node = Arc::new(MockNode::default());
         let (sender, receiver) = std::sync::mpsc::sync_channel(1);
         let (shared, own) = (state.clone(), node.clone());
         std::thread::spawn(move || {
@@ -123,15 +123,15 @@ impl MockRegistry {
         Self { addr: receiver.recv().unwrap(), node, state }
     }
 
-    pub fn accepted_count(&self) -> usize {
+    pub fn accepted_connections(&self) -> usize {
         self.node.accepted.load(Ordering::SeqCst)
     }
 
-    pub fn retain_instances(&self) {
+    pub fn keep_instances_after_disconnect(&self) {
         self.state.lock().unwrap().retains_instances = true;
     }
 
-    pub fn wrong_type_count(&self) -> u64 {
+    pub fn wrong_type_response_count(&self) -> u64 {
         self.state.lock().unwrap().wrong_type_count
     }
 
@@ -175,7 +175,7 @@ impl MockRegistry {
 struct ClientConnection {
     id: u64,
     peer: SocketAddr,
-    node: Arc<Node>,
+    node: Arc<MockNode>,
     state: Arc<Mutex<State>>,
     /// Held until the response to a subscription has been written. `h2` interleaves the frames of
     /// its streams, so a later push could otherwise arrive before the response's trailers.
@@ -256,7 +256,7 @@ impl ClientConnection {
         let mut out = Vec::new();
         envelope::encode_message(&kind, "", &[], response.to_string().as_bytes(), &mut out);
         let _ = stream.send_data(out.into(), false);
-        let _ = stream.send_trailers(trailers());
+        let _ = stream.send_trailers(ok_trailers());
         if guard.is_some() {
             // Yield so that the connection task writes the response before the guard is dropped.
             tokio::task::yield_now().await;
@@ -310,9 +310,9 @@ impl ClientConnection {
                 } else {
                     subscribers.remove(&self.id);
                 }
-                response["serviceInfo"] = state.service_info(&service);
+                response["serviceInfo"] = state.service_info_json(&service);
             }
-            "ServiceQueryRequest" => response["serviceInfo"] = state.service_info(&service),
+            "ServiceQueryRequest" => response["serviceInfo"] = state.service_info_json(&service),
             "ServiceListRequest" => {
                 let names: Vec<_> = state.services.keys().collect();
                 let size = body["pageSize"].as_u64().unwrap() as usize;
@@ -335,7 +335,7 @@ impl ClientConnection {
             while let Some((kind, body)) = queue.recv().await {
                 let _guard = subscribing.lock().await;
                 if kind == END_OF_STREAM {
-                    let _ = stream.send_trailers(trailers());
+                    let _ = stream.send_trailers(ok_trailers());
                     return;
                 }
                 let mut out = Vec::new();
@@ -359,7 +359,7 @@ impl ClientConnection {
         let _ = outbox.try_send((END_OF_STREAM.into(), Vec::new()));
     }
 
-    fn on_stream_message(&self, kind: &str, body: &Value, outbox: &Outbox) {
+    fn on_stream_message(&self, kind: &str, body: &Value, outbox: &PushSender) {
         let mut state = self.state.lock().unwrap();
         if kind != "ConnectionSetupRequest" {
             state.acks.push(format!("{kind} {}", body["requestId"].as_str().unwrap_or("-")));
@@ -386,7 +386,7 @@ impl State {
                 if self.fault != RegistryFault::LostNotification
                     || !self.notifications.is_multiple_of(10)
                 {
-                    self.notify_listeners(&name);
+                    self.notify_config_listeners(&name);
                 }
                 "ConfigPublishResponse"
             }
@@ -410,7 +410,7 @@ impl State {
         (kind.into(), response)
     }
 
-    fn notify_listeners(&mut self, name: &str) {
+    fn notify_config_listeners(&mut self, name: &str) {
         self.revision += 1;
         let body = json!({"headers": {}, "requestId": self.revision.to_string(), "dataId": name,
             "group": "DEFAULT_GROUP", "tenant": "public", "module": "config"});
@@ -453,7 +453,7 @@ impl State {
         response["content"] = content.into();
     }
 
-    fn service_info(&self, service: &str) -> Value {
+    fn service_info_json(&self, service: &str) -> Value {
         let hosts: Vec<_> =
             self.services.get(service).into_iter().flat_map(|s| s.values().flatten()).collect();
         json!({"name": service, "groupName": "DEFAULT_GROUP", "clusters": "", "cacheMillis": 10000,
@@ -464,7 +464,7 @@ impl State {
     fn push_to_subscribers(&mut self, service: &str) {
         self.revision += 1;
         let mut body = json!({"headers": {}, "requestId": self.revision.to_string(),
-            "serviceInfo": self.service_info(service), "module": "naming"});
+            "serviceInfo": self.service_info_json(service), "module": "naming"});
         let Some(subscribers) = self.subscribers.get(service) else { return };
         for outbox in subscribers.values() {
             self.pushes += 1;
@@ -489,7 +489,7 @@ impl State {
     }
 }
 
-fn trailers() -> HeaderMap {
+fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", "0".parse().unwrap());
     trailers

@@ -37,25 +37,25 @@ fn run_with_fault(fault: RegistryFault) -> Report {
 #[test]
 fn all_subscribers_end_with_the_new_instances() {
     let report = run(&default_plan(), &MockRegistry::start(true));
-    assert!(report.is_success(), "{}", report.text());
+    assert!(report.is_success(), "{}", report.render());
     for name in ["disconnects", "wrong_final_lists", "incomplete_lists"] {
-        assert_eq!(report.get(name), Some(0.0), "{name}: {}", report.text());
+        assert_eq!(report.value(name), Some(0.0), "{name}: {}", report.render());
     }
-    assert_eq!(report.get("lists"), Some(2.0 * 7.0 * 21.0), "{}", report.text());
-    assert!(report.get("beside_p99_ratio").unwrap() > 0.0, "{}", report.text());
+    assert_eq!(report.value("lists"), Some(2.0 * 7.0 * 21.0), "{}", report.render());
+    assert!(report.value("beside_p99_ratio").unwrap() > 0.0, "{}", report.render());
 }
 
 #[test]
 fn a_lost_last_push_is_detected() {
     let report = run_with_fault(RegistryFault::LostPush);
-    assert!(report.text().contains("subscribers lack the final list"), "{}", report.text());
-    let wrong = report.get("wrong_final_lists").unwrap();
-    assert!((2.0..=3.0).contains(&wrong), "a tenth of 21: {}", report.text());
+    assert!(report.render().contains("subscribers lack the final list"), "{}", report.render());
+    let wrong = report.value("wrong_final_lists").unwrap();
+    assert!((2.0..=3.0).contains(&wrong), "a tenth of 21: {}", report.render());
 }
 
 #[test]
 fn list_that_omits_a_live_instance_is_detected() {
-    let text = run_with_fault(RegistryFault::MissingHost).text();
+    let text = run_with_fault(RegistryFault::MissingHost).render();
     assert!(text.contains("neither an instance nor its replacement"), "{text}");
 }
 
@@ -67,12 +67,12 @@ fn the_loss_of_a_live_instance_is_detected_in_a_cluster() {
     let target = Target { other_nodes, ..Target::new("cluster", registry.addr) };
     let timeout = Duration::from_secs(3);
     let plan = rolling::Plan { bystander_every: Duration::ZERO, timeout, ..default_plan() };
-    let text = rolling::run(&plan, &target).unwrap().text();
+    let text = rolling::run(&plan, &target).unwrap().render();
     assert!(text.contains("lists lost a live instance"), "{text}");
 }
 
 #[test]
-fn disconnects_are_counted() {
+fn rolling_scenario_counts_disconnects_and_fails() {
     let registry = MockRegistry::start(true);
     // The long baseline phase (`quiet`) ends early when its background clients are disconnected.
     let plan = rolling::Plan { quiet: Duration::from_secs(60), ..default_plan() };
@@ -84,6 +84,6 @@ fn disconnects_are_counted() {
         });
         run(&plan, &registry)
     });
-    assert_eq!(report.get("disconnects"), Some(7.0 + 21.0 + 2.0), "{}", report.text());
+    assert_eq!(report.value("disconnects"), Some(7.0 + 21.0 + 2.0), "{}", report.render());
     assert!(!report.is_success());
 }

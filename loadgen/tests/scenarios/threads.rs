@@ -8,7 +8,7 @@ use nacre_loadgen::scenario::unary::{self, Request};
 use nacre_loadgen::scenario::{Driver, Target, fanout, fleet};
 use std::time::Duration;
 
-fn target(registry: &MockRegistry, driver: Driver) -> Target {
+fn mock_target(registry: &MockRegistry, driver: Driver) -> Target {
     Target { threads: 3, driver, ..Target::new("registry", registry.addr) }
 }
 
@@ -18,17 +18,17 @@ fn sample_count(report: &Report, series: &str) -> u64 {
     let run = Run::read(&file).unwrap();
     std::fs::remove_file(file).unwrap();
     let (_, slices) = run.series.iter().find(|(name, _)| name == series).unwrap();
-    slices.iter().map(|slice| slice.histogram().len()).sum()
+    slices.iter().map(|slice| slice.decode_histogram().len()).sum()
 }
 
 #[test]
-fn fleet_clients_are_divided_among_threads() {
+fn load_clients_are_divided_among_generator_threads() {
     let registry = MockRegistry::start(true);
-    let report = fleet::run(&fleet_plan(), &target(&registry, Driver::Native)).unwrap();
-    assert!(report.is_success(), "{}", report.text());
-    assert_eq!((report.get("clients_held"), registry.accepted_count()), (Some(47.0), 47));
+    let report = fleet::run(&fleet_plan(), &mock_target(&registry, Driver::Native)).unwrap();
+    assert!(report.is_success(), "{}", report.render());
+    assert_eq!((report.value("clients_held"), registry.accepted_connections()), (Some(47.0), 47));
     let one_service = fleet::Plan { per_service: 47, ..fleet_plan() };
-    let error = fleet::run(&one_service, &target(&registry, Driver::Native)).unwrap_err();
+    let error = fleet::run(&one_service, &mock_target(&registry, Driver::Native)).unwrap_err();
     assert_eq!(error.to_string(), "1 services are too few for 3 threads");
 }
 
@@ -45,10 +45,10 @@ fn every_push_of_every_thread_is_in_the_histogram() {
             quiet: Duration::ZERO,
             run: "fanout".into(),
         };
-        let report = fanout::run(&plan, &target(&registry, driver)).unwrap();
-        assert!(report.is_success(), "{}", report.text());
+        let report = fanout::run(&plan, &mock_target(&registry, driver)).unwrap();
+        assert!(report.is_success(), "{}", report.render());
         let counts = ["first", "each", "last"].map(|series| sample_count(&report, series));
-        assert_eq!(counts, [5, 100, 5], "{}", report.text());
+        assert_eq!(counts, [5, 100, 5], "{}", report.render());
         wait_for("the acknowledgements", || registry.acks().len() >= 100);
         wait_for("closed connections", || registry.stream_count() == 0);
     }
@@ -60,9 +60,9 @@ fn the_h2_driver_makes_every_scheduled_call() {
         let registry = MockRegistry::start(negotiates);
         let plan =
             unary::Plan { rate: Some(300), duration: Duration::from_secs(1), ..plan(request) };
-        let report = unary::run(&plan, &target(&registry, Driver::H2)).unwrap();
-        assert!(report.is_success(), "{}", report.text());
-        assert_eq!(sample_count(&report, "latency"), 300, "{}", report.text());
+        let report = unary::run(&plan, &mock_target(&registry, Driver::H2)).unwrap();
+        assert!(report.is_success(), "{}", report.render());
+        assert_eq!(sample_count(&report, "latency"), 300, "{}", report.render());
     }
 }
 
@@ -74,11 +74,11 @@ fn the_h2_driver_detects_wrong_responses_and_lost_connections() {
         scope.spawn(|| {
             wait_for("the load", || registry.health_check_count() > 100);
             registry.inject_fault(RegistryFault::WrongType);
-            wait_for("wrong responses", || registry.wrong_type_count() > 100);
+            wait_for("wrong responses", || registry.wrong_type_response_count() > 100);
             registry.disconnect_all();
         });
-        unary::run(&plan, &Target { threads: 1, ..target(&registry, Driver::H2) }).unwrap()
+        unary::run(&plan, &Target { threads: 1, ..mock_target(&registry, Driver::H2) }).unwrap()
     });
-    let text = report.text();
+    let text = report.render();
     assert!(text.contains("wrong answers") && text.contains("3 connections lost"), "{text}");
 }

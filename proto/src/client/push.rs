@@ -1,7 +1,7 @@
 //! Server pushes. All but [`SetupAckRequest`] expect a response with the same `requestId`.
 
 use super::request::requests;
-use super::{ConfigContext, FuzzyContext, Map, NamedMessage, ServiceInfo};
+use super::{FuzzyConfigChange, FuzzyServiceChange, Map, NamedMessage, ServiceInfo};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -37,7 +37,7 @@ requests! {
     NamingFuzzyWatchSyncRequest in "naming" {
         sync_type: String,
         group_key_pattern: String,
-        contexts: Vec<FuzzyContext>,
+        contexts: Vec<FuzzyServiceChange>,
         total_batch: i64,
         current_batch: i64,
     }
@@ -62,7 +62,7 @@ requests! {
         group_key_pattern: String,
         /// Absent in the last message, which ends the sync.
         #[serde(skip_serializing_if = "Option::is_none")]
-        contexts: Option<Vec<ConfigContext>>,
+        contexts: Option<Vec<FuzzyConfigChange>>,
         sync_type: String,
         total_batch: i64,
         current_batch: i64,

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
     use crate::scan::Scalar;
 
-    fn parse_string(json: &str) -> Result<String, &'static str> {
+    fn parse_json_string(json: &str) -> Result<String, &'static str> {
         let mut scan = Scanner::new(json.as_bytes()).unwrap();
         match scan.read_scalar().map_err(|error| error.reason())? {
             Scalar::Text(text) => Ok(text.into_owned()),
@@ -108,14 +108,14 @@ mod tests {
     #[test]
     fn decodes_escape_sequences() {
         assert_eq!(
-            parse_string(r#""a\"\\\/\b\f\n\r\t\u00e9\u00E9\ud83d\ude00\u0000z""#).as_deref(),
+            parse_json_string(r#""a\"\\\/\b\f\n\r\t\u00e9\u00E9\ud83d\ude00\u0000z""#).as_deref(),
             Ok("a\"\\/\u{8}\u{c}\n\r\téé\u{1F600}\u{0}z")
         );
         // Test an escape at every position of the eight-byte scan step.
         for before in 0..20 {
             let plain = "é".repeat(before / 2) + &"x".repeat(before % 2);
             assert_eq!(
-                parse_string(&format!("\"{plain}\\u0041{plain}\"")),
+                parse_json_string(&format!("\"{plain}\\u0041{plain}\"")),
                 Ok(format!("{plain}A{plain}"))
             );
         }

@@ -19,7 +19,7 @@ const INVALID_ARGUMENT: i32 = 3;
 
 #[derive(Debug, Default)]
 pub struct Schema {
-    files: Vec<File>,
+    files: Vec<ProtoFile>,
     by_name: HashMap<String, usize>,
     /// Maps the full name of each service, method, message and enum to the file that declares it.
     by_symbol: HashMap<String, usize>,
@@ -27,7 +27,7 @@ pub struct Schema {
 }
 
 #[derive(Debug)]
-struct File {
+struct ProtoFile {
     descriptor: Vec<u8>,
     dependencies: Vec<String>,
 }
@@ -38,15 +38,15 @@ impl Schema {
         for descriptor in FileSet::decode(descriptors)?.file {
             let head = FileHead::decode(&*descriptor)?;
             let at = schema.files.len();
-            schema.index_symbols(at, &head);
+            schema.index_file_symbols(at, &head);
             schema.by_name.insert(head.name, at);
-            schema.files.push(File { descriptor, dependencies: head.dependency });
+            schema.files.push(ProtoFile { descriptor, dependencies: head.dependency });
         }
         schema.services.sort();
         Ok(schema)
     }
 
-    fn index_symbols(&mut self, at: usize, head: &FileHead) {
+    fn index_file_symbols(&mut self, at: usize, head: &FileHead) {
         for service in &head.service {
             let name = full_name(&head.package, &service.name);
             for method in &service.method {
@@ -111,11 +111,11 @@ impl Schema {
                     extension_number,
                 })
             }
-            Some(MessageRequest::AllExtensionNumbersOfType(name)) => not_found(name),
-            Some(MessageRequest::FileContainingExtension(extension)) => {
-                not_found(&format!("{} {}", extension.containing_type, extension.extension_number))
-            }
-            None => error(INVALID_ARGUMENT, "message_request is not set".to_owned()),
+            Some(MessageRequest::AllExtensionNumbersOfType(name)) => not_found_response(name),
+            Some(MessageRequest::FileContainingExtension(extension)) => not_found_response(
+                &format!("{} {}", extension.containing_type, extension.extension_number),
+            ),
+            None => error_response(INVALID_ARGUMENT, "message_request is not set".to_owned()),
         };
         let (valid_host, original_request) = (request.host.clone(), Some(request));
         let message_response = Some(response);
@@ -124,7 +124,7 @@ impl Schema {
     }
 
     fn file_response(&self, index: Option<&usize>, name: &str) -> MessageResponse {
-        let Some(first) = index else { return not_found(name) };
+        let Some(first) = index else { return not_found_response(name) };
         let mut order = vec![*first];
         let mut next = 0;
         while let Some(at) = order.get(next) {
@@ -146,11 +146,11 @@ fn full_name(scope: &str, name: &str) -> String {
     if scope.is_empty() { name.to_owned() } else { format!("{scope}.{name}") }
 }
 
-fn not_found(name: &str) -> MessageResponse {
-    error(NOT_FOUND, format!("not found: {name}"))
+fn not_found_response(name: &str) -> MessageResponse {
+    error_response(NOT_FOUND, format!("not found: {name}"))
 }
 
-fn error(error_code: i32, error_message: String) -> MessageResponse {
+fn error_response(error_code: i32, error_message: String) -> MessageResponse {
     MessageResponse::ErrorResponse(ErrorResponse { error_code, error_message })
 }
 
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn every_service_is_listed() {
+    fn reflection_lists_every_service() {
         let MessageResponse::ListServicesResponse(list) =
             send_request(MessageRequest::ListServices("*".to_owned()))
         else {
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn symbol_returns_its_file_and_imports() {
+    fn reflection_by_symbol_returns_the_declaring_file_and_its_imports() {
         let nacos = ["nacos_grpc_service.proto", "google/protobuf/any.proto"];
         for symbol in ["Request", "Request.request", ".Payload", "Metadata"] {
             let found = send_request(MessageRequest::FileContainingSymbol(symbol.to_owned()));
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_names_return_not_found() {
+    fn reflection_returns_not_found_for_unknown_names() {
         let extension = ExtensionRequest { containing_type: "Payload".into(), extension_number: 1 };
         for request in [
             MessageRequest::FileByFilename("no.proto".to_owned()),

@@ -12,7 +12,7 @@ use http::{Method, header};
 use nacre_node::jobs;
 use nacre_node::telemetry::counter::Counter;
 use nacre_proto::code::Code;
-use nacre_proto::request::{ELEMENTS_MAX, max_element_allocation};
+use nacre_proto::request::{ELEMENTS_MAX, max_parsed_element_bytes};
 use nacre_runtime::heap::{self, RequestMemoryError, Reservation};
 use nacre_shards::message::result::ErrorKind;
 
@@ -89,7 +89,7 @@ pub(super) async fn with_parse_budget<'a>(
         let is_json = matches!(input.body.trim_ascii_start().first(), Some(b'[' | b'{'));
         let json = (is_json && !operation.has_content).then_some(input.body);
         let inputs = values.map(|(_, value)| value.as_bytes()).chain(json);
-        bytes = inputs.map(max_element_allocation).sum::<usize>();
+        bytes = inputs.map(max_parsed_element_bytes).sum::<usize>();
     }
     let reservation = heap::reserve_for_parsing(bytes).map_err(memory_error)?;
     let mut handler = handler();

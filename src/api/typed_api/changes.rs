@@ -7,7 +7,7 @@ use crate::changes::{self, ChangeDraft, ChangeSession, is_item_stale, parse_acti
 use nacre_auth::ext_authz::Protocol;
 use nacre_node::jobs::Tenant;
 use nacre_proto::standard::Message;
-use nacre_proto::typed::DraftSize;
+use nacre_proto::typed::DraftElementCounts;
 use nacre_proto::typed::config::{self as wire, Key, RolloutPlan, rollout_plan};
 use nacre_runtime::executor::for_each;
 use nacre_shards::auth::Action;
@@ -50,7 +50,7 @@ fn config_key(session: &ChangeSession<'_>, key: Option<Key>) -> RpcResult<Config
 }
 
 pub async fn save_change(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u8>> {
-    let size: DraftSize = decode_without_lists(message)?;
+    let size: DraftElementCounts = decode_without_lists(message)?;
     let session = open_change_session(caller, &size.namespace, Action::Write).await?;
     let plan_size = size.plan.as_ref().map(|plan| (plan.stages.len(), plan.services.len()));
     session.check_limits(size.writes.len(), plan_size)?;

@@ -17,7 +17,7 @@ use nacre_proto::typed::config::{
     GetConfigResponse, Key, PublishConfigRequest, PublishConfigResponse, RemoveConfigRequest,
     WatchConfigRequest, WatchConfigResponse,
 };
-use nacre_proto::typed::{WriteCount, write_field_prefix};
+use nacre_proto::typed::{BatchWriteCount, write_field_prefix};
 use nacre_shards::auth::Action;
 use nacre_shards::auth::resource::for_config;
 use nacre_shards::config::md5::Md5;
@@ -147,9 +147,9 @@ pub async fn write_batch(caller: &Caller<'_>, message: &[u8]) -> RpcResult<Vec<u
         }
         _ => error.into(),
     };
-    // Decoding as `WriteCount` counts the batch's writes without allocating them.
+    // Decoding as `BatchWriteCount` counts the batch's writes without allocating them.
     validate::batch::check_item_count(
-        super::decode_without_lists::<WriteCount>(message)?.writes.len(),
+        super::decode_without_lists::<BatchWriteCount>(message)?.writes.len(),
     )
     .map_err(rejected)?;
     let BatchWriteConfigsRequest { writes, validate_only } = super::decode_without_lists(message)?;

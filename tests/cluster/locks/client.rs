@@ -131,7 +131,8 @@ pub struct NacosClient {
 impl NacosClient {
     /// An empty `owner` simulates a client older than 3.3.
     pub fn connect(node: &TypedClient, owner: &str) -> Self {
-        let mut client = Client::connect(node.address, Profile::module("lock")).expect("connect");
+        let mut client =
+            Client::connect(node.address, Profile::for_module("lock")).expect("connect");
         client.set_call_timeout(WAIT);
         Self { client, owner: owner.into(), token: node.token.clone() }
     }

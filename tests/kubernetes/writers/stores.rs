@@ -40,7 +40,7 @@ pub fn console_request(
 /// Sends a request as an SDK does. Returns false for a failed compare-and-swap.
 fn sdk_call(server: &Server, kind: &str, id: &str, mut request: Value) -> bool {
     let mut client =
-        Client::connect(server.grpc_address(), Profile::module("config")).expect("connect");
+        Client::connect(server.grpc_address(), Profile::for_module("config")).expect("connect");
     client.set_call_timeout(WAIT);
     (request["tenant"], request["group"]) = (json!("prod"), json!(GROUP));
     request["dataId"] = json!(id);

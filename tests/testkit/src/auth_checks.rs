@@ -67,7 +67,7 @@ impl AuthNode {
 
     pub fn connect_client(&self, module: &str) -> Client {
         let address = self.server.grpc_address();
-        let mut client = Client::connect(address, Profile::module(module)).expect("connect");
+        let mut client = Client::connect(address, Profile::for_module(module)).expect("connect");
         client.set_call_timeout(WAIT);
         client
     }

@@ -40,7 +40,7 @@ pub fn call_encoded(server: &Server, path: &str, message: &[u8], token: &str, wh
     }
     peer.send(&bytes).expect(what);
     let is_response = |kind| [kind::HEADERS, kind::RST_STREAM].contains(&kind);
-    peer.expect(WAIT, |frame| is_response(frame.head.kind)).expect(what);
+    peer.wait_for(WAIT, |frame| is_response(frame.head.kind)).expect(what);
 }
 
 pub fn valid_message(descriptor: &MessageDescriptor) -> DynamicMessage {

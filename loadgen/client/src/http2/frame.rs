@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn writes_settings_as_java_does() {
+    fn settings_frame_matches_the_java_client() {
         let mut out = Vec::new();
         put_settings(
             &[

@@ -86,7 +86,7 @@ impl Decoder {
                     return Err(HpackError("table size over the one offered"));
                 }
                 self.bytes_max = size as u32;
-                self.evict(0);
+                self.evict_to_fit(0);
             } else {
                 let indexed = first & 0xc0 == 0x40;
                 let field = self.decode_literal(&mut input, if indexed { 6 } else { 4 })?;
@@ -126,14 +126,14 @@ impl Decoder {
 
     fn insert(&mut self, field: Field, pool: &mut FieldPool) {
         let bytes = field_bytes(&field) as u32;
-        self.evict(bytes);
+        self.evict_to_fit(bytes);
         if bytes <= self.bytes_max {
             self.bytes += bytes;
             self.entries.push(pool.intern(field));
         }
     }
 
-    fn evict(&mut self, needed: u32) {
+    fn evict_to_fit(&mut self, needed: u32) {
         let mut evicted = 0;
         while self.bytes + needed > self.bytes_max && evicted < self.entries.len() {
             self.bytes -= field_bytes(&self.entries[evicted]) as u32;
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_round_trip() {
+    fn header_fields_round_trip() {
         let mut block = Vec::new();
         put_field(":method", "POST", Indexing::Incremental, &mut block);
         put_field(":path", "/Request/request", Indexing::Incremental, &mut block);
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn rejects_malformed_blocks() {
+    fn decoder_rejects_malformed_header_blocks() {
         let mut decoder = Decoder::default();
         for block in [
             &[0x80][..],                              // index 0
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_size_update_to_zero_empties_the_table() {
+    fn a_size_update_to_zero_empties_the_dynamic_table() {
         let mut block = Vec::new();
         put_field("a", "b", Indexing::Incremental, &mut block);
         put_size_update(0, &mut block);

@@ -58,7 +58,7 @@ impl MixedCalls {
             rate,
             run: format!("{run}-visit"),
             series: Default::default(),
-            checkers: CALL_KINDS.map(|(_, _, response)| ResponseChecker::any_success(response)),
+            checkers: CALL_KINDS.map(|(_, _, response)| ResponseChecker::accept_any(response)),
             stale: 0,
             wrong: 0,
             skipped: 0,
@@ -135,7 +135,7 @@ impl MixedCalls {
 
     pub(super) fn report_results(&self, report: &mut Report) {
         for ((name, label, _), series) in CALL_KINDS.iter().zip(&self.series) {
-            report.series(name, label, series);
+            report.add_series(name, label, series);
         }
         // Stale responses are not failures: a push can overtake a response on another connection.
         report.add_count("answers_behind", self.stale, "answers a push had overtaken");

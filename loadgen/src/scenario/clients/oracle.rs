@@ -37,21 +37,21 @@ struct ServiceInfoView<'a> {
     #[serde(borrow)]
     name: Cow<'a, str>,
     #[serde(borrow)]
-    hosts: Vec<Host<'a>>,
+    hosts: Vec<ListedHost<'a>>,
     last_ref_time: i64,
 }
 
 #[derive(Deserialize)]
-struct Host<'a> {
+struct ListedHost<'a> {
     #[serde(borrow)]
     ip: Cow<'a, str>,
     #[serde(borrow)]
-    metadata: Metadata<'a>,
+    metadata: HostMetadata<'a>,
 }
 
 /// The one metadata entry of a [`feed::instance`] that is needed to verify instance lists.
 #[derive(Deserialize)]
-struct Metadata<'a> {
+struct HostMetadata<'a> {
     #[serde(borrow)]
     seq: Cow<'a, str>,
 }
@@ -287,7 +287,7 @@ impl ListOracle {
     }
 
     /// Clears a disconnected client's push history, so its next push does not count as a duplicate.
-    pub(super) fn forget_pushes(&mut self, client: usize) {
+    pub(super) fn clear_push_history(&mut self, client: usize) {
         for at in 0..self.topology.subscriptions_per_client() {
             self.pushed[self.topology.instance_index(client, at)] = false;
         }
@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn cache_decodes_equal_lists_once() {
+    fn list_cache_decodes_identical_bodies_once() {
         let mut cache = ListCache::default();
         let first = cache.get_or_decode(&body(0, &[(1, 7)], 5, "1")).unwrap();
         assert!(Rc::ptr_eq(&first, &cache.get_or_decode(&body(0, &[(1, 7)], 5, "22")).unwrap()));
@@ -454,7 +454,7 @@ mod tests {
         assert_eq!(oracle.errors(), ListErrors::default(), "the initial push is not a duplicate");
         oracle.check(0, &list(0, &full, 5), ListSource::Push);
         assert_eq!(oracle.errors().duplicate, 1);
-        oracle.forget_pushes(0);
+        oracle.clear_push_history(0);
         oracle.check(0, &list(0, &full, 5), ListSource::Push);
         assert_eq!(oracle.errors().duplicate, 1, "a push after a reconnect is no duplicate");
         oracle.check(0, &list(0, &[(0, 0)], 6), ListSource::Push);

@@ -31,9 +31,9 @@ pub(in crate::scenario) fn connect(
 ) -> io::Result<ConnectedGroup> {
     let team = &target.team;
     let (all, per_service) = (settings.clients, settings.per_service.min(settings.clients));
-    target.check_one_per_thread(all / per_service.max(1), "services")?;
-    let clients = team.share(all);
-    let (changers, run) = (team.share(settings.changers), team.name_prefix(&settings.run));
+    target.check_enough_for_threads(all / per_service.max(1), "services")?;
+    let clients = team.thread_share(all);
+    let (changers, run) = (team.thread_share(settings.changers), team.name_prefix(&settings.run));
     let settings = GroupSettings { clients, changers, run, ..settings };
     let mut drive = target.new_event_loop("naming", clients)?;
     let mut group = ClientGroup::new(settings);
@@ -41,7 +41,7 @@ pub(in crate::scenario) fn connect(
         group.redo = Some(Reconnector::new(clients, redo::REDO_PERIOD));
     }
     let server = target.server.as_ref();
-    let warm = team.share(phases.warmup_clients).min(clients);
+    let warm = team.thread_share(phases.warmup_clients).min(clients);
     group.connect_up_to(warm, &mut drive)?;
     group.barrier(team, &mut drive)?;
     group.run_for(phases.settle, &mut drive)?;
@@ -56,7 +56,7 @@ pub(in crate::scenario) fn connect(
         let rate = grown as f64 * 1e9 / (complete.at_ns - first.at_ns).max(1) as f64;
         report.add_figure("whole_clients_per_s", rate, "complete clients/s", format!("{rate:.0}"));
         complete.report_cpu_per_item(&first, "whole_client", grown as u64, report);
-        complete.note_bottleneck(&first, "the set-up rate", report);
+        complete.warn_if_bottleneck(&first, "the set-up rate", report);
     }
     held.report_memory(&first, grown, report);
     Ok(ConnectedGroup { group, drive })

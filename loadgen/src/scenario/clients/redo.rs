@@ -131,7 +131,7 @@ impl Reconnector {
         redoes
     }
 
-    pub(super) fn on_client_complete(&mut self, client: u32, now_ns: u64) {
+    pub(super) fn on_client_restored(&mut self, client: u32, now_ns: u64) {
         if std::mem::take(&mut self.failing_over[client as usize]) {
             self.failover.recovered += 1;
             self.failover.last_ns = now_ns;
@@ -157,7 +157,7 @@ impl Reconnector {
         self.pending_disconnects.push(client);
     }
 
-    pub(super) fn start_due(&mut self, group: &mut ClientGroup, drive: &mut EventLoop) -> u64 {
+    pub(super) fn redo_due(&mut self, group: &mut ClientGroup, drive: &mut EventLoop) -> u64 {
         let now_ns = drive.now_ns();
         // A redirected client disconnects only after sending its ack of the `ConnectResetRequest`.
         let (sending, sent): (Vec<_>, Vec<_>) =
@@ -230,8 +230,8 @@ mod tests {
         assert!(!redo.schedule_redo(1, 5_000), "client 1 connects for the first time");
         let Reverse((redo_ns, client)) = redo.redos.pop().unwrap();
         assert!(client == 0 && (5_000..5_000 + 3_000_000_000).contains(&redo_ns));
-        redo.on_client_complete(0, 9_000);
-        let outage = redo.outage.total();
+        redo.on_client_restored(0, 9_000);
+        let outage = redo.outage.total_histogram();
         assert!(outage.len() == 1 && (8_000..8_010).contains(&outage.max()));
         redo.schedule_reconnect(0, true, 10_000);
         assert_eq!(due_ns(&mut redo), 10_000, "the backoff was reset");

@@ -43,8 +43,8 @@ impl ResourceUsage {
         let slab = memory.lines().find_map(|line| line.strip_prefix("Slab:")).unwrap_or_default();
         Ok(Self {
             states: count_by_state(&fs::read_to_string(table)?, server.port()),
-            files: first_number(&files),
-            kernel_bytes: first_number(slab) * 1_024,
+            files: parse_first_number(&files),
+            kernel_bytes: parse_first_number(slab) * 1_024,
             server_bytes: process.map(ProcessProbe::resident_bytes).transpose()?,
         })
     }
@@ -60,7 +60,7 @@ impl ResourceUsage {
     }
 }
 
-fn first_number(text: &str) -> u64 {
+fn parse_first_number(text: &str) -> u64 {
     text.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or_default()
 }
 

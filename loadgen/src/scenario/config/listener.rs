@@ -6,7 +6,7 @@ use std::collections::HashMap;
 const NO_CONTENT: u32 = u32::MAX;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Step {
+pub(super) enum Action {
     Idle,
     /// Sends a listen request with the listener's version, if any, to check for a newer one.
     Listen(Option<u64>),
@@ -14,7 +14,7 @@ pub(super) enum Step {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Phase {
+enum ListenerPhase {
     Idle,
     Listening,
     Querying,
@@ -23,7 +23,7 @@ enum Phase {
 #[derive(Debug, Clone, Copy)]
 struct Listener {
     sequence: u32,
-    phase: Phase,
+    phase: ListenerPhase,
     /// Set if a notification arrived during a request, so another listen request must follow.
     needs_relisten: bool,
 }
@@ -76,12 +76,12 @@ impl Listeners {
         self.listeners[client * self.per_client..][..self.per_client].fill(Listener::NEW);
     }
 
-    pub(super) fn config_number(&self, client: usize, at: usize) -> usize {
+    pub(super) fn config_index(&self, client: usize, at: usize) -> usize {
         (client * self.per_client + at) % self.configs
     }
 
     pub(super) fn find_listener(&self, client: usize, config: usize) -> Option<usize> {
-        (0..self.per_client).find(|at| self.config_number(client, *at) == config)
+        (0..self.per_client).find(|at| self.config_index(client, *at) == config)
     }
 
     /// The position of a client among all clients that listen to the same config.
@@ -131,8 +131,8 @@ impl Listeners {
 
     /// Handles a change notification. Returns the listener's next request, and a delivery if the
     /// listener did not know of the change yet.
-    pub(super) fn on_notify(&mut self, client: usize, at: usize) -> (Step, Option<Delivery>) {
-        let (config, rank) = (self.config_number(client, at), self.listener_index(client, at));
+    pub(super) fn on_notify(&mut self, client: usize, at: usize) -> (Action, Option<Delivery>) {
+        let (config, rank) = (self.config_index(client, at), self.listener_index(client, at));
         let pending = self.pending.get_mut(&config);
         let fresh = pending.filter(|pending| !pending.notified[rank] && !pending.received[rank]);
         let delivery = fresh.map(|pending| {
@@ -141,25 +141,25 @@ impl Listeners {
             Delivery { started_ns: pending.started_ns, was_last: pending.unaware == 0 }
         });
         let listener = &mut self.listeners[client * self.per_client + at];
-        if listener.phase != Phase::Idle {
+        if listener.phase != ListenerPhase::Idle {
             listener.needs_relisten = true;
-            return (Step::Idle, delivery);
+            return (Action::Idle, delivery);
         }
         (listener.start_listen(), delivery)
     }
 
     /// Handles the response to a listen request. `differs` means that the server has newer content.
-    pub(super) fn on_listen_response(&mut self, client: usize, at: usize, differs: bool) -> Step {
+    pub(super) fn on_listen_response(&mut self, client: usize, at: usize, differs: bool) -> Action {
         let listener = &mut self.listeners[client * self.per_client + at];
         if differs {
-            listener.phase = Phase::Querying;
-            return Step::Query;
+            listener.phase = ListenerPhase::Querying;
+            return Action::Query;
         }
         if std::mem::take(&mut listener.needs_relisten) {
             return listener.start_listen();
         }
-        listener.phase = Phase::Idle;
-        Step::Idle
+        listener.phase = ListenerPhase::Idle;
+        Action::Idle
     }
 
     /// Handles a query response; `sequence` is `None` if its content was wrong. After a correct
@@ -169,12 +169,12 @@ impl Listeners {
         client: usize,
         at: usize,
         sequence: Option<u64>,
-    ) -> (Step, Option<Delivery>) {
-        let (config, rank) = (self.config_number(client, at), self.listener_index(client, at));
+    ) -> (Action, Option<Delivery>) {
+        let (config, rank) = (self.config_index(client, at), self.listener_index(client, at));
         let listener = &mut self.listeners[client * self.per_client + at];
         let Some(sequence) = sequence else {
-            listener.phase = Phase::Idle;
-            return (Step::Idle, None);
+            listener.phase = ListenerPhase::Idle;
+            return (Action::Idle, None);
         };
         listener.sequence = sequence as u32;
         (listener.start_listen(), self.record_delivery(config, rank, sequence))
@@ -207,7 +207,7 @@ impl Listeners {
         let mut behind = 0;
         for client in 0..self.clients {
             let wrong = |at: &usize| {
-                let newest = self.newest[self.config_number(client, *at)];
+                let newest = self.newest[self.config_index(client, *at)];
                 self.listeners[client * self.per_client + at].sequence != newest
             };
             let count = (0..self.per_client).filter(wrong).count();
@@ -218,11 +218,12 @@ impl Listeners {
 }
 
 impl Listener {
-    const NEW: Self = Self { sequence: NO_CONTENT, phase: Phase::Listening, needs_relisten: false };
+    const NEW: Self =
+        Self { sequence: NO_CONTENT, phase: ListenerPhase::Listening, needs_relisten: false };
 
-    fn start_listen(&mut self) -> Step {
-        self.phase = Phase::Listening;
-        Step::Listen((self.sequence != NO_CONTENT).then_some(u64::from(self.sequence)))
+    fn start_listen(&mut self) -> Action {
+        self.phase = ListenerPhase::Listening;
+        Action::Listen((self.sequence != NO_CONTENT).then_some(u64::from(self.sequence)))
     }
 }
 
@@ -234,26 +235,26 @@ mod tests {
     fn listener_listens_and_queries_until_up_to_date() {
         let mut all = Listeners::new(1, 1, 1);
         assert_eq!(all.count_stale(|_| true), 1);
-        assert_eq!(all.on_listen_response(0, 0, true), Step::Query);
+        assert_eq!(all.on_listen_response(0, 0, true), Action::Query);
         let (step, delivery) = all.on_query_response(0, 0, Some(0));
-        assert_eq!((step, delivery), (Step::Listen(Some(0)), None));
-        assert_eq!(all.on_listen_response(0, 0, false), Step::Idle);
+        assert_eq!((step, delivery), (Action::Listen(Some(0)), None));
+        assert_eq!(all.on_listen_response(0, 0, false), Action::Idle);
         assert_eq!(all.count_stale(|_| true), 0);
         all.begin_publish(0, all.next_sequence(0).unwrap(), 70);
         assert_eq!((all.next_sequence(0), all.count_stale(|_| true)), (None, 1));
         let delivery = Some(Delivery { started_ns: 70, was_last: true });
-        assert_eq!(all.on_notify(0, 0), (Step::Listen(Some(0)), delivery));
-        assert_eq!(all.on_notify(0, 0), (Step::Idle, None), "a listen request is in flight");
-        assert_eq!(all.on_listen_response(0, 0, true), Step::Query);
+        assert_eq!(all.on_notify(0, 0), (Action::Listen(Some(0)), delivery));
+        assert_eq!(all.on_notify(0, 0), (Action::Idle, None), "a listen request is in flight");
+        assert_eq!(all.on_listen_response(0, 0, true), Action::Query);
         let (step, delivery) = all.on_query_response(0, 0, Some(1));
         assert_eq!(delivery, Some(Delivery { started_ns: 70, was_last: true }));
-        assert_eq!(step, Step::Listen(Some(1)));
+        assert_eq!(step, Action::Listen(Some(1)));
         assert_eq!(
             all.on_listen_response(0, 0, false),
-            Step::Listen(Some(1)),
+            Action::Listen(Some(1)),
             "notified meanwhile"
         );
-        assert_eq!(all.on_listen_response(0, 0, false), Step::Idle);
+        assert_eq!(all.on_listen_response(0, 0, false), Action::Idle);
         assert_eq!(all.next_sequence(0), None, "the publish has no response yet");
         all.on_published(0);
         assert_eq!(all.next_sequence(0), Some(2));
@@ -261,9 +262,10 @@ mod tests {
     }
 
     #[test]
-    fn last_notified_listener_is_the_last_to_learn_of_the_change() {
+    fn only_the_last_listener_to_learn_of_a_change_completes_it() {
         let mut all = Listeners::new(3, 1, 1);
-        (0..3).for_each(|client| assert_eq!(all.on_listen_response(client, 0, false), Step::Idle));
+        (0..3)
+            .for_each(|client| assert_eq!(all.on_listen_response(client, 0, false), Action::Idle));
         all.begin_publish(0, 1, 70);
         let was_last = |delivery: Option<Delivery>| delivery.map(|delivery| delivery.was_last);
         assert_eq!(was_last(all.on_notify(2, 0).1), Some(false));
@@ -284,7 +286,7 @@ mod tests {
             let mut seen = vec![0; configs];
             for client in 0..clients {
                 for at in 0..each {
-                    let config = all.config_number(client, at);
+                    let config = all.config_index(client, at);
                     assert_eq!(all.find_listener(client, config), Some(at));
                     assert_eq!(all.listener_index(client, at), seen[config]);
                     seen[config] += 1;
@@ -298,7 +300,7 @@ mod tests {
     fn failed_query_leaves_listener_stale() {
         let mut all = Listeners::new(2, 1, 1);
         all.on_listen_response(0, 0, true);
-        assert_eq!(all.on_query_response(0, 0, None), (Step::Idle, None));
+        assert_eq!(all.on_query_response(0, 0, None), (Action::Idle, None));
         assert_eq!(all.count_stale(|client| client == 0), 1);
     }
 }

@@ -82,7 +82,7 @@ struct ListenContext {
     md5: String,
 }
 
-fn module() -> String {
+fn config_module_name() -> String {
     "config".to_owned()
 }
 
@@ -92,7 +92,7 @@ pub(in crate::scenario) fn publish(run: &str, config: usize, content: String) ->
         key: Key::new(run, config),
         content,
         addition_map: pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
-        module: module(),
+        module: config_module_name(),
         ..ConfigPublishRequest::default()
     })
 }
@@ -100,21 +100,29 @@ pub(in crate::scenario) fn publish(run: &str, config: usize, content: String) ->
 /// Encodes a config query. `notify` is set if a change notification triggered it.
 pub(in crate::scenario) fn encode_query(run: &str, config: usize, notify: bool) -> Vec<u8> {
     let key = Key::new(run, config);
-    Shared::encode(&ConfigQueryRequest { key, notify, module: module(), ..Default::default() })
+    Shared::encode(&ConfigQueryRequest {
+        key,
+        notify,
+        module: config_module_name(),
+        ..Default::default()
+    })
 }
 
-pub(super) fn remove(run: &str, config: usize) -> Vec<u8> {
+pub(super) fn encode_remove(run: &str, config: usize) -> Vec<u8> {
     let key = Key::new(run, config);
-    Shared::encode(&ConfigRemoveRequest { key, module: module(), ..Default::default() })
+    Shared::encode(&ConfigRemoveRequest { key, module: config_module_name(), ..Default::default() })
 }
 
-pub(super) fn listen(run: &str, configs: impl IntoIterator<Item = (usize, String)>) -> Vec<u8> {
+pub(super) fn encode_listen(
+    run: &str,
+    configs: impl IntoIterator<Item = (usize, String)>,
+) -> Vec<u8> {
     let contexts =
         configs.into_iter().map(|(at, md5)| ListenContext { key: Key::new(run, at), md5 });
     Shared::encode(&ConfigBatchListenRequest {
         listen: true,
         config_listen_contexts: contexts.collect(),
-        module: module(),
+        module: config_module_name(),
         ..ConfigBatchListenRequest::default()
     })
 }
@@ -164,7 +172,7 @@ mod tests {
         key(&mut context);
         let expected = json!({"headers": {}, "listen": true, "module": "config",
             "configListenContexts": [context]});
-        let listened = listen("r", [(7, "c32a".to_owned())]);
+        let listened = encode_listen("r", [(7, "c32a".to_owned())]);
         assert_eq!(decode_body(&listened, "ConfigBatchListenRequest"), expected);
         assert_eq!(config_number(&data_id("r", 7)), Some(7));
         assert_eq!(config_number("7"), None);

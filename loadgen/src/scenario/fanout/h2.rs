@@ -5,7 +5,7 @@ use super::{Plan, WARMUP_CHANGES};
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection, barrier, timeout};
 use crate::report::Report;
-use crate::scenario::{CostSnapshot, Target, feed, report_losses};
+use crate::scenario::{CostSnapshot, Target, feed, report_conn_loss};
 use crate::session::Shared;
 use crate::team::{self, ThreadGroup};
 use bytes::Bytes;
@@ -23,7 +23,7 @@ struct Publisher<'a> {
     subscribers: &'a RefCell<Subscribers>,
 }
 
-pub(super) fn run(
+pub(super) fn run_fanout(
     plan: &Plan,
     audience: Subscribers,
     target: &Target,
@@ -52,14 +52,14 @@ pub(super) fn run(
         sleep(plan.quiet).await;
         audience.borrow_mut().start_measurement(plan, team.now_ns());
         barrier(team).await?;
-        let before = CostSnapshot::take(server, team.now_ns())?;
+        let before = CostSnapshot::capture_at(server, team.now_ns())?;
         if let Some(publisher) = &publisher
             && let Err(error) = publisher.send_measured_changes().await
         {
-            audience.borrow_mut().fail(&error);
+            audience.borrow_mut().record_error(&error);
         }
         barrier(team).await?;
-        let after = CostSnapshot::take(server, team.now_ns())?;
+        let after = CostSnapshot::capture_at(server, team.now_ns())?;
         after.report_server_usage(
             &before,
             Some(("push", audience.borrow().pushes_measured)),
@@ -69,7 +69,7 @@ pub(super) fn run(
         audience.borrow().report_results(report);
         let all = || subscribers.iter().chain(publisher.iter().map(|it| &it.connection));
         let (lost, reasons) = h2_driver::count_lost_connections(all());
-        report_losses(lost, &reasons, report);
+        report_conn_loss(lost, &reasons, report);
         // Wait until all threads have reported, since the publisher's disconnect changes the list.
         barrier(team).await?;
         for connection in all() {

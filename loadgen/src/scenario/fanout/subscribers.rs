@@ -25,7 +25,7 @@ const NO_CHANGE: u64 = u64::MAX;
 
 /// The change that is being delivered to the subscribers, shared by all threads.
 #[derive(Default)]
-pub(super) struct Broadcast {
+pub(super) struct BroadcastChange {
     subscribers: usize,
     sequence: AtomicU64,
     started_ns: AtomicU64,
@@ -33,7 +33,7 @@ pub(super) struct Broadcast {
     remaining: AtomicUsize,
 }
 
-impl Broadcast {
+impl BroadcastChange {
     pub(super) fn new(subscribers: usize) -> Self {
         Self { subscribers, ..Self::default() }
     }
@@ -44,7 +44,7 @@ pub(super) struct Subscribers {
     pub(super) first_client: u32,
     /// For each subscriber, the sequence number of the newest change that it has received.
     last_sequences: Vec<u64>,
-    broadcast: Arc<Broadcast>,
+    broadcast: Arc<BroadcastChange>,
     pub(super) first_measured: u64,
     pub(super) pushes_measured: u64,
     pub(super) registered: u64,
@@ -62,7 +62,7 @@ pub(super) struct Subscribers {
 }
 
 impl Subscribers {
-    pub(super) fn new(base: u32, subscribers: usize, broadcast: Arc<Broadcast>) -> Self {
+    pub(super) fn new(base: u32, subscribers: usize, broadcast: Arc<BroadcastChange>) -> Self {
         Self {
             first_client: base,
             last_sequences: vec![NO_CHANGE; subscribers],
@@ -71,8 +71,8 @@ impl Subscribers {
             pushes_measured: 0,
             registered: 0,
             subscribed: 0,
-            register_checker: ResponseChecker::any_success("InstanceResponse"),
-            subscribe_checker: ResponseChecker::any_success("SubscribeServiceResponse"),
+            register_checker: ResponseChecker::accept_any("InstanceResponse"),
+            subscribe_checker: ResponseChecker::accept_any("SubscribeServiceResponse"),
             first_latency: Series::default(),
             each_latency: Series::default(),
             last_latency: Series::default(),
@@ -111,18 +111,18 @@ impl Subscribers {
         self.broadcast.sequence.load(SeqCst)
     }
 
-    fn latency_ns(&self, now_ns: u64) -> u64 {
+    fn ns_since_change(&self, now_ns: u64) -> u64 {
         now_ns.saturating_sub(self.broadcast.started_ns.load(SeqCst))
     }
 
     /// Records the time from a change until the last subscriber's ack was handed to the kernel.
     pub(super) fn record_ack_latency(&mut self, now_ns: u64) {
         if self.remaining() == 0 && self.current_sequence() >= self.first_measured {
-            self.ack_latency.record(now_ns, self.latency_ns(now_ns));
+            self.ack_latency.record(now_ns, self.ns_since_change(now_ns));
         }
     }
 
-    pub(super) fn fail(&mut self, error: &io::Error) {
+    pub(super) fn record_error(&mut self, error: &io::Error) {
         self.first_error.get_or_insert_with(|| error.to_string());
     }
 
@@ -150,7 +150,7 @@ impl Subscribers {
             return false;
         }
         // Read the latency first: once `remaining` is zero, the next change may start.
-        let latency_ns = self.latency_ns(now_ns);
+        let latency_ns = self.ns_since_change(now_ns);
         let counted = self.broadcast.remaining.fetch_update(SeqCst, SeqCst, |it| it.checked_sub(1));
         let Ok(waiting) = counted else { return false };
         let first = waiting == self.broadcast.subscribers;
@@ -207,10 +207,10 @@ impl Subscribers {
     }
 
     pub(super) fn report_results(&self, report: &mut Report) {
-        report.series("first", "change to first subscriber", &self.first_latency);
-        report.series("each", "change to each subscriber", &self.each_latency);
-        report.series("last", "change to last subscriber", &self.last_latency);
-        report.series("acked", "change to last acknowledgement", &self.ack_latency);
+        report.add_series("first", "change to first subscriber", &self.first_latency);
+        report.add_series("each", "change to each subscriber", &self.each_latency);
+        report.add_series("last", "change to last subscriber", &self.last_latency);
+        report.add_series("acked", "change to last acknowledgement", &self.ack_latency);
         let outdated =
             self.last_sequences.iter().filter(|seen| **seen != self.current_sequence()).count();
         let counts = [

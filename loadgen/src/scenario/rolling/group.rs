@@ -27,7 +27,7 @@ pub(super) trait ListReceiver {
 
 pub(super) struct RollingGroup<R> {
     pub(super) drive: EventLoop,
-    pub(super) events: EventHandler<R>,
+    pub(super) events: GroupEventHandler<R>,
     clients: usize,
     team: ThreadGroup,
     timeout: Duration,
@@ -35,7 +35,7 @@ pub(super) struct RollingGroup<R> {
     health_check: Vec<u8>,
 }
 
-pub(super) struct EventHandler<R> {
+pub(super) struct GroupEventHandler<R> {
     pub(super) receiver: R,
     checker: ResponseChecker,
     keepalive_checker: ResponseChecker,
@@ -59,10 +59,10 @@ impl<R: ListReceiver> RollingGroup<R> {
         Ok(Self {
             keepalives: Schedule::new(plan.keepalive, clients, drive.now_ns()),
             drive,
-            events: EventHandler {
+            events: GroupEventHandler {
                 receiver,
-                checker: ResponseChecker::any_success(response),
-                keepalive_checker: ResponseChecker::any_success("HealthCheckResponse"),
+                checker: ResponseChecker::accept_any(response),
+                keepalive_checker: ResponseChecker::accept_any("HealthCheckResponse"),
                 calling: vec![false; clients],
                 in_flight: 0,
                 failed: 0,
@@ -84,7 +84,7 @@ impl<R: ListReceiver> RollingGroup<R> {
         self.drive.run_once(wait, &mut self.events)
     }
 
-    pub(super) fn barrier(&mut self) -> io::Result<()> {
+    pub(super) fn wait_for_other_threads(&mut self) -> io::Result<()> {
         self.team.clone().barrier(|| self.run_once(team::POLL_INTERVAL))
     }
 
@@ -115,7 +115,7 @@ impl<R: ListReceiver> RollingGroup<R> {
         }
     }
 
-    pub(super) fn connect_up_to(&mut self, end: usize) -> io::Result<()> {
+    pub(super) fn connect_clients_up_to(&mut self, end: usize) -> io::Result<()> {
         let left = self.run_until_converged(|group| {
             group.drive.connect_more(end);
             end - group.drive.opened_count() + group.drive.connecting_count()
@@ -152,7 +152,8 @@ impl<R: ListReceiver> RollingGroup<R> {
     pub(super) fn report_results(&self, report: &mut Report) {
         report.add_count("disconnects", self.drive.lost_connections().0, "disconnects");
         report_lost_connections(&self.drive, report);
-        let EventHandler { checker, keepalive_checker, failed, buffer_full, .. } = &self.events;
+        let GroupEventHandler { checker, keepalive_checker, failed, buffer_full, .. } =
+            &self.events;
         report_wrong_responses(checker, None, report);
         report_wrong_responses(keepalive_checker, None, report);
         let counts = [(*failed, "calls failed"), (*buffer_full, "calls or acks found no room")];
@@ -160,13 +161,13 @@ impl<R: ListReceiver> RollingGroup<R> {
     }
 }
 
-impl<R> EventHandler<R> {
-    fn end_request(&mut self, client: u32) {
+impl<R> GroupEventHandler<R> {
+    fn mark_request_finished(&mut self, client: u32) {
         self.in_flight -= usize::from(std::mem::take(&mut self.calling[client as usize]));
     }
 }
 
-impl<R: ListReceiver> Scenario for EventHandler<R> {
+impl<R: ListReceiver> Scenario for GroupEventHandler<R> {
     fn on_event(&mut self, mut cx: EventContext<'_>, event: Event<'_>) {
         match event {
             Event::Ready => {}
@@ -174,7 +175,7 @@ impl<R: ListReceiver> Scenario for EventHandler<R> {
                 self.keepalive_checker.check(message);
             }
             Event::Response { message, .. } => {
-                self.end_request(cx.client);
+                self.mark_request_finished(cx.client);
                 if self.checker.check(message)
                     && let Ok(payload) = nacre_client::envelope::decode(message)
                 {
@@ -184,7 +185,7 @@ impl<R: ListReceiver> Scenario for EventHandler<R> {
             Event::Failed { tag, .. } => {
                 self.failed += 1;
                 if tag == TAG_REQUEST {
-                    self.end_request(cx.client);
+                    self.mark_request_finished(cx.client);
                 }
             }
             Event::Push(push) => {
@@ -197,6 +198,6 @@ impl<R: ListReceiver> Scenario for EventHandler<R> {
     }
 
     fn on_connection_lost(&mut self, client: u32, _now_ns: u64) {
-        self.end_request(client);
+        self.mark_request_finished(client);
     }
 }

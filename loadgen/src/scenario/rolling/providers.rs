@@ -12,13 +12,13 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 /// No-op receiver, because providers do not subscribe.
-struct IgnoreLists;
+struct IgnoreInstanceLists;
 
-impl ListReceiver for IgnoreLists {
+impl ListReceiver for IgnoreInstanceLists {
     fn on_instance_list(&mut self, _client: u32, _body: &[u8], _now_ns: u64) {}
 }
 
-pub(super) fn run(
+pub(super) fn run_providers(
     plan: &Plan,
     deployment: &Deployment,
     target: &Target,
@@ -26,11 +26,11 @@ pub(super) fn run(
 ) -> io::Result<()> {
     let (instances, server) = (plan.instances, target.server.as_ref());
     let mut group =
-        RollingGroup::new(plan, 2 * instances, "InstanceResponse", IgnoreLists, target)?;
+        RollingGroup::new(plan, 2 * instances, "InstanceResponse", IgnoreInstanceLists, target)?;
     connect_and_register(plan, 0..instances, &mut group)?;
-    group.barrier()?;
-    group.barrier()?;
-    group.barrier()?;
+    group.wait_for_other_threads()?;
+    group.wait_for_other_threads()?;
+    group.wait_for_other_threads()?;
     let before = CostSnapshot::capture(server, &group.drive)?;
     let mut progress = ProgressBar::new("instances replaced", 0, instances as u64, before.at_ns);
     let mut due_ns = before.at_ns;
@@ -50,8 +50,8 @@ pub(super) fn run(
         progress.update(end as u64, group.drive.now_ns());
     }
     drop(progress);
-    group.barrier()?;
-    group.barrier()?;
+    group.wait_for_other_threads()?;
+    group.wait_for_other_threads()?;
     let after = CostSnapshot::capture(server, &group.drive)?;
     let seconds = (after.at_ns - before.at_ns) as f64 / 1e9;
     report.add_figure(
@@ -62,15 +62,15 @@ pub(super) fn run(
     );
     after.report_server_usage(&before, None, report);
     group.report_results(report);
-    group.barrier()
+    group.wait_for_other_threads()
 }
 
 fn connect_and_register(
     plan: &Plan,
     clients: Range<usize>,
-    group: &mut RollingGroup<IgnoreLists>,
+    group: &mut RollingGroup<IgnoreInstanceLists>,
 ) -> io::Result<()> {
-    group.connect_up_to(clients.end)?;
+    group.connect_clients_up_to(clients.end)?;
     group.call_from_each(clients, |client| {
         Shared::encode(&feed::register_request(&plan.run, 0, feed::instance(client, 0, 0)))
     })

@@ -47,7 +47,7 @@ impl ListState {
 
 /// Returns a flag per old and new instance, set if `list` contains it. Returns `None` if `list` has
 /// an unknown or duplicate instance.
-fn listed_flags(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
+fn instance_presence_flags(list: &InstanceList, instances: usize) -> Option<Vec<bool>> {
     let mut listed = vec![false; 2 * instances];
     for instance in list.instance_numbers() {
         *listed.get_mut(instance).filter(|is_listed| !**is_listed)? = true;
@@ -126,7 +126,7 @@ impl ListReceiver for SubscriberSet<'_> {
             self.out_of_order += 1;
             return;
         }
-        let listed = listed_flags(&list, self.instances);
+        let listed = instance_presence_flags(&list, self.instances);
         let contents = listed.as_deref().map_or(ListState::Invalid, ListState::classify);
         let retired = self.deployment.retired.load(Ordering::SeqCst);
         let is_lost = listed.is_some_and(|it| subscriber.loses_live_instance(&it, retired));
@@ -157,28 +157,28 @@ pub(super) fn run(
         SubscriberSet::new(plan.instances, clients, deployment, target.node_count() > 1);
     let mut group =
         RollingGroup::new(plan, clients, "SubscribeServiceResponse", subscribers, target)?;
-    group.connect_up_to(clients)?;
-    group.barrier()?;
+    group.connect_clients_up_to(clients)?;
+    group.wait_for_other_threads()?;
     let message = Shared::encode(&feed::subscribe_request(&plan.run, 0, true));
     group.call_from_each(0..clients, |_| message.clone())?;
     let wrong_before =
         group.run_until_converged(|group| count_mismatched(group, ListState::Old))?;
     wait_for_initial_pushes(&mut group)?;
-    group.barrier()?;
+    group.wait_for_other_threads()?;
     group.events.receiver.lists = 0;
-    let traffic = group.drive.traffic();
-    group.barrier()?;
+    let traffic = group.drive.traffic_bytes();
+    group.wait_for_other_threads()?;
     let before = CostSnapshot::capture(None, &group.drive)?;
-    group.barrier()?;
+    group.wait_for_other_threads()?;
     group.run_until_converged(|group| count_mismatched(group, ListState::New))?;
-    group.barrier()?;
+    group.wait_for_other_threads()?;
     CostSnapshot::capture(None, &group.drive)?.report_generator_cpu(&before, report);
-    let received = group.drive.traffic().received_bytes - traffic.received_bytes;
+    let received = group.drive.traffic_bytes().received_bytes - traffic.received_bytes;
     report.add_count("received_bytes", received, "bytes received");
     report_errors(&[(wrong_before as u64, "wrong lists before the deployment")], report);
     report_lists(&group, deployment.retired_ns.load(Ordering::SeqCst), report);
     group.report_results(report);
-    group.barrier()
+    group.wait_for_other_threads()
 }
 
 /// Waits for each subscription's initial push, so that none arrives during the baseline phase.
@@ -201,11 +201,11 @@ fn report_lists(group: &RollingGroup<SubscriberSet<'_>>, deployed_ns: u64, repor
     for subscriber in subscribers.all.iter().filter(|it| it.contents == ListState::New) {
         delays.record(deployed_ns, subscriber.since_ns.saturating_sub(deployed_ns));
     }
-    let wrong = subscribers.all.len() as u64 - delays.total().len();
+    let wrong = subscribers.all.len() as u64 - delays.total_histogram().len();
     report.add_count("lists", subscribers.lists, "lists received");
     report.add_count("wrong_final_lists", wrong, "wrong final lists");
     report.add_count("incomplete_lists", subscribers.incomplete, "incomplete lists");
-    report.series("final_list", "last batch to final list", &delays);
+    report.add_series("final_list", "last batch to final list", &delays);
     let incomplete = if subscribers.is_cluster {
         let label = "lists in which a disconnect overtook a registration";
         report.add_count("reordered_lists", subscribers.reordered, label);
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disconnect_may_overtake_a_registration_only_in_a_cluster() {
+    fn list_lacking_instance_and_replacement_is_an_error_only_when_standalone() {
         let lists: [(usize, &[usize]); 3] = [(0, &[0, 1]), (1, &[1]), (1, &[1, 2])];
         assert_eq!(
             (count_list_errors(true, &lists), count_list_errors(false, &lists)),
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_may_overtake_a_registration_only_in_a_cluster() {
+    fn incomplete_first_list_is_an_error_only_when_standalone() {
         let lists: [(usize, &[usize]); 2] = [(0, &[1]), (0, &[0, 1])];
         assert_eq!(
             (count_list_errors(true, &lists), count_list_errors(false, &lists)),

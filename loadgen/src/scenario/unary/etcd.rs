@@ -3,7 +3,7 @@
 
 use super::{CONTENT_BYTES, Plan};
 use crate::check::ResponseChecker;
-use crate::scenario::feed::{self, RequestSource, WriteRequests};
+use crate::scenario::feed::{self, RequestSource, WriteGenerator};
 
 pub(super) const PUT_PATH: &str = "/etcdserverpb.KV/Put";
 pub(super) const RANGE_PATH: &str = "/etcdserverpb.KV/Range";
@@ -23,30 +23,32 @@ const COUNT_ONE: [u8; 2] = [4 << 3, 1];
 pub(super) fn put_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let key = feed::service_name(&plan.run, 0);
     let value = format!("{:x<CONTENT_BYTES$}", feed::format_sequence(0));
-    let message =
-        encode_grpc_message(&[field(KEY, key.as_bytes()), field(PUT_VALUE, value.as_bytes())]);
+    let message = encode_grpc_message(&[
+        pb_field(KEY, key.as_bytes()),
+        pb_field(PUT_VALUE, value.as_bytes()),
+    ]);
     let test = |response: &[u8]| match response.first() {
         Some(&HEADER) => Ok(()),
         _ => Err("a PutResponse without a header".to_owned()),
     };
-    let feed = WriteRequests::from_template(message, &key, plan.services, plan.connections);
-    (RequestSource::Register(feed), ResponseChecker::raw(Box::new(test)))
+    let feed = WriteGenerator::from_template(message, &key, plan.services, plan.connections);
+    (RequestSource::Register(feed), ResponseChecker::without_envelope(Box::new(test)))
 }
 
 pub(super) fn range_requests(plan: &Plan) -> (RequestSource, ResponseChecker) {
     let range = |at| {
         encode_grpc_message(&[
-            field(KEY, feed::service_name(&plan.run, at).as_bytes()),
+            pb_field(KEY, feed::service_name(&plan.run, at).as_bytes()),
             SERIALIZABLE.into(),
         ])
     };
     (
         RequestSource::Cycle((0..plan.services).map(range).collect()),
-        ResponseChecker::raw(Box::new(check_value)),
+        ResponseChecker::without_envelope(Box::new(check_response)),
     )
 }
 
-fn check_value(response: &[u8]) -> Result<(), String> {
+fn check_response(response: &[u8]) -> Result<(), String> {
     let before_value = response
         .strip_suffix(&COUNT_ONE)
         .and_then(|rest| rest.get(..rest.len().checked_sub(CONTENT_BYTES)?));
@@ -66,7 +68,7 @@ fn encode_field_head(key: u8, mut length: usize) -> Vec<u8> {
     head
 }
 
-fn field(key: u8, value: &[u8]) -> Vec<u8> {
+fn pb_field(key: u8, value: &[u8]) -> Vec<u8> {
     [&encode_field_head(key, value.len()), value].concat()
 }
 
@@ -82,11 +84,11 @@ mod tests {
     #[test]
     fn range_response_without_value_is_rejected() {
         let response = |bytes: usize| {
-            let stored = [field(KEY, b"k"), field(STORED_VALUE, &vec![b'x'; bytes])].concat();
-            [field(HEADER, &[8, 1]), field(2 << 3 | 2, &stored), COUNT_ONE.into()].concat()
+            let stored = [pb_field(KEY, b"k"), pb_field(STORED_VALUE, &vec![b'x'; bytes])].concat();
+            [pb_field(HEADER, &[8, 1]), pb_field(2 << 3 | 2, &stored), COUNT_ONE.into()].concat()
         };
-        assert_eq!(check_value(&response(CONTENT_BYTES)), Ok(()));
-        assert!(check_value(&response(CONTENT_BYTES - 1)).is_err());
-        assert!(check_value(&field(HEADER, &[8, 1])).is_err(), "the key does not exist");
+        assert_eq!(check_response(&response(CONTENT_BYTES)), Ok(()));
+        assert!(check_response(&response(CONTENT_BYTES - 1)).is_err());
+        assert!(check_response(&pb_field(HEADER, &[8, 1])).is_err(), "the key does not exist");
     }
 }

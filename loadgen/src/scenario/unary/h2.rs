@@ -1,14 +1,16 @@
 //! The `unary` scenario on the h2 driver, with one task per in-flight call.
 
 use super::load::DRAIN_TIMEOUT;
-use super::{Plan, Request, end_warmup, etcd, measured_requests, setup_requests};
+use super::{Plan, Request, end_warmup, etcd, requests_and_response_checker, setup_requests};
 use crate::check::ResponseChecker;
 use crate::engine::interrupt;
 use crate::h2_driver::{self, Connection};
 use crate::report::Report;
 use crate::scenario::feed::RequestSource;
 use crate::scenario::schedule::Schedule;
-use crate::scenario::{CostSnapshot, Target, report_errors, report_losses, report_wrong_responses};
+use crate::scenario::{
+    CostSnapshot, Target, report_conn_loss, report_errors, report_wrong_responses,
+};
 use crate::series::Series;
 use crate::team::ThreadGroup;
 use bytes::Bytes;
@@ -34,10 +36,10 @@ struct H2Workload {
     closed_loop: bool,
     /// The measurement period. Only latencies within it are recorded.
     window: Range<u64>,
-    state: RefCell<CallState>,
+    state: RefCell<WorkloadState>,
 }
 
-struct CallState {
+struct WorkloadState {
     feed: RequestSource,
     checker: ResponseChecker,
     started: u64,
@@ -127,7 +129,7 @@ async fn run_measurement(
     let load = H2Workload::new(
         team,
         connections,
-        measured_requests(plan),
+        requests_and_response_checker(plan),
         plan.rate.is_none(),
         begin_ns..end_ns,
     );
@@ -139,9 +141,10 @@ async fn run_measurement(
     load.sleep_until(begin_ns).await;
     end_warmup(&mut load.state.borrow_mut().checker, report);
     let (before, done_before) =
-        (CostSnapshot::take(server, team.now_ns())?, load.state.borrow().succeeded);
+        (CostSnapshot::capture_at(server, team.now_ns())?, load.state.borrow().succeeded);
     load.sleep_until(end_ns).await;
-    let (after, done) = (CostSnapshot::take(server, team.now_ns())?, load.state.borrow().succeeded);
+    let (after, done) =
+        (CostSnapshot::capture_at(server, team.now_ns())?, load.state.borrow().succeeded);
     if let Some(pacer) = pacer {
         pacer.await;
     }
@@ -152,7 +155,7 @@ async fn run_measurement(
     let state = load.state.borrow();
     after.report_requests(&before, done - done_before, &state.latency, report);
     let (lost, reasons) = h2_driver::count_lost_connections(connections.iter());
-    report_losses(lost, &reasons, report);
+    report_conn_loss(lost, &reasons, report);
     report_wrong_responses(&state.checker, None, report);
     let failure = format!("calls failed, first: {}", state.first_failure.as_deref().unwrap_or(""));
     let counts = [
@@ -175,7 +178,7 @@ impl H2Workload {
         closed_loop: bool,
         window: Range<u64>,
     ) -> Rc<Self> {
-        let state = RefCell::new(CallState {
+        let state = RefCell::new(WorkloadState {
             feed,
             checker,
             started: 0,
@@ -212,7 +215,7 @@ impl H2Workload {
     fn start_closed_loop(
         self: &Rc<Self>,
         tasks: usize,
-        continues: impl Fn(&CallState, u64) -> bool + Copy + 'static,
+        continues: impl Fn(&WorkloadState, u64) -> bool + Copy + 'static,
     ) {
         for task in 0..tasks {
             let (load, client) = (self.clone(), task % self.connections.len());

@@ -31,14 +31,14 @@ impl OpenLoopSchedule {
     }
 }
 
-pub(super) struct Pacer<'a> {
+pub(super) struct OpenLoopPacer<'a> {
     plan: &'a Plan,
     schedule: Option<OpenLoopSchedule>,
     next_client: usize,
     backlog: VecDeque<u64>,
 }
 
-impl<'a> Pacer<'a> {
+impl<'a> OpenLoopPacer<'a> {
     pub(super) fn new(plan: &'a Plan, now_ns: u64) -> Self {
         let schedule = plan.rate.map(|rate| OpenLoopSchedule { from_ns: now_ns, rate, started: 0 });
         Self { plan, schedule, next_client: 0, backlog: VecDeque::new() }
@@ -68,7 +68,7 @@ impl<'a> Pacer<'a> {
                 wake_ns = wake_ns.min(schedule.due_ns());
                 self.start_due_calls(drive, load);
             } else {
-                load.retry_blocked(drive);
+                load.retry_blocked_calls(drive);
             }
             let wait = Duration::from_nanos(wake_ns.saturating_sub(now_ns));
             drive.run_once(wait, load)?;
@@ -144,7 +144,7 @@ impl UnaryWorkload {
         covered
     }
 
-    pub(super) fn finished(&self) -> u64 {
+    pub(super) fn completed(&self) -> u64 {
         self.responded + self.failed
     }
 
@@ -162,7 +162,7 @@ impl UnaryWorkload {
         }
     }
 
-    pub(super) fn retry_blocked(&mut self, drive: &mut EventLoop) {
+    pub(super) fn retry_blocked_calls(&mut self, drive: &mut EventLoop) {
         for _ in 0..self.blocked.len() {
             let Some(client) = self.blocked.pop_front() else { return };
             if self.started < self.limit && !self.start_call(drive, client, drive.now_ns()) {
@@ -193,7 +193,8 @@ impl UnaryWorkload {
     pub(super) fn drain_in_flight(&mut self, drive: &mut EventLoop) -> io::Result<()> {
         self.stopping = true;
         let end_ns = drive.now_ns() + DRAIN_TIMEOUT.as_nanos() as u64;
-        while self.finished() < self.started && drive.now_ns() < end_ns && drive.ready_count() > 0 {
+        while self.completed() < self.started && drive.now_ns() < end_ns && drive.ready_count() > 0
+        {
             drive.run_once(Duration::from_millis(10), self)?;
         }
         Ok(())
@@ -220,8 +221,8 @@ impl UnaryWorkload {
             let reason = self.first_failure.as_deref().unwrap_or_default();
             report.fail(format!("{} calls failed, first: {reason}", self.failed));
         }
-        if self.finished() < self.started {
-            let count = self.started - self.finished();
+        if self.completed() < self.started {
+            let count = self.started - self.completed();
             report.fail(format!(
                 "{count} calls unanswered {} s after the end",
                 DRAIN_TIMEOUT.as_secs()
