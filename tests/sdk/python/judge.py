@@ -1,4 +1,4 @@
-"""An unmodified nacos-sdk-python behind the judge protocol (tests/sdk/README.md)."""
+"""nacos-sdk-python behind the judge protocol (tests/sdk/README.md)."""
 
 import asyncio
 import json
@@ -19,11 +19,23 @@ from v2.nacos.naming.model.naming_param import (
     SubscribeServiceParam,
 )
 from v2.nacos.naming.nacos_naming_service import NacosNamingService
+from v2.nacos.transport.rpc_client import RpcClient
 from v2.nacos.utils.net_util import NetUtils
 
 # Output of libraries goes to stderr: stdout carries only the protocol.
 OUT = os.fdopen(os.dup(1), "w", encoding="utf-8")
 os.dup2(2, 1)
+
+sdk_reconnect = RpcClient.reconnect
+
+
+async def reconnect_exclusively(client, context):
+    """Overlapping reconnects can leave the SDK disconnected for good (tests/sdk/README.md)."""
+    async with vars(client).setdefault("reconnect_lock", asyncio.Lock()):
+        await sdk_reconnect(client, context)
+
+
+RpcClient.reconnect = reconnect_exclusively
 
 
 class Unsupported(Exception):
