@@ -5,6 +5,7 @@ mod baseline;
 mod bridge;
 mod import;
 mod instances;
+mod precedence;
 mod process;
 mod recorded;
 mod support;

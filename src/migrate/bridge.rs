@@ -13,6 +13,7 @@ mod liveness;
 mod mirrors;
 pub mod options;
 mod overrides;
+mod precedence;
 mod resources;
 mod scanner;
 mod service_names;
@@ -29,6 +30,7 @@ use instances::{EphemeralReconciler, RoundReport};
 use nacre_runtime::clock::Epoch;
 use options::BridgeOptions;
 use overrides::OverrideTracker;
+use precedence::PrecedenceTracker;
 use service_names::ServiceNames;
 use status::BridgeStatus;
 use std::collections::HashSet;
@@ -123,6 +125,7 @@ impl Bridge<'_> {
             EphemeralReconciler::new(self.sides, self.options.jobs, is_read_only, self.clock);
         reconciler.overrides = OverrideTracker::load(self.state)?;
         reconciler.holds = HoldTracker::load(self.state)?;
+        reconciler.precedence = PrecedenceTracker::load(self.state)?;
         Ok(reconciler)
     }
 
@@ -148,6 +151,7 @@ impl Bridge<'_> {
                 let mut round = instances.run_round(&names, has_same_id, start_ms);
                 let saved =
                     instances.overrides.save(self.state).and(instances.holds.save(self.state));
+                let saved = saved.and(instances.precedence.save(self.state));
                 round.failures.extend(saved.err().map(|error| error.to_string()));
                 latest
                     .round

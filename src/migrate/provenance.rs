@@ -47,13 +47,18 @@ impl Override {
     pub fn is_complete(self) -> bool {
         self.weight.is_some() && self.enabled.is_some()
     }
+
+    /// The values that are set, as request parameters.
+    fn to_params(self) -> Vec<(&'static str, String)> {
+        let weight = self.weight.map(|it| ("weight", it.to_string()));
+        weight.into_iter().chain(self.enabled.map(|it| ("enabled", it.to_string()))).collect()
+    }
 }
 
 impl fmt::Display for Override {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let weight = self.weight.map(|it| format!("weight={it}"));
-        let enabled = self.enabled.map(|it| format!("enabled={it}"));
-        f.write_str(&weight.into_iter().chain(enabled).collect::<Vec<_>>().join(" "))
+        let pairs = self.to_params().into_iter().map(|(name, value)| format!("{name}={value}"));
+        f.write_str(&pairs.collect::<Vec<_>>().join(" "))
     }
 }
 
@@ -170,13 +175,24 @@ impl Server {
             _ => return Ok(()),
         };
         let (grouped, key, port) = (name.grouped_name(), instance.key(), instance.port.to_string());
-        let weight = values.weight.map(|it| it.to_string());
-        let enabled = values.enabled.map(|it| it.to_string());
+        let params = values.to_params();
         let mut pairs = self.instance_params(name, &grouped, &key, &port, instance.ephemeral);
-        pairs.extend(weight.as_deref().map(|it| ("weight", it)));
-        pairs.extend(enabled.as_deref().map(|it| ("enabled", it)));
+        pairs.extend(params.iter().map(|(name, value)| (*name, value.as_str())));
         pairs.push(("metadata", "{}"));
         self.http.call_raw(method, path, &pairs, &[]).map(drop)
+    }
+
+    /// Removes `values` from the override of an ephemeral instance on nacre, if it still has them.
+    pub fn remove_override_values(
+        &self,
+        name: &ServiceName,
+        key: &InstanceKey,
+        values: Override,
+    ) -> Result<(), HttpError> {
+        let (grouped, port, params) = (name.grouped_name(), key.1.to_string(), values.to_params());
+        let mut pairs = self.instance_params(name, &grouped, key, &port, true);
+        pairs.extend(params.iter().map(|(name, value)| (*name, value.as_str())));
+        self.http.bytes(Method::Delete, PROVENANCE, &pairs, &[]).map(drop)
     }
 
     /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.

@@ -8,17 +8,17 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::process::Command;
 
-const INSTANCE_PATH: &str = "/v1/ns/instance";
+pub const INSTANCE_PATH: &str = "/v1/ns/instance";
 
 const HEARTBEAT_PATH: &str = "/v1/ns/instance/beat";
 
-/// Metadata with long timeouts, so that an instance outlasts the test without heartbeats.
-const LONG_TTL: (&str, &str) = (
+/// Long timeouts, so that an instance outlasts the test without heartbeats.
+pub const LONG_TTL: (&str, &str) = (
     "metadata",
     r#"{"preserved.heart.beat.timeout":"900000","preserved.ip.delete.timeout":"900000"}"#,
 );
 
-fn instance_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+pub fn instance_params<'a>(port: &'a str, more: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
     [&[("serviceName", "s"), ("ip", "127.0.0.1"), ("port", port)], more].concat()
 }
 
@@ -32,8 +32,8 @@ fn is_mirror(listed: &Value) -> bool {
     ["nacre.bridge", "nacos.bridge"].iter().any(|mark| listed["metadata"][mark].is_string())
 }
 
-/// Returns `[is mirrored by the bridge, enabled, weight]` of the instance with this port.
-fn state(server: &Server, port: u64) -> Value {
+/// `[is a mirror, enabled, weight]` of the instance with this port.
+pub fn state(server: &Server, port: u64) -> Value {
     let current = instance(server, port);
     json!([is_mirror(&current), current["enabled"], current["weight"]])
 }
@@ -204,9 +204,11 @@ fn stale_override_on_nacos_does_not_undo_an_operators_edit_on_nacre() {
         put(server, INSTANCE_PATH, &instance_params("1", &[("enabled", enabled), ("weight", "1")]));
     }
     delete(&old, INSTANCE_PATH, &instance_params("1", &[]));
-    let _bridge = Bridge::start(&Proxy::imitating_nacos_2_x(&old).address(), &new);
-    until("the mirror is served", || state(&old, 1) == json!([true, true, 1.0]));
+    let bridge = Bridge::start(&Proxy::imitating_nacos_2_x(&old).address(), &new);
+    until("it is reported", || bridge.status()["unsynced_count"] == 1);
     assert_eq!(state(&new, 1), json!([false, true, 1.0]));
+    put(&new, INSTANCE_PATH, &instance_params("1", &[("enabled", "true"), ("weight", "2")]));
+    until("a later edit is copied", || state(&old, 1) == json!([true, true, 2.0]));
 }
 
 /// Moves a client from the new to the old server while the bridge's `request` is in flight.

@@ -1,9 +1,12 @@
-//! `GET /v3/admin/ns/instance/provenance` gives `nacre bridge` the operator overrides and revisions
-//! that instance lists omit. Nacos has no such route.
+//! `/v3/admin/ns/instance/provenance` gives `nacre bridge` access to the operator overrides and
+//! revisions that instance lists omit. Nacos has no such route.
 
 use super::input::Input;
 use super::{Api, Outcome, response};
+use nacre_shards::durable::naming::EditMode;
+use nacre_shards::message::call::Call;
 use nacre_shards::naming::check::Params;
+use nacre_shards::naming::host::{Edit, cluster_or_default};
 use nacre_shards::naming::replicated::Override;
 use serde_json::json;
 use std::sync::Arc;
@@ -34,4 +37,28 @@ pub(super) fn get_provenance(api: &Api, input: &Input<'_>) -> Outcome {
     let (revision, renewal) = instance.map(|it| (it.revision, it.renewal.get())).unzip();
     let data = json!({"overrides": overrides, "revision": revision, "renewal": renewal});
     Ok(response::ok_envelope(data.to_string().as_bytes()))
+}
+
+/// Removes the given `weight` and `enabled` from an override, so that the client's values apply
+/// again. Changes nothing if the override has other values, as after a concurrent edit.
+pub(super) async fn remove_override_values(api: &Api, input: &Input<'_>) -> Outcome {
+    let (name, address) = (input.service_name()?, input.instance_address()?);
+    api.check_names(&Params { ip: input.get("ip"), ..name.params() })?;
+    let (weight, enabled) = (input.float("weight")?, input.flag("enabled")?);
+    let has_values = |it: &&Arc<Override>| {
+        (&*it.ip, i64::from(it.port)) == (address.ip.as_str(), address.port)
+            && *it.cluster == *cluster_or_default(&address.cluster)
+            && weight.is_none_or(|_| weight == it.weight)
+            && enabled.is_none_or(|_| enabled == it.enabled)
+    };
+    let entry = api.tables.services().get(&name.required_key()?);
+    let edit = entry.iter().flat_map(|it| &it.overrides).find(has_values).map(|it| Edit {
+        weight: it.weight.filter(|_| weight.is_none()),
+        enabled: it.enabled.filter(|_| enabled.is_none()),
+        metadata: Some(it.metadata.clone()),
+    });
+    if let Some(edit) = edit {
+        api.call_write(Call::Edit { name, address, edit, mode: EditMode::Replace }).await?;
+    }
+    Ok(response::ok_reply(input.version))
 }

@@ -58,8 +58,8 @@ pub struct HoldTracker {
     saved: SavedObservations,
 }
 
-/// Indexes ephemeral instances by address, preferring a client's own instance to the bridge's copy.
-fn ephemeral_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
+/// Indexes ephemeral instances by address. A client's instance takes precedence over a mirror.
+pub fn ephemeral_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
     let mirrors = list.iter().filter(|it| is_mirror(it));
     let clients = list.iter().filter(|it| it.ephemeral && !is_mirror(it));
     mirrors.chain(clients).map(|it| (it.key(), it)).collect()

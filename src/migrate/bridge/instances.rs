@@ -2,23 +2,25 @@
 //!
 //! Each round compares the full lists of both servers, so it repairs any missed changes.
 
+mod operator_edits;
+
 use super::access::instance_digest;
 use super::discovery::PersistentInstances;
 use super::holds::HoldTracker;
 use super::liveness::LivenessMonitor;
 use super::mirrors::{self, BRIDGE_KEYS, MARK, MirrorRecord, MirrorRecords, MirrorStep, is_mirror};
 use super::options::SIDE_NAMES;
-use super::overrides::{Clocks, OverrideTracker};
+use super::overrides::OverrideTracker;
+use super::precedence::PrecedenceTracker;
 use super::service_names::ServiceNames;
 use super::writer::{MirrorWriteResult, MirrorWriter};
 use crate::ai_layout::MCP_SERVICE_GROUP;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::parallel;
-use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey, ServiceName};
 use crate::side::{ApiVersion, Server};
-use nacre_runtime::clock::{Epoch, wall_ms};
+use nacre_runtime::clock::Epoch;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -109,6 +111,7 @@ pub struct EphemeralReconciler<'a> {
     /// Tracks operators' instance overrides on the old server, if it does not report them.
     pub overrides: OverrideTracker,
     pub holds: HoldTracker,
+    pub precedence: PrecedenceTracker,
     clock: Epoch,
     jobs: usize,
     is_read_only: bool,
@@ -142,6 +145,7 @@ impl<'a> EphemeralReconciler<'a> {
             servers: sides.map(server),
             overrides: OverrideTracker::default(),
             holds: HoldTracker::default(),
+            precedence: PrecedenceTracker::default(),
             clock,
             jobs,
             is_read_only,
@@ -173,7 +177,8 @@ impl<'a> EphemeralReconciler<'a> {
             .iter()
             .flat_map(|server| server.originals.keys().chain(server.records.keys()))
             .chain(self.overrides.tracked_services())
-            .chain(self.holds.observed_services());
+            .chain(self.holds.observed_services())
+            .chain(self.precedence.services());
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);
         // Poll connection counts after listing, when a hung server is already marked as down.
@@ -185,7 +190,7 @@ impl<'a> EphemeralReconciler<'a> {
             }
         }
         for at in [0, 1] {
-            self.read_overrides(at, &mut lists[at]);
+            self.read_overrides(at, &mut lists);
         }
         if self.servers[0].side.hides_overrides() && self.same_since_ms.is_none() && !has_same_id {
             self.track_overrides(&mut lists[0], now_ms);
@@ -199,8 +204,8 @@ impl<'a> EphemeralReconciler<'a> {
             let [held, unsynced] = HoldTracker::default().report_lines(&lists[1]);
             return RoundReport { held, unsynced, ..self.run_round_after_takeover(&lists, now_ms) };
         }
-        // Sync holds (which keep an address disabled) first: changing one needs an instance there.
-        let hold_changes = self.sync_disable_holds(&lists, now_ms);
+        // Sync holds before mirrors: a hold can be changed only while its address has an instance.
+        let edit_changes = self.follow_nacos_edits(&lists, now_ms);
         let [held, unresolved] = self.holds.report_lines(&lists[1]);
         for at in [0, 1] {
             self.servers[at].update_originals(&lists[at], now_ms);
@@ -216,88 +221,11 @@ impl<'a> EphemeralReconciler<'a> {
         unsynced.extend(std::mem::take(&mut self.mismatches));
         unsynced.extend(self.overrides.describe_lost_overrides());
         unsynced.extend(unresolved);
-        let changes = changes + hold_changes;
+        let changes = changes + edit_changes;
         RoundReport { changes, rejected, persistent, unsynced, held, ..self.base_report() }
     }
 
-    /// Sets and releases holds (disabled addresses) on the new server, and counts the changes.
-    fn sync_disable_holds(&mut self, lists: &ListPair, now_ms: u64) -> usize {
-        let ([old, new], unix_ms) = (&self.servers, wall_ms());
-        self.holds.drop_old_observations(unix_ms);
-        let are_up = old.down_since_ms.is_none() && new.down_since_ms.is_none();
-        if !(are_up && old.side.hides_overrides() && new.side.has_conditional_mirrors()) {
-            return 0;
-        }
-        let mut changes = Vec::new();
-        for (name, on_new) in &lists[1] {
-            let Some(on_old) = lists[0].get(name) else { continue };
-            let planned =
-                self.holds.plan_changes(name, [on_old, on_new], old.is_replaying(now_ms), unix_ms);
-            changes.extend(planned.into_iter().map(|(key, hold)| (name, key, hold)));
-        }
-        if !self.is_read_only {
-            let failures = parallel::map(&changes, self.jobs, |(name, key, hold)| {
-                let error = new.call(|it| it.set_instance_hold(name, key, *hold)).err()?;
-                let item = Item::Instance((*name).clone(), key.clone());
-                Some(format!("hold of {item} on the new server: {error}"))
-            });
-            self.failures.extend(failures.into_iter().flatten());
-        }
-        changes.len()
-    }
-
-    /// Reads the instance overrides of services in which an operator may have changed one.
-    fn read_overrides(&mut self, at: usize, lists: &mut HashMap<ServiceName, Vec<Instance>>) {
-        let server = &self.servers[at];
-        let is_original = |it: &&Instance| it.ephemeral && !is_mirror(it);
-        let may_have_one = |it: &Instance| it.may_be_overridden() || !it.overridden.is_empty();
-        let is_read = |(name, list): &(&ServiceName, &Vec<Instance>)| {
-            let originals =
-                server.originals.get(*name).into_iter().flatten().map(|(_, it)| &it.instance);
-            server.side.is_nacre()
-                && list.iter().filter(is_original).chain(originals).any(may_have_one)
-        };
-        let names: Vec<_> = lists.iter().filter(is_read).map(|(name, _)| name.clone()).collect();
-        let results =
-            parallel::map(&names, self.jobs, |name| server.call(|it| it.get_overrides(name)));
-        for (name, result) in names.iter().zip(results) {
-            match result {
-                Ok(overrides) => lists.get_mut(name).into_iter().flatten().for_each(|instance| {
-                    instance.overridden =
-                        overrides.get(&instance.key()).copied().unwrap_or_default();
-                }),
-                Err(error) => self.failures.push(format!(
-                    "overrides of service {name} on the {} server: {error}",
-                    SIDE_NAMES[at]
-                )),
-            }
-        }
-    }
-
-    fn track_overrides(&mut self, lists: &mut HashMap<ServiceName, Vec<Instance>>, now_ms: u64) {
-        let (server, none) = (&self.servers[0], MirrorRecords::new());
-        let (mut steps, now) = (Vec::new(), Clocks { elapsed_ms: now_ms, unix_ms: wall_ms() });
-        for (name, list) in lists {
-            let records = server.records.get(name).unwrap_or(&none);
-            let planned = self.overrides.plan(name, list, records, now);
-            steps.extend(planned.into_iter().map(|step| (name, step)));
-        }
-        if self.is_read_only {
-            return;
-        }
-        let results = parallel::map(&steps, self.jobs, |(name, step)| {
-            server.call(|it| step.execute(it, name))
-        });
-        for ((name, step), result) in steps.into_iter().zip(results) {
-            if let Err(error) = &result {
-                let item = Item::Instance(name.clone(), step.key());
-                self.failures.push(format!("override of {item} on the old server: {error}"));
-            }
-            self.overrides.on_result(name, &step, result.ok());
-        }
-    }
-
-    /// Returns a report line for each mirrored instance that an operator edited or a client took.
+    /// Returns a report line for each mirror that an operator has edited or a client has claimed.
     fn describe_edited_mirrors(&self, lists: &ListPair, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
@@ -407,7 +335,7 @@ impl<'a> EphemeralReconciler<'a> {
         }
     }
 
-    /// Lists all services' instances on both servers, omitting services that could not be read.
+    /// ListPair all services' instances on both servers, omitting services that could not be read.
     fn read_lists(&mut self, now_ms: u64) -> ListPair {
         let queries: Vec<(usize, ServiceName)> = self
             .services
@@ -448,7 +376,7 @@ impl<'a> EphemeralReconciler<'a> {
         lists
     }
 
-    /// Lists the instances of whole namespaces (Nacos 3.x API), and reports which servers are
+    /// ListPair the instances of whole namespaces (Nacos 3.x API), and reports which servers are
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
     fn read_namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (ListPair, [bool; 2]) {
         let servers = &self.servers;
@@ -500,32 +428,53 @@ impl<'a> EphemeralReconciler<'a> {
         withheld
     }
 
+    /// Plans the steps for the mirrors of one service on server `to`, which lists `listed`.
+    fn plan_mirrors(
+        &self,
+        to: usize,
+        name: &ServiceName,
+        listed: &[Instance],
+        is_withheld: bool,
+        now_ms: u64,
+    ) -> Vec<MirrorStep> {
+        let (origin, target, none) = (&self.servers[1 - to], &self.servers[to], HashMap::new());
+        let registered = origin.originals.get(name).filter(|_| !is_withheld);
+        let records = target.records.get(name).unwrap_or(&none);
+        let originals: Vec<_> = (registered.into_iter().flat_map(HashMap::values))
+            .map(|it| {
+                mirrors::with_probe_values(&it.instance, records, target.side.hides_overrides())
+            })
+            .collect();
+        let originals = originals.iter().map(AsRef::as_ref);
+        let mut steps =
+            mirrors::plan_mirror_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
+        steps.retain_mut(|step| match step {
+            MirrorStep::Heartbeat(it) | MirrorStep::Register { original: it, .. } => {
+                self.same_since_ms.is_some() || !origin.awaits_original(name, &it.key())
+            }
+            MirrorStep::InheritOverride(mirror) => {
+                let Some(original) = origin.original(name, &mirror.key()) else { return false };
+                mirror.overridden = match target.side.is_nacre() {
+                    // Overrides on nacre were copied while the client was registered there.
+                    true => original.overridden,
+                    false => self.precedence.baseline(name, &mirror.key()).merge(original, mirror),
+                };
+                true
+            }
+            _ => true,
+        });
+        steps
+    }
+
     /// Makes the mirrors (instance copies) on each server in `sides` match the instances registered
     /// on the other server. Returns the number of changes and the number of rejected changes.
     fn sync_mirrors(&mut self, lists: &ListPair, sides: &[usize], now_ms: u64) -> (usize, usize) {
-        let (mut steps, none) = (Vec::new(), MirrorRecords::new());
+        let mut steps = Vec::new();
         for &to in sides {
             let withheld = self.withheld_services(to, lists);
             for (name, listed) in &lists[to] {
-                let registered =
-                    self.servers[1 - to].originals.get(name).filter(|_| !withheld.contains(name));
-                let originals = registered.into_iter().flatten().map(|(_, seen)| &seen.instance);
-                let records = self.servers[to].records.get(name).unwrap_or(&none);
-                let is_hidden = self.servers[to].side.hides_overrides();
-                let originals: Vec<_> = originals
-                    .map(|it| mirrors::with_probe_values(it, records, is_hidden))
-                    .collect();
-                let originals = originals.iter().map(AsRef::as_ref);
-                let planned =
-                    mirrors::plan_mirror_steps(originals, listed, records, SIDE_NAMES[to], now_ms);
-                let origin = &self.servers[1 - to];
-                let is_due = |step: &MirrorStep| {
-                    let keeps_alive =
-                        matches!(step, MirrorStep::Heartbeat(_) | MirrorStep::Register { .. });
-                    let is_awaited = || origin.awaits_original(name, &step.instance().key());
-                    !(keeps_alive && self.same_since_ms.is_none() && is_awaited())
-                };
-                steps.extend(planned.into_iter().filter(is_due).map(|step| (to, name, step)));
+                let planned = self.plan_mirrors(to, name, listed, withheld.contains(name), now_ms);
+                steps.extend(planned.into_iter().map(|step| (to, name, step)));
             }
         }
         let changes =
@@ -588,19 +537,19 @@ fn execute_mirror_step(
         MirrorStep::RemoveDuplicate(mirror) => {
             target.call(|_| writer.remove_duplicate_mirror(mirror)).map(|()| None)
         }
-        // A nacre target received the overrides while the client was registered there.
-        MirrorStep::InheritOverride(_) if target.side.is_nacre() => Ok(None),
         MirrorStep::InheritOverride(mirror) => {
-            // Fetch the original instance's override so that it is not overwritten. Instance lists
-            // do not reveal an override that has default values.
-            let existing =
-                origin.call(|it| it.get_overrides(name))?.remove(&mirror.key()).unwrap_or_default();
-            let values = Override {
-                weight: existing.weight.or(Some(mirror.weight)),
-                enabled: existing.enabled.or(Some(mirror.enabled)),
-            };
-            let server = if existing.is_complete() { target } else { origin };
-            server.call(|it| it.set_override(name, mirror, values)).map(|()| None)
+            let (key, merged) = (mirror.key(), mirror.overridden);
+            let planned_from = origin.original(name, &key).map(|it| it.overridden);
+            if merged.is_empty() || planned_from == Some(merged) {
+                return Ok(None);
+            }
+            // An edit that an operator has made since the lists were read is the latest one.
+            let current =
+                origin.call(|it| it.get_overrides(name))?.remove(&key).unwrap_or_default();
+            if planned_from == Some(current) {
+                origin.call(|it| it.set_override(name, mirror, merged))?;
+            }
+            Ok(None)
         }
         MirrorStep::RemoveBridgeKeys(mirror) => target
             .call(|it| it.remove_override_keys(name, &mirror.key(), &BRIDGE_KEYS))
@@ -657,8 +606,11 @@ impl ServerState<'_> {
         }
     }
 
-    /// Whether an instance is known only from the mirror that an earlier bridge run created: this
-    /// server has not listed it yet, and has never been down.
+    fn original(&self, name: &ServiceName, key: &InstanceKey) -> Option<&Instance> {
+        Some(&self.originals.get(name)?.get(key)?.instance)
+    }
+
+    /// Whether the server has never been down but has not yet listed an adopted mirror's original.
     fn awaits_original(&self, name: &ServiceName, key: &InstanceKey) -> bool {
         let listed = self.originals.get(name).and_then(|originals| originals.get(key));
         !self.has_been_down && listed.is_some_and(|it| it.at_ms.is_none())

@@ -11,6 +11,7 @@
 //! A gRPC client has its own entry, so a mirror at its address can be removed on any server. The
 //! two share an override; see [`super::overrides`].
 
+use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey};
 use nacre_shards::naming::host::mirror::{
     DELETE_TIMEOUT_KEY, INTERVAL_KEY, SAVED_KEYS, TIMEOUT_KEY, original_key,
@@ -124,8 +125,9 @@ pub enum MirrorStep {
     /// Removes [`BRIDGE_KEYS`] from this instance's override. Editing a mirror in a console saves
     /// all its metadata as an override, so the next client at the address would look like a mirror.
     RemoveBridgeKeys(Instance),
-    /// Copies to the original an override that already existed at the mirror's address. On Nacos,
-    /// only the mirror reveals that an operator set these values, rather than the departed client.
+    /// Gives the original the override in this mirror's `overridden`, after the mirror has revealed
+    /// an override at its address. On Nacos, this is the only way to tell that an operator set the
+    /// values, not the departed client. See [`super::precedence::Baseline::merge`].
     InheritOverride(Instance),
 }
 
@@ -164,9 +166,10 @@ pub fn to_original(mirror: &Instance) -> Instance {
     Instance { metadata: mirror.metadata.iter().filter_map(restore).collect(), ..mirror.clone() }
 }
 
-/// Returns `original` with the values to mirror. To detect an override on Nacos
-/// ([`MirrorStep::InheritOverride`]), they are altered during a hold and until the first mirror is
-/// listed, because a client that has taken over its mirror may show an override's values.
+/// Returns `original` with the values to mirror. During a hold and until it is first listed, the
+/// mirror probes for an override on Nacos ([`MirrorStep::InheritOverride`]). A probe has no
+/// override, so it overwrites none. Its weight is altered if the client may have copied its values
+/// from an override, by taking over its mirror.
 pub fn with_probe_values<'a>(
     original: &'a Instance,
     records: &MirrorRecords,
@@ -175,13 +178,16 @@ pub fn with_probe_values<'a>(
     if original.is_disabled_by_hold() {
         return Cow::Owned(Instance { weight: PROBE_WEIGHT, ..original.clone() });
     }
-    let is_ambiguous =
-        hides_overrides && original.may_be_overridden() && original.overridden.is_empty();
     let is_listed = |it: &MirrorRecord| it.phase == Phase::Live && !it.is_first_unconfirmed;
-    if !is_ambiguous || records.get(&original.key()).is_some_and(is_listed) {
+    let is_default = !original.may_be_overridden() && original.overridden.is_empty();
+    if !hides_overrides || is_default || records.get(&original.key()).is_some_and(is_listed) {
         return Cow::Borrowed(original);
     }
-    // Alter the weight by 0.01, which survives any parser, within Nacos' range of 0.01 to 10,000.
+    if !original.overridden.is_empty() {
+        let (overridden, hold) = (Override::default(), None);
+        return Cow::Owned(Instance { overridden, hold, ..original.clone() });
+    }
+    // Two decimals survive any parser, and Nacos accepts weights from 0.01 to 10,000.
     let step = if original.weight > 100.0 { -1.0 } else { 1.0 };
     let weight = ((original.weight * 100.0).round() + step) / 100.0;
     Cow::Owned(Instance {
@@ -215,9 +221,11 @@ impl MirrorRecord {
         } else {
             MirrorForm::MarkOnly
         };
-        let is_mirrored = |it: &&Instance| has_same_weight_and_enabled(it, mirror);
-        let overridden = original.filter(is_mirrored).map(|it| it.overridden).unwrap_or_default();
-        Self::new(Phase::Live, Instance { overridden, ..mirror.clone() }, form, 0)
+        // Registering it as a first mirror reveals on which server an override has been edited.
+        let is_edited =
+            |it: &Instance| !it.overridden.is_empty() && !has_same_weight_and_enabled(it, mirror);
+        let phase = if original.is_some_and(is_edited) { Phase::Removed } else { Phase::Live };
+        Self::new(phase, Instance { overridden: Override::default(), ..mirror.clone() }, form, 0)
     }
 
     fn new(phase: Phase, mirror: Instance, form: MirrorForm, now_ms: u64) -> Self {
@@ -236,6 +244,11 @@ impl MirrorRecord {
     /// Creates the record for a mirror that a client had taken over during an earlier bridge run.
     pub fn new_claimed(mirror: &Instance) -> Self {
         Self { phase: Phase::Claimed, ..Self::from_earlier_run(mirror, None) }
+    }
+
+    /// Whether the mirror may still reveal an override that already existed at its address.
+    pub fn is_probing(&self) -> bool {
+        self.phase == Phase::Live && self.is_first_unconfirmed
     }
 
     pub fn is_claimed(&self) -> bool {
@@ -413,8 +426,7 @@ fn plan_mirror_refresh(
     if !is_current(record) {
         return register(false);
     }
-    let is_probe = original.is_disabled_by_hold()
-        || (record.is_first_unconfirmed && !has_override && found.may_be_overridden());
+    let is_probe = original.is_disabled_by_hold() || (record.is_first_unconfirmed && !has_override);
     if is_probe && record.list_lag_elapsed(now_ms) && !has_same_weight_and_enabled(found, original)
     {
         return Some(MirrorStep::InheritOverride(found.clone()));
@@ -470,7 +482,9 @@ pub fn record_step(
                 (now_ms, true, false);
         }
         MirrorStep::Remove(_) => (record.phase, record.since_ms) = (Phase::Removed, now_ms),
-        MirrorStep::InheritOverride(_) => record.is_first_unconfirmed = false,
+        MirrorStep::InheritOverride(found) => {
+            (record.is_first_unconfirmed, record.mirror.overridden) = (false, found.overridden);
+        }
         MirrorStep::RemoveBridgeKeys(found) if record.phase == Phase::Live => {
             record.tolerated = Some(found)
         }

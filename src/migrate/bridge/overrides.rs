@@ -191,6 +191,11 @@ impl OverrideTracker {
         all.collect()
     }
 
+    /// Whether the override at this address is saved, because Nacos may still delete it.
+    pub fn is_saved(&self, name: &ServiceName, key: &InstanceKey) -> bool {
+        self.entries.get(name).and_then(|it| it.get(key)).is_some_and(|it| it.known.is_some())
+    }
+
     pub fn tracked_services(&self) -> impl Iterator<Item = &ServiceName> {
         self.entries.keys()
     }

@@ -93,6 +93,10 @@ pub static OPERATIONS: &[Operation] = &[
     naming!(|api, input| provenance::get_provenance(api, input))
         .takes(&[SERVICE, "ip port:i"])
         .route(Get, "/v3/admin/ns/instance/provenance", READ_ADMIN),
+    naming!(|api, input| provenance::remove_override_values(api, input).await)
+        .point(Point::NamingInstanceUpdate)
+        .takes(&[ADDRESS, "weight:n enabled:b"])
+        .route(Delete, "/v3/admin/ns/instance/provenance", WRITE_ADMIN),
     naming!(|api, input| instance::edit_metadata(api, input, EditMode::Merge).await)
         .point(Point::NamingInstanceMetadataUpdate)
         .takes(&[SERVICE, METADATA])

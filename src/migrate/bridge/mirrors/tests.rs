@@ -1,5 +1,4 @@
 use super::*;
-use crate::provenance::Override;
 
 fn instance(port: u64) -> Instance {
     Instance {

@@ -65,12 +65,14 @@ impl FakeNacos {
 }
 
 #[test]
-fn override_of_a_mirrored_instance_is_saved_until_its_address_has_no_instances() {
-    let (name, key, _) = saved_state().remove(0);
+fn the_override_of_a_mirror_is_saved_until_the_address_is_empty() {
+    let name = saved_state().remove(0).0;
     let listed = FakeNacos { overridden: OFFLINE, ..FakeNacos::default() }.list().remove(0);
     let original = Instance { overridden: OFFLINE, ..listed };
     let mirror = mirrors::to_mirror(&original, "old", MirrorForm::Full);
-    let records = [(key, MirrorRecord::from_earlier_run(&mirror, Some(&original)))].into();
+    let (mut records, occupant) = (MirrorRecords::new(), mirrors::Occupant::Vacant);
+    let step = mirrors::MirrorStep::Register { original, with_override: true, occupant };
+    mirrors::record_step(&mut records, step, Some(MirrorForm::Full), "old", 0);
     let (mut tracker, now) = (OverrideTracker::default(), Clocks { elapsed_ms: 0, unix_ms: 1 });
     assert_eq!(tracker.plan(&name, &mut vec![mirror], &records, now), []);
     assert_eq!(tracker.collect_overrides(|_| true), saved_state());

@@ -1,0 +1,172 @@
+//! Decides which server's override is the later one, if nacre and Nacos differ at an address.
+//!
+//! Nacos reports neither overrides nor edit times, so this module keeps a baseline of the values
+//! that Nacos has listed. An override on nacre that a later change on Nacos has superseded is
+//! removed, not replaced: the change may be a client's, and must not become an operator's override.
+
+use super::holds::ephemeral_by_address;
+use super::mirrors::{MirrorRecord, MirrorRecords, is_mirror};
+use crate::provenance::Override;
+use crate::services::{Instance, InstanceKey, ServiceName};
+use crate::state::{StateDirectory, StateError};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+const FILE: &str = "precedence.json";
+
+/// How long a baseline outlasts its instance on nacre, which keeps the override for a minute.
+const UNLISTED_TTL_MS: u64 = 120_000;
+
+/// What the bridge knows about the order of the edits at one address.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub struct Baseline {
+    /// The last override that both servers had.
+    shared: Option<Override>,
+    /// The values of the disabled client on Nacos, recorded while no override on nacre enabled it.
+    /// An override that enables it is therefore later than these values.
+    disabled: Option<Override>,
+}
+
+impl Baseline {
+    /// Updates the baseline for a client on Nacos. Returns the part of nacre's override that the
+    /// client's listed values supersede, which may be empty.
+    fn observe_client(&mut self, client: &Instance, on_nacre: Override) -> Override {
+        let listed = Override::from_instance(client);
+        // While Nacos has an override, a client cannot change the listed values.
+        if self.shared == Some(on_nacre) && listed != on_nacre {
+            return on_nacre;
+        }
+        self.shared = self.shared.map(|it| if listed == on_nacre { listed } else { it });
+        let disabled = (!client.enabled).then_some(listed);
+        if disabled.is_some_and(|it| self.disabled != Some(it)) && on_nacre.enabled == Some(true) {
+            return Override { weight: None, ..on_nacre };
+        }
+        self.disabled = disabled;
+        Override::default()
+    }
+
+    /// Updates the baseline for a mirror on Nacos. `copied` is the override that the bridge has
+    /// last reconciled with Nacos.
+    fn observe_mirror(&mut self, mirror: &Instance, copied: Option<Override>) {
+        let listed = Override::from_instance(mirror);
+        if copied == Some(listed) {
+            self.shared = copied;
+        }
+        self.disabled.take_if(|_| mirror.enabled);
+    }
+
+    /// Merges the override that the first mirror of `original` has revealed on Nacos. Returns the
+    /// override that nacre should have, or an empty one if nacre's may be copied to Nacos.
+    ///
+    /// If the order of two edits is unknown, each server keeps its values. The mirror then differs
+    /// from its original, and the bridge reports it.
+    pub fn merge(self, original: &Instance, mirror: &Instance) -> Override {
+        let (on_nacre, on_nacos) = (original.overridden, Override::from_instance(mirror));
+        let is_nacre_later = self.shared == Some(on_nacos)
+            || (self.disabled == Some(on_nacos) && on_nacre.enabled == Some(true));
+        // An override with the default values would only hide the client's drain.
+        let is_void =
+            on_nacre.is_empty() && !original.is_disabled_by_hold() && !mirror.may_be_overridden();
+        if is_void || (on_nacre.is_complete() && is_nacre_later) {
+            return Override::default();
+        }
+        if self.shared == Some(on_nacre) {
+            return on_nacos;
+        }
+        Override {
+            weight: on_nacre.weight.or(on_nacos.weight),
+            enabled: on_nacre.enabled.or(on_nacos.enabled),
+        }
+    }
+}
+
+type SavedBaselines = Vec<(ServiceName, InstanceKey, Baseline)>;
+
+/// Keeps the non-empty baselines, each with the time at which nacre last listed its address.
+#[derive(Default)]
+pub struct PrecedenceTracker {
+    baselines: BTreeMap<ServiceName, BTreeMap<InstanceKey, (Baseline, u64)>>,
+    saved: SavedBaselines,
+}
+
+impl PrecedenceTracker {
+    pub fn load(state: &StateDirectory) -> Result<Self, StateError> {
+        Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
+    }
+
+    fn from_saved(saved: SavedBaselines) -> Self {
+        let mut tracker = Self { saved, ..Self::default() };
+        for (name, key, baseline) in &tracker.saved {
+            tracker.baselines.entry(name.clone()).or_default().insert(key.clone(), (*baseline, 0));
+        }
+        tracker
+    }
+
+    /// Writes the baselines if they have changed.
+    pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
+        let all = self.baselines.iter().flat_map(|(name, baselines)| {
+            baselines.iter().map(|(key, (baseline, _))| (name.clone(), key.clone(), *baseline))
+        });
+        let current: SavedBaselines = all.collect();
+        if current != self.saved {
+            state.save(FILE, &current)?;
+            self.saved = current;
+        }
+        Ok(())
+    }
+
+    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        self.baselines.keys()
+    }
+
+    pub fn has_baselines(&self, name: &ServiceName) -> bool {
+        self.baselines.contains_key(name)
+    }
+
+    pub fn baseline(&self, name: &ServiceName, key: &InstanceKey) -> Baseline {
+        self.baselines.get(name).and_then(|it| it.get(key)).map(|it| it.0).unwrap_or_default()
+    }
+
+    /// Updates the baselines of one service from its lists on Nacos and on nacre. Returns the
+    /// superseded values to remove from nacre's overrides. `records` are the mirrors on Nacos.
+    pub fn plan(
+        &mut self,
+        name: &ServiceName,
+        [old, new]: [&[Instance]; 2],
+        records: Option<&MirrorRecords>,
+        now_ms: u64,
+    ) -> Vec<(InstanceKey, Override)> {
+        let mut baselines = self.baselines.remove(name).unwrap_or_default();
+        let is_relevant = |it: &Instance| !it.enabled || !it.overridden.is_empty();
+        if baselines.is_empty() && !old.iter().chain(new).any(is_relevant) {
+            return Vec::new();
+        }
+        let (old, mut superseded) = (ephemeral_by_address(old), Vec::new());
+        for (key, on_new) in ephemeral_by_address(new) {
+            let mut baseline = baselines.remove(&key).map(|it| it.0).unwrap_or_default();
+            match old.get(&key) {
+                Some(client) if !is_mirror(client) && is_mirror(on_new) => {
+                    let values = baseline.observe_client(client, on_new.overridden);
+                    superseded.extend((!values.is_empty()).then(|| (key.clone(), values)));
+                }
+                Some(mirror) if is_mirror(mirror) => {
+                    let record = records.and_then(|it| it.get(&key));
+                    let registered = record.and_then(MirrorRecord::live_mirror);
+                    baseline.observe_mirror(mirror, registered.map(|it| it.overridden));
+                }
+                _ => {}
+            }
+            baseline.shared.take_if(|_| on_new.overridden.is_empty());
+            baselines
+                .extend((baseline != Baseline::default()).then_some((key, (baseline, now_ms))));
+        }
+        baselines.retain(|_, (_, listed_ms)| now_ms < *listed_ms + UNLISTED_TTL_MS);
+        if !baselines.is_empty() {
+            self.baselines.insert(name.clone(), baselines);
+        }
+        superseded
+    }
+}
+
+#[cfg(test)]
+mod tests;
