@@ -192,7 +192,7 @@ impl Server {
         let (grouped, port, params) = (name.grouped_name(), key.1.to_string(), values.to_params());
         let mut pairs = self.instance_params(name, &grouped, key, &port, true);
         pairs.extend(params.iter().map(|(name, value)| (*name, value.as_str())));
-        self.http.bytes(Method::Delete, PROVENANCE, &pairs, &[]).map(drop)
+        self.http.call_raw(Method::Delete, PROVENANCE, &pairs, &[]).map(drop)
     }
 
     /// Removes metadata keys from the override of an ephemeral instance. Its registration stays.

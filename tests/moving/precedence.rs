@@ -2,7 +2,7 @@
 
 use crate::moving::instances::{INSTANCE_PATH, LONG_TTL, instance_params, state};
 use crate::moving::process::{Bridge, Proxy};
-use crate::moving::support::{data, delete, post, put, until};
+use crate::moving::support::{delete, get_data, post, put, until};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
@@ -14,7 +14,7 @@ fn set_override(server: &Server, weight: &str, enabled: &str) {
 
 /// `[weight, enabled]` of the override, without the client's values.
 fn get_override(server: &Server) -> Value {
-    let row = &data(server, PROVENANCE_PATH, &[("serviceName", "s")])["overrides"][0];
+    let row = &get_data(server, PROVENANCE_PATH, &[("serviceName", "s")])["overrides"][0];
     json!([row["weight"], row["enabled"]])
 }
 
@@ -31,7 +31,11 @@ fn roll_back_client(old: &Server, new: &Server, enabled: bool) -> Bridge {
     let file = bridge.state_dir().join("precedence.json");
     until("both servers have the override", || file.exists());
     move_client(new, old);
-    until("the client is mirrored", || state(new, 1) == json!([true, enabled, 3.0]));
+    until("the bridge has seen the client on the old server", || {
+        let saved: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+        saved[0][2]["shared"]["is_on_client"] == true
+    });
+    assert_eq!(state(new, 1), json!([true, enabled, 3.0]));
     bridge
 }
 

@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, HashMap};
 const FILE: &str = "holds.json";
 
 /// Nacos keeps an operator's override for 60 s after its client leaves; 10 s allow for stale lists.
-const OVERRIDE_LIFETIME_MS: u64 = 50_000;
+pub const OVERRIDE_LIFETIME_MS: u64 = 50_000;
 
 /// How long Nacos may take to list the bridge's copy of an instance that registered on nacre.
 const PROBE_TIMEOUT_MS: u64 = 15_000;

@@ -90,7 +90,8 @@ impl EphemeralReconciler<'_> {
             return 0;
         }
         let (mut holds, mut removals) = (Vec::new(), Vec::new());
-        let is_replaying = old.is_replaying(now_ms);
+        let (is_replaying, now) =
+            (old.is_replaying(now_ms), Clocks { elapsed_ms: now_ms, unix_ms });
         for (name, on_new) in &lists[1] {
             let Some(on_old) = lists[0].get(name) else { continue };
             let planned = self.holds.plan_changes(name, [on_old, on_new], is_replaying, unix_ms);
@@ -98,8 +99,7 @@ impl EphemeralReconciler<'_> {
             if is_replaying {
                 continue;
             }
-            let planned =
-                self.precedence.plan(name, [on_old, on_new], old.records.get(name), now_ms);
+            let planned = self.precedence.plan(name, [on_old, on_new], old.records.get(name), now);
             // An override that Nacos has deleted is being restored; no operator has edited it.
             let edited = planned.into_iter().filter(|(key, _)| !self.overrides.is_saved(name, key));
             removals.extend(edited.map(|(key, values)| (name, key, values)));

@@ -4,12 +4,13 @@ use crate::bridge::mirrors::{MirrorForm, to_mirror};
 const NONE: Override = Override { weight: None, enabled: None };
 const ENABLE: Override = Override { weight: None, enabled: Some(true) };
 const SHARED: Override = values(3.0, true);
+const NOW_MS: u64 = 100_000;
 
 const fn values(weight: f64, enabled: bool) -> Override {
     Override { weight: Some(weight), enabled: Some(enabled) }
 }
 
-/// The state of a bridge that has copied the override [`SHARED`] to Nacos.
+/// The state of a bridge whose client has the override [`SHARED`] on both servers at [`NOW_MS`].
 fn fixture() -> SavedBaselines {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/precedence.json")).unwrap()
 }
@@ -33,7 +34,10 @@ fn instance(listed: Override, overridden: Override) -> Instance {
 fn superseded(tracker: &mut PrecedenceTracker, on_nacos: Override, on_nacre: Override) -> Override {
     let mirror = to_mirror(&instance(on_nacre, on_nacre), "new", MirrorForm::Full);
     let lists = [&[instance(on_nacos, NONE)][..], &[mirror]];
-    tracker.plan(&fixture()[0].0, lists, None, 0).pop().map_or(NONE, |it| it.1)
+    tracker
+        .plan(&fixture()[0].0, lists, None, Clocks { elapsed_ms: 0, unix_ms: NOW_MS })
+        .pop()
+        .map_or(NONE, |it| it.1)
 }
 
 fn merge(tracker: &PrecedenceTracker, on_nacos: Override, on_nacre: Override) -> Override {
@@ -50,6 +54,34 @@ fn any_edit_on_nacos_supersedes_a_shared_override() {
         assert_eq!(superseded(tracker, edit, SHARED), SHARED, "a failed removal is repeated");
         assert_eq!(superseded(tracker, edit, NONE), NONE);
         assert_eq!(superseded(tracker, edit, SHARED), NONE, "a new edit on nacre is kept");
+    }
+}
+
+fn with_shared(values: Override, listed_ms: u64, is_on_client: bool) -> PrecedenceTracker {
+    let mut saved = fixture();
+    saved[0].2.shared = Some(SharedOverride { values, listed_ms, is_on_client });
+    PrecedenceTracker::from_saved(saved)
+}
+
+#[test]
+fn disable_on_nacre_survives_its_expiry_on_nacos_and_an_edit_of_its_mirror() {
+    let (disabled, enabled) = (values(3.0, false), values(1.0, true));
+    let expired = &mut with_shared(disabled, NOW_MS - OVERRIDE_LIFETIME_MS, true);
+    for on_nacos in [disabled, enabled] {
+        assert_eq!(superseded(expired, on_nacos, disabled), NONE);
+    }
+    let mirrored = &mut with_shared(disabled, NOW_MS, false);
+    assert_eq!(superseded(mirrored, enabled, disabled), NONE);
+    assert_eq!(merge(mirrored, enabled, disabled), disabled);
+}
+
+#[test]
+fn old_copy_on_nacos_does_not_supersede_a_later_enable_on_nacre() {
+    let disabled = values(3.0, false);
+    for listed_ms in [0, NOW_MS] {
+        let tracker = &mut with_shared(disabled, listed_ms, false);
+        assert_eq!(superseded(tracker, disabled, SHARED), NONE);
+        assert_eq!(merge(tracker, disabled, SHARED), NONE, "it is copied after a switch");
     }
 }
 
@@ -88,7 +120,7 @@ fn merge_takes_the_side_that_changed_and_keeps_both_if_both_did() {
 fn baseline_expires_after_its_instance_has_gone() {
     let (mut tracker, name) = (PrecedenceTracker::from_saved(fixture()), fixture().remove(0).0);
     for (now_ms, is_kept) in [(UNLISTED_TTL_MS - 1, true), (UNLISTED_TTL_MS, false)] {
-        tracker.plan(&name, [&[], &[]], None, now_ms);
+        tracker.plan(&name, [&[], &[]], None, Clocks { elapsed_ms: now_ms, unix_ms: NOW_MS });
         assert_eq!(tracker.has_baselines(&name), is_kept);
     }
 }
