@@ -60,6 +60,8 @@ impl Baseline {
                 return on_nacre;
             }
         }
+        // Once both servers have other values, the shared ones can return only as a new edit.
+        self.shared.take_if(|it| it.values != listed && it.values != on_nacre);
         let disabled = (!client.enabled).then_some(listed);
         let is_new = !client.enabled && self.disabled != disabled && !self.is_shared(listed);
         if is_new && on_nacre.enabled == Some(true) {

@@ -82,6 +82,8 @@ fn old_copy_on_nacos_does_not_supersede_a_later_enable_on_nacre() {
         let tracker = &mut with_shared(disabled, listed_ms, false);
         assert_eq!(superseded(tracker, disabled, SHARED), NONE);
         assert_eq!(merge(tracker, disabled, SHARED), NONE, "it is copied after a switch");
+        assert_eq!(superseded(tracker, values(7.0, true), SHARED), NONE);
+        assert_eq!(superseded(tracker, disabled, SHARED), ENABLE, "a new disable does");
     }
 }
 
