@@ -171,9 +171,10 @@ fn tls_starts_before_the_login_is_sent() {
         run_session(&mysql_probe("select 1"), std::slice::from_ref(&hello), 10_000);
     assert_eq!(outcome, None);
     let ssl_request = packet(1, &login_prefix(CAPABILITIES | TLS));
-    // A TLS handshake record follows, and the user name is not in plaintext.
-    assert!(sent.starts_with(&ssl_request) && sent[ssl_request.len()..].starts_with(&[22, 3]));
-    assert!(!sent.windows(3).any(|bytes| bytes == b"me\0"));
+    // Only one TLS handshake record follows, so the user name is not in plaintext.
+    let record = sent.strip_prefix(&ssl_request[..]).expect("the SSL request");
+    assert!(record.starts_with(&[22, 3]));
+    assert_eq!(record.len(), 5 + usize::from(u16::from_be_bytes([record[3], record[4]])));
     // Plaintext that directly follows the greeting may be injected, so the check fails.
     let injected = [hello, ok_packet(3)].concat();
     assert_eq!(
