@@ -7,7 +7,7 @@ mod support;
 use nacre_testkit::database::{DatabaseServer, Kind};
 
 /// Runs a test on an empty database with Nacos' tables. Skips it if that database is not installed.
-fn with_nacos_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
+fn with_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
     if let Some(mut engine) = DatabaseServer::start(kind) {
         engine.create_tables();
         test(&mut engine);
@@ -17,10 +17,10 @@ fn with_nacos_tables(kind: Kind, test: impl FnOnce(&mut DatabaseServer)) {
 macro_rules! for_each_engine {
     ($($name:ident)*) => {
         mod mariadb {
-            $(#[test] fn $name() { super::with_nacos_tables(super::Kind::MariaDb, super::$name) })*
+            $(#[test] fn $name() { super::with_tables(super::Kind::MariaDb, super::$name) })*
         }
         mod postgresql {
-            $(#[test] fn $name() { super::with_nacos_tables(super::Kind::PostgreSql, super::$name) })*
+            $(#[test] fn $name() { super::with_tables(super::Kind::PostgreSql, super::$name) })*
         }
     };
 }
@@ -101,5 +101,5 @@ for_each_engine! {
 /// Only MySQL is tested, because PostgreSQL's client library tries every address by itself.
 #[test]
 fn mysql_client_tries_every_resolved_address_of_the_host() {
-    with_nacos_tables(Kind::MariaDb, every_address_of_the_host_is_tried);
+    with_tables(Kind::MariaDb, every_address_of_the_host_is_tried);
 }

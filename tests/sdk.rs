@@ -150,7 +150,8 @@ sdk_tests! {
     properties_persistent:
     java_3_2_1_persistent is "java-3.2.1": persistent_instances_outlive_their_client_and_a_server_crash;
     java_3_1_1_persistent is "java-3.1.1":
-        persistent_instances_outlive_their_client_and_a_server_crash service_rejects_mixing_ephemeral_and_persistent_instances
+        persistent_instances_outlive_their_client_and_a_server_crash
+        service_rejects_mixing_ephemeral_and_persistent_instances
         tcp_checks_mark_instances_unhealthy_and_healthy_again
         http_checks_mark_instances_unhealthy_and_healthy_again operator_metadata_overrides_registered_metadata;
     go_2_3_2_persistent is "go-2.3.2": persistent_instances_outlive_their_client_and_a_server_crash

@@ -149,7 +149,7 @@ impl Budget {
         self.heap_used().max(self.usage.total_bytes())
     }
 
-    /// The threshold for [`Budget::used_bytes`] above which only small namespaces may grow.
+    /// The threshold for [`Budget::used`] above which only small namespaces may grow.
     pub fn state_limit(&self) -> u64 {
         percent_of(self.cluster_capacity(), STATE_PERCENT)
     }

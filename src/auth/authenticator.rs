@@ -599,7 +599,8 @@ impl Authenticator {
         oidc.metadata().ok_or(Denial::IdpUnreachable)
     }
 
-    /// Like [`Authenticator::identify_from_cache`], but also verifies passwords that are not cached.
+    /// Like [`Authenticator::identify_from_cache`], but also verifies passwords that are not
+    /// cached.
     pub async fn verify_credentials(
         &self,
         credentials: &Credentials<'_>,

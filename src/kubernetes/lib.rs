@@ -1,8 +1,9 @@
 //! Syncs services and configs with a Kubernetes cluster. See `src/kubernetes/README.md`.
 //!
 //! [`start()`] takes the [`SyncSettings`] and spawns one thread for all I/O with the API server and
-//! one per reconciler. They reach the shards through [`RaftCoreSyncServer`], and work only while this
-//! node is the Raft leader. Reconciliation compares the current states of nacre and Kubernetes.
+//! one per reconciler. They reach the shards through [`RaftCoreSyncServer`], and work only while
+//! this node is the Raft leader. Reconciliation compares the current states of nacre and
+//! Kubernetes.
 
 #![cfg_attr(not(test), warn(unused_crate_dependencies))]
 

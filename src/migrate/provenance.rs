@@ -209,7 +209,7 @@ impl Server {
         self.edit_override_metadata(Method::Delete, name, key, &metadata)
     }
 
-    /// Sets or, with `None`, releases a [`Hold`], which disables an ephemeral instance on nacre.
+    /// Sets or, with `None`, releases a `Hold`, which disables an ephemeral instance on nacre.
     pub fn set_instance_hold(
         &self,
         name: &ServiceName,

@@ -4,8 +4,10 @@
 //! stored for the item, and acts on the [`Decision`]:
 //!
 //! - `InSync`: store [`Observation::synced_baseline`].
-//! - `Copy` or `Delete`: store [`Observation::baseline_before_write`], write on the condition that the
-//!   target is still as observed, then store [`Observation::baseline_after_write`]. If the target rejects
+//! - `Copy` or `Delete`: store [`Observation::baseline_before_write`], write on the condition that
+//!   the
+//!   target is still as observed, then store [`Observation::baseline_after_write`]. If the target
+//!   rejects
 //!   the write, store the previous baseline again. If the outcome is unknown, change nothing.
 //! - `Conflict`: report it and write nothing, unless the user chose a winner
 //!   ([`Observation::resolve_to`]). A stale read also looks like a conflict, so decide again later.

@@ -1,9 +1,9 @@
 //! The executor of one thread, with its timers and the descriptors that tasks wait for.
 //!
 //! Each core runs one executor. The core's event loop (the reactor) is one of its tasks, and does
-//! the sleeping: when [`has_ready_task`] returns false, it blocks in the socket engine until a socket or
-//! [`event_descriptor`] is ready or the time of [`time_to_next_timer`] has passed, and then calls
-//! [`poll_events`]. Threads without such a loop (tools, tests) sleep in [`run`] itself.
+//! the sleeping: when [`has_ready_task`] returns false, it blocks in the socket engine until a
+//! socket or [`event_descriptor`] is ready or the time of [`time_to_next_timer`] has passed, and
+//! then calls [`poll_events`]. Threads without such a loop (tools, tests) sleep in [`run`] itself.
 //!
 //! Invariants:
 //! * a task is polled only by its own thread, whichever thread wakes it;

@@ -57,7 +57,8 @@ impl RestoreDetector {
         self.suspected_restore.is_some()
     }
 
-    /// Call this before reading the account rows; [`RestoreDetector::should_serve_old_rows`] needs it.
+    /// Call this before reading the account rows; [`RestoreDetector::should_serve_old_rows`] needs
+    /// it.
     pub fn read_incarnations_if_due(
         &self,
         session: &mut dyn Session,

@@ -1,4 +1,4 @@
-//! All SQL statements, in the dialect of [`Statement`](super::session::Statement), for the tables
+//! All SQL statements, in the dialect of [`Statement`], for the tables
 //! of Nacos 2.5 and later (`schema/`); `legacy_schema` adapts them to earlier ones. Values are
 //! always bound as parameters. Names are always compared with `==`: most collations ignore trailing
 //! spaces, and some of Nacos' tables also ignore case and accents.

@@ -1,5 +1,5 @@
-//! Checks whether this host can run the server, and suggests fixes if not. It only reads [`HostCapabilities`]
-//! and makes no system calls, so every case is testable.
+//! Checks whether this host can run the server, and suggests fixes if not. It only reads
+//! [`HostCapabilities`] and makes no system calls, so every case is testable.
 
 use crate::settings::EngineSettings;
 use crate::startup::host::HostCapabilities;

@@ -1,8 +1,8 @@
 //! Reserves a node's TCP addresses, and opens its listeners other than those of the socket engine.
 //!
 //! The cores share each port through SO_REUSEPORT, which would also let a second process of the
-//! same user join and receive half of the clients. A [`PortReservation`] prevents that. All listeners
-//! have SO_REUSEADDR, so that connections in TIME_WAIT do not block a restart.
+//! same user join and receive half of the clients. A [`PortReservation`] prevents that. All
+//! listeners have SO_REUSEADDR, so that connections in TIME_WAIT do not block a restart.
 
 use nacre_runtime::engine::listen::{bind_socket, create_socket, set_option};
 use std::io;

@@ -122,9 +122,8 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     } else {
         stop.request_phase(StopPhase::Now);
     }
-    let reason =
-        stop.supervise(&signals).map_err(|it| startup_error("failed to read signals", &it))?;
-    let ended = join_cores(threads);
+    let signal_error = |error| startup_error("failed to read signals", &error);
+    let (reason, ended) = (stop.supervise(&signals).map_err(signal_error)?, join_cores(threads));
     webhook.stop();
     socket::remove_socket_file(&settings.data);
     drop((time, key, reserved, data));

@@ -385,10 +385,8 @@ async fn open_store(
     executor::spawn(durable::limit_history_index(replica.clone(), metrics)).detach();
     let (info, policy) = (Arc::clone(&shared.info), Arc::clone(&shared.policy));
     let tables = Arc::clone(&shared.tables);
-    executor::spawn(
-        async move { offer_bootstrap_token(&info.bootstrap_token, &policy, &tables).await },
-    )
-    .detach();
+    let offer = async move { offer_bootstrap_token(&info.bootstrap_token, &policy, &tables).await };
+    executor::spawn(offer).detach();
     Ok(())
 }
 

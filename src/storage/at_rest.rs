@@ -22,6 +22,6 @@ pub struct DataKeyStore {
 
 impl fmt::Debug for DataKeyStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Vault").field("kms", &self.envelope.kms).finish_non_exhaustive()
+        f.debug_struct("DataKeyStore").field("kms", &self.envelope.kms).finish_non_exhaustive()
     }
 }

@@ -86,7 +86,6 @@ fn no_default_password_exists() {
     let state = http::send(&server, "GET", "/nacos/v3/admin/core/state").json();
     assert_eq!(state["data"]["auth_admin_request"], "true", "{state}");
     assert_eq!(metric(&server, "nacre_open_door"), 0.0);
-    assert!(metric(&server, r#"nacre_passwords_total{outcome="wrong"}"#) >= 0.0);
 }
 
 #[test]

@@ -116,7 +116,7 @@ impl ResourcePattern {
         }
     }
 
-    /// The literal prefixes that the [parts](Resource::parts) of every matching resource must have.
+    /// The literal prefixes that the parts of every matching resource must have.
     pub(super) fn literal_prefixes(&self) -> [&str; 3] {
         let Some((first, second)) = self.colons else { return [""; 3] };
         let parts = [&self.text[..first], &self.text[first + 1..second], &self.text[second + 1..]];

@@ -147,7 +147,7 @@ encoded! {
     pub struct RolloutProgress {
         /// The current rollout stage, counted from 1; 0 before the first stage starts.
         pub stage: u32,
-        /// Client IPs whose [position](plan::position) is below this value receive the new content.
+        /// Client IPs whose [`plan::rollout_position`] is below this value get the new content.
         pub threshold: u64,
         pub baseline: StageBaseline,
         pub pause_reason: Option<Reason>,

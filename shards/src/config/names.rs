@@ -273,7 +273,7 @@ impl NameIter<'_> {
     }
 }
 
-/// A borrowed config name as blocks store it: namespace, group and dataId, joined by [`SEPARATOR`].
+/// A borrowed config name as blocks store it: namespace, group and dataId, joined by `SEPARATOR`.
 #[derive(Debug, Clone, Copy)]
 pub struct NameRef<'a> {
     text: &'a [u8],

@@ -183,8 +183,8 @@ impl Tables {
         self.slots[slot as usize].load()
     }
 
-    /// Looks up a config without following links; clients read with [`Tables::served_config`]. Never
-    /// returns an internal config.
+    /// Looks up a config without following links; clients read with [`Tables::served_config`].
+    /// Never returns an internal config.
     pub fn get(&self, name: ConfigName<'_>) -> Option<Arc<Entry>> {
         let hash = name.hash();
         let slot = self.slot(slot_of_hash(hash));

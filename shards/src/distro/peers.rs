@@ -1,4 +1,5 @@
-//! Replication with all other nodes: an outgoing `PeerFeed` and an incoming `Sender` record for each.
+//! Replication with all other nodes: an outgoing `PeerFeed` and an incoming `Sender` record for
+//! each.
 //!
 //! Like a shard, this is a pure function from (time, event) to [`PeerAction`]s. `src/node/cluster`
 //! executes them over TLS; the simulation uses a network that loses and delays messages.

@@ -43,7 +43,8 @@ pub struct AdmissionControl {
     temporary_bytes: u64,
 }
 
-/// The memory and quota that an admitted command holds until [`AdmissionControl::release_reservation`].
+/// The memory and quota that an admitted command holds until
+/// [`AdmissionControl::release_reservation`].
 #[derive(Debug, Default)]
 pub struct Reservation {
     namespace: Box<str>,

@@ -52,8 +52,9 @@ impl ReplicatedState {
         Self { kinds: Kinds::default(), cx }
     }
 
-    /// Applies one committed command, which must have passed [`super::version::check_command_supported`],
-    /// and appends the changed records to `records`. Takes about 5 µs for a 1 KiB command.
+    /// Applies one committed command, which must have passed
+    /// [`super::version::check_command_supported`], and appends the changed records to `records`.
+    /// Takes about 5 µs for a 1 KiB command.
     pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> CommandReply {
         self.cx.index = index;
         let before = self.cx.revision;

@@ -15,7 +15,8 @@ pub struct AckedPush {
 
 impl AckedPush {
     /// The time since this core learned of the change; `None` if it was evicted from the table.
-    /// `now_us` uses the clock of [`Shard::set_loop_start_us`](crate::shard::Shard::set_loop_start_us).
+    /// `now_us` uses the clock of
+    /// [`Shard::set_loop_start_us`](crate::shard::Shard::set_loop_start_us).
     pub fn latency_us(self, now_us: u64) -> Option<u64> {
         self.changed_us.map(|changed_us| (now_us as u32).wrapping_sub(changed_us).into())
     }

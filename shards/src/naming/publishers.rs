@@ -223,7 +223,8 @@ mod tests {
                 let at = model.iter().position(|(other, _)| *other == slot);
                 if port == 0 {
                     let removed = at.map(|at| model.remove(at)).is_some();
-                    prop_assert_eq!(publishers.withdraw(client_key(slot), &hasher).is_some(), removed);
+                    let withdrawn = publishers.withdraw(client_key(slot), &hasher);
+                    prop_assert_eq!(withdrawn.is_some(), removed);
                 } else {
                     let expected = match at {
                         Some(at) if model[at].1 == port => PutOutcome::Unchanged,

@@ -322,7 +322,7 @@ impl Service {
 #[derive(Debug)]
 pub struct Services {
     by_key: RecordIndex,
-    slot_count: Vec<ServiceSlabEntry>,
+    slots: Vec<ServiceSlabEntry>,
     free: Vec<u32>,
     /// The highest revision served so far for a service that was missing or has been removed.
     revision_floor: u64,
@@ -338,13 +338,7 @@ struct ServiceSlabEntry {
 impl Services {
     pub fn new(hasher: RandomState) -> Self {
         let by_key = RecordIndex::new(hasher);
-        Self {
-            by_key,
-            slot_count: Vec::new(),
-            free: Vec::new(),
-            revision_floor: 0,
-            created_revision: 0,
-        }
+        Self { by_key, slots: Vec::new(), free: Vec::new(), revision_floor: 0, created_revision: 0 }
     }
 
     /// Raises the revision that is reported for missing services. New services start above it.
@@ -367,7 +361,7 @@ impl Services {
     /// Iterates over all services in slot order, for the simulation's audits.
     #[cfg(any(test, feature = "sim"))]
     pub fn iter(&self) -> impl Iterator<Item = &Service> {
-        self.slot_count.iter().filter_map(|slot| slot.service.as_deref())
+        self.slots.iter().filter_map(|slot| slot.service.as_deref())
     }
 
     pub fn ids(&self) -> Vec<ServiceId> {
@@ -375,15 +369,15 @@ impl Services {
             entry.service.as_ref()?;
             Some(ServiceId { slot: slot as u32, generation: entry.generation })
         };
-        self.slot_count.iter().enumerate().filter_map(to_id).collect()
+        self.slots.iter().enumerate().filter_map(to_id).collect()
     }
 
     pub fn slot_count(&self) -> u32 {
-        self.slot_count.len() as u32
+        self.slots.len() as u32
     }
 
     pub fn at_slot(&self, slot: u32) -> Option<&Service> {
-        self.slot_count.get(slot as usize)?.service.as_deref()
+        self.slots.get(slot as usize)?.service.as_deref()
     }
 
     pub fn find(&self, key: &ServiceKey) -> Option<ServiceId> {
@@ -393,33 +387,33 @@ impl Services {
     }
 
     pub fn id_at(&self, slot: u32) -> ServiceId {
-        ServiceId { slot, generation: self.slot_count[slot as usize].generation }
+        ServiceId { slot, generation: self.slots[slot as usize].generation }
     }
 
     pub fn get_mut(&mut self, id: ServiceId) -> Option<&mut Service> {
-        let slot = self.slot_count.get_mut(id.slot as usize)?;
+        let slot = self.slots.get_mut(id.slot as usize)?;
         slot.service.as_deref_mut().filter(|_| slot.generation == id.generation)
     }
 
     pub fn get_ref(&self, id: ServiceId) -> Option<&Service> {
-        let slot = self.slot_count.get(id.slot as usize)?;
+        let slot = self.slots.get(id.slot as usize)?;
         slot.service.as_deref().filter(|_| slot.generation == id.generation)
     }
 
     pub fn get_or_create(&mut self, key: &ServiceKey, unix_ms: u64) -> (ServiceId, &mut Service) {
         let id = self.find(key).unwrap_or_else(|| self.insert(key.clone(), unix_ms));
-        let service = self.slot_count[id.slot as usize].service.as_deref_mut();
+        let service = self.slots[id.slot as usize].service.as_deref_mut();
         (id, service.expect("indexed services exist"))
     }
 
     fn insert(&mut self, key: ServiceKey, unix_ms: u64) -> ServiceId {
         let slot = self.free.pop().unwrap_or_else(|| {
-            self.slot_count.push(ServiceSlabEntry { generation: 0, service: None });
-            u32::try_from(self.slot_count.len() - 1).expect("fewer than 2^32 services")
+            self.slots.push(ServiceSlabEntry { generation: 0, service: None });
+            u32::try_from(self.slots.len() - 1).expect("fewer than 2^32 services")
         });
         self.by_key.insert(&key, slot);
         let (entry, revision) =
-            (&mut self.slot_count[slot as usize], unix_ms.max(self.revision_floor + 1));
+            (&mut self.slots[slot as usize], unix_ms.max(self.revision_floor + 1));
         self.created_revision = self.created_revision.max(revision);
         entry.service = Some(Box::new(Service::new(key, revision)));
         ServiceId { slot, generation: entry.generation }
@@ -430,7 +424,7 @@ impl Services {
         if !self.get_ref(id).is_some_and(Service::is_idle) {
             return;
         }
-        let entry = &mut self.slot_count[id.slot as usize];
+        let entry = &mut self.slots[id.slot as usize];
         let Some(service) = entry.service.take() else { return };
         entry.generation = entry.generation.wrapping_add(1);
         self.revision_floor = self.revision_floor.max(service.revision);

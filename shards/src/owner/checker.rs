@@ -1,7 +1,7 @@
 //! Health checks of persistent instances (`naming.md` 10), run on the service's owner core.
 //!
 //! A timer marks an instance as due, and it then waits in a queue for a free probe slot. The caller
-//! runs the probe ([`Check`]) and returns a [`ProbeOutcome`]. A resulting [`HealthUpdate`] is
+//! runs the probe and returns a [`ProbeOutcome`]. A resulting [`HealthUpdate`] is
 //! proposed to Raft, and takes effect here through [`Scheduler::upsert`] once it is applied. If a
 //! proposal is lost, the next result leads to another one. Unhealthy instances are never removed.
 //!
@@ -401,7 +401,7 @@ impl Scheduler {
                 record.generation == generation && record.state == ProbeState::Due
             };
             let Some(record) = self.records.get(at).filter(is_current) else { continue };
-            let host = record.ip.parse().expect("judged when it was put");
+            let host = record.ip.parse().expect("validated when it was stored");
             let to = SocketAddr::new(host, record.check_port);
             let Some(probe) = self.probes.get(record.probe).clone() else { continue };
             let is_grpc = matches!(probe, Probe::Grpc(_));

@@ -356,7 +356,7 @@ impl Directory {
         Some(self.patterns.len() - 1)
     }
 
-    /// Removes a fuzzy watcher. Its pattern is kept for [`PATTERN_IDLE_MS`].
+    /// Removes a fuzzy watcher. Its pattern is kept for `PATTERN_IDLE_MS`.
     pub fn unwatch(&mut self, now: Now, conn: ConnKey, pattern: &str) {
         let watched = self.patterns.iter_mut().find(|watched| *watched.text == *pattern);
         let Some(watched) = watched else { return };

@@ -1,6 +1,6 @@
 //! How the owner core exchanges publications with other nodes ([`crate::distro`]).
 //!
-//! [`Distro`] exists only in a cluster, and holds the links to other nodes and the forwarded calls.
+//! [`DistroState`] exists only in a cluster. It holds the links to other nodes and forwarded calls.
 //! A standalone node uses only the stateless functions, to write and load its `instances` file.
 
 mod links;

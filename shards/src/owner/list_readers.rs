@@ -78,7 +78,8 @@ impl ServiceListPolls {
         self.is_due |= self.pending_reads.iter().any(|pending| pending.until_ms <= now_ms);
     }
 
-    /// Handles a core's long poll or its cancellation. `None` if [`Self::send_ready_replies`] replies later.
+    /// Handles a core's long poll or its cancellation. `None` if [`Self::send_ready_replies`]
+    /// replies later.
     pub fn handle(
         &mut self,
         now: Now,

@@ -34,7 +34,7 @@ fn arb_steps() -> impl Strategy<Value = Vec<ModelStep>> {
     let ports = proptest::collection::vec(1i64..5, 1..4);
     let step = prop_oneof![
         6 => (home.clone(), 0u32..3, service.clone(), ports)
-            .prop_map(|(home, slot, service, ports)| ModelStep::Publish(home, slot, service, ports)),
+            .prop_map(|(home, slot, name, ports)| ModelStep::Publish(home, slot, name, ports)),
         4 => (home.clone(), 0u32..3, service.clone())
             .prop_map(|(home, slot, service)| ModelStep::Withdraw(home, slot, service)),
         3 => (home.clone(), service.clone())

@@ -62,7 +62,8 @@ impl<'a> ReconcilePass<'a> {
 
 impl<T: ResourceType> Repository<'_, T> {
     /// Completes the pending work of a record, and returns the record. A version that cannot be
-    /// written stays pending, and fails the request only if `is_proposal_requested` returns true for it.
+    /// written stays pending, and fails the request only if `is_proposal_requested` returns true
+    /// for it.
     pub(super) async fn complete_pending_work(
         &self,
         mut snapshot: CasRecord,

@@ -95,7 +95,8 @@ pub enum Version {
 #[derive(Debug, Clone, Copy)]
 pub struct Route {
     pub verb: Verb,
-    /// The path, relative to the context path unless the route [is at the root](Route::ignores_context_path).
+    /// The path, relative to the context path unless the route [is at the
+    /// root](Route::ignores_context_path).
     pub path: &'static str,
     pub label: CompatibilityLabel,
     pub access: Access,

@@ -95,7 +95,8 @@ impl StreamAccess {
         Err(self.authenticator.wait_until_revoked(self.user.as_ref()).await.into())
     }
 
-    /// Completes when users or permissions have changed since the last [`StreamAccess::poll_permission_change`].
+    /// Completes when users or permissions have changed since the last
+    /// [`StreamAccess::poll_permission_change`].
     pub async fn identities_changed(&self) {
         match self.is_restricted() {
             true => self.authenticator.identities_changed(self.epoch).await,

@@ -27,7 +27,8 @@ pub const OVERRIDE_LIFETIME_MS: u64 = 50_000;
 /// How long Nacos may take to list the bridge's copy of an instance that registered on nacre.
 const PROBE_TIMEOUT_MS: u64 = 15_000;
 
-/// The precision of [`AddressHistory::listed_ms`]. A coarse value avoids frequent state file writes.
+/// The precision of [`AddressHistory::listed_ms`]. A coarse value avoids frequent state file
+/// writes.
 const TIME_PRECISION_MS: u64 = 5_000;
 
 /// What the bridge has observed at an address that was disabled on Nacos. Times are Unix ms.
@@ -100,7 +101,8 @@ impl HoldTracker {
         self.observations.keys()
     }
 
-    /// Drops observations too old to justify re-enabling an instance. Call before [`Self::plan_changes`].
+    /// Drops observations too old to justify re-enabling an instance. Call before
+    /// [`Self::plan_changes`].
     pub fn drop_old_observations(&mut self, unix_ms: u64) {
         self.observations.retain(|_, observations| {
             observations.retain(|_, it| {

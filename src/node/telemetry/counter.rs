@@ -1,6 +1,6 @@
 //! All counters and gauges with their exported names and labels.
 //!
-//! A metric defined with `= value` is copied from [`MetricSources`] about ten times a second. The
+//! A metric defined with `= value` is copied from `MetricSources` about ten times a second. The
 //! others are updated where the event occurs.
 
 use nacre_auth::authenticator::AuthCounters;

@@ -1,7 +1,8 @@
 //! Exports the latency histograms as a result file of `nacre-loadgen`: an HdrHistogram log of
 //! nanoseconds, with a description in one comment line.
 //!
-//! [`reset_histograms`] and [`export`] read the histograms of all cores, so call them off the core threads.
+//! [`reset_histograms`] and [`export`] read the histograms of all cores, so call them off the core
+//! threads.
 
 use crate::telemetry::histogram::{BucketCounts, Series};
 use crate::telemetry::metrics::Metrics;

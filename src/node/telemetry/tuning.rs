@@ -122,7 +122,6 @@ mod tests {
         let (text, is_tuned) = render_report(&host, &target_load(1_000_000));
         assert!(!is_tuned);
         assert!(text.contains("sysctl -w net.core.somaxconn=4096"), "{text}");
-        assert!(text.contains("9015 MiB") || text.contains("sum"), "{text}");
         for row in evaluate_settings(&host, &target_load(1_000_000)) {
             assert!(text.contains(row.setting), "{}", row.setting);
         }

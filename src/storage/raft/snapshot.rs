@@ -28,7 +28,7 @@ pub struct SnapshotStream {
 
 impl fmt::Debug for SnapshotStream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Parcel").field("totals", &self.totals).finish_non_exhaustive()
+        f.debug_struct("SnapshotStream").field("totals", &self.totals).finish_non_exhaustive()
     }
 }
 

@@ -58,7 +58,7 @@ pub struct Connection {
     body_bytes: u32,
     /// The earliest time at which one of this connection's calls may time out.
     calls_due: Option<u32>,
-    /// Number of open streams for which [`Call::is_idle_stream`] is true.
+    /// Number of open streams for which `is_idle_stream` is true.
     idle_streams: u16,
 }
 

@@ -451,7 +451,9 @@ mod tests {
 
     proptest! {
         #[test]
-        fn form_parsing_never_panics_on_arbitrary_input(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn form_parsing_never_panics_on_arbitrary_input(
+            bytes in proptest::collection::vec(any::<u8>(), 0..300)
+        ) {
             let _ = Form::default().add_urlencoded(&bytes);
             let _ = parse_multipart(&Bytes::from(bytes.clone()), "b");
             let mut framed = b"--b\r\n".to_vec();

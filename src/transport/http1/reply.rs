@@ -16,7 +16,7 @@ use std::task::{Context, Poll, ready};
 pub struct ResponseBody {
     full: Option<Bytes>,
     chunks: Option<Pin<Box<dyn Stream<Item = io::Result<Bytes>>>>>,
-    /// The pending response; set only in the placeholder that [`deferred`] returns.
+    /// The pending response; set only in the placeholder that [`deferred_reply`] returns.
     deferred: Option<DeferredReply>,
 }
 
@@ -133,7 +133,7 @@ pub fn deferred_reply(reply: impl Future<Output = Reply> + 'static) -> Reply {
     Response::new(ResponseBody { deferred: Some(Box::pin(reply)), ..ResponseBody::default() })
 }
 
-/// Takes the pending response out of a [`deferred`] placeholder; `None` for any other response.
+/// Takes the pending response out of a [`deferred_reply`] placeholder; `None` for other responses.
 pub fn take_deferred(reply: &mut Reply) -> Option<DeferredReply> {
     reply.body_mut().deferred.take()
 }

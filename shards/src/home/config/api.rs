@@ -18,6 +18,7 @@ use crate::message::waiter::{Purpose, Waiter};
 use crate::response::config::group_key;
 use crate::validate;
 use crate::validate::config::Caller;
+use crate::validate::config::ai_publish_command;
 use bytes::Bytes;
 use nacre_proto::config::ConfigPublishRequest;
 
@@ -50,15 +51,14 @@ impl HomeState {
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::Remove { request, source } => {
-                let command =
-                    validate::config::removal_command(&request, rules, to_caller(&source, turn))?;
+                let caller = to_caller(&source, turn);
+                let command = validate::config::removal_command(&request, rules, caller)?;
                 env.counters.configs.removes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
             Call::RegistryPublish { request, source } => {
                 let caller = to_caller(&source, turn);
-                let command =
-                    validate::config::ai_publish_command(&request, tables, rules, caller)?;
+                let command = ai_publish_command(&request, tables, rules, caller)?;
                 env.counters.configs.publishes += 1;
                 self.propose_with_purpose(source.purpose, ticket, command, turn)
             }
@@ -71,11 +71,9 @@ impl HomeState {
             Call::Namespace { id, name, description, exists } => {
                 let (id, name, description) = (&*id, &*name, &*description);
                 let draft = NamespaceDraft { at_ms: turn.now.unix_ms, id, name, description };
-                let command = match exists {
-                    true => Command::UpdateNamespace(draft),
-                    false => Command::CreateNamespace(draft),
-                };
-                self.propose_for_api_call(ticket, command.encode(), turn)
+                let command =
+                    if exists { Command::UpdateNamespace } else { Command::CreateNamespace };
+                self.propose_for_api_call(ticket, command(draft).encode(), turn)
             }
             Call::Capacity { scope, id, sizes } => {
                 let draft = CapacityDraft { at_ms: turn.now.unix_ms, scope, id: &id, sizes };

@@ -21,8 +21,8 @@ pub struct PublishedServices {
 #[derive(Debug)]
 struct ServiceIndexEntry {
     position: u32,
-    /// The [`request_id_from_key`] of the latest request. Storing the request's key instead would cost each
-    /// registration a cache miss to free the previous key.
+    /// The [`request_id_from_key`] of the latest request. Storing the request's key instead would
+    /// cost each registration a cache miss to free the previous key.
     latest_request: usize,
 }
 

@@ -51,7 +51,7 @@ pub struct Subscription<M: PushModule> {
     pub flags: u8,
 }
 
-/// Flag: the subscription is queued in [`Subscriptions::ready`] or in the push window.
+/// Flag: the subscription is queued in `Subscriptions::ready` or in the push window.
 pub const QUEUED: u8 = 1;
 
 /// Flag: the last push reached the socket, as the connection has since recovered from congestion.

@@ -147,7 +147,8 @@ impl BackupSeries {
 }
 
 impl Drop for BackupSeries {
-    /// Deletes the staged files of a failed backup. The next [`BackupSeries::open`] reports any error.
+    /// Deletes the staged files of a failed backup. The next [`BackupSeries::open`] reports any
+    /// error.
     fn drop(&mut self) {
         let _ = self.clear_staging();
         // Unlock explicitly, because a forked child may still hold a copy of the descriptor.

@@ -39,8 +39,8 @@ impl EphemeralReconciler<'_> {
         }
     }
 
-    /// Whether server `at` may have an override in this service that affects the sync. Its list does
-    /// not reveal an override with the default values, so the other server's state counts too.
+    /// Whether server `at` may have an override in this service that affects the sync. Its list
+    /// does not reveal an override with the default values, so the other server's state counts too.
     fn may_have_overrides(&self, at: usize, name: &ServiceName, lists: &ListPair) -> bool {
         let listed = lists.iter().filter_map(|it| it.get(name)).flatten();
         let clients = listed.filter(|it| it.ephemeral && !is_mirror(it));

@@ -135,7 +135,9 @@ fn arbitrary_bytes(bytes_max: usize) -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn raft_entry_batches_round_trip_through_their_encoding(commands in prop::collection::vec(arbitrary_bytes(50), 0..20)) {
+    fn raft_entry_batches_round_trip_through_their_encoding(
+        commands in prop::collection::vec(arbitrary_bytes(50), 0..20)
+    ) {
         let commands: Vec<Bytes> = commands.into_iter().map(Bytes::from).collect();
         prop_assert_eq!(unpack_batch(&pack_batch(&commands)).unwrap(), commands);
     }
@@ -157,7 +159,9 @@ proptest! {
     }
 
     #[test]
-    fn record_chunks_round_trip_through_their_encoding(records in prop::collection::vec((1_u8..10, arbitrary_bytes(9), arbitrary_bytes(9)), 0..9)) {
+    fn record_chunks_round_trip_through_their_encoding(
+        records in prop::collection::vec((1_u8..10, arbitrary_bytes(9), arbitrary_bytes(9)), 0..9)
+    ) {
         let chunk = encode_chunk(records.iter().map(|(t, k, v)| (*t, k.as_slice(), v.as_slice())));
         let back = decode_chunk(chunk).unwrap();
         prop_assert_eq!(back.len(), records.len());

@@ -47,12 +47,10 @@ impl<M: Machine> Inner<M> {
     ) -> Response {
         let raft = self.raft.borrow().clone();
         let Some(raft) = raft else { return Response::Rejected(ProposeError::Starting) };
-        if self.should_reject_forked_leader(&request) {
-            return failure_response(
-                "this member has applied entries that the leader's log contradicts",
-            );
-        }
         match request {
+            _ if self.should_reject_forked_leader(&request) => failure_response(
+                "this member has applied entries that the leader's log contradicts",
+            ),
             Request::Vote(_) | Request::PreVote(_)
                 if !self.may_be_at_address(&raft, from, address) =>
             {

@@ -75,7 +75,7 @@ pub struct EarlyReader {
 
 impl fmt::Debug for EarlyReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Early").field("place", &self.files).finish_non_exhaustive()
+        f.debug_struct("EarlyReader").field("files", &self.files).finish_non_exhaustive()
     }
 }
 
