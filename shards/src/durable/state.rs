@@ -54,7 +54,7 @@ impl ReplicatedState {
 
     /// Applies one committed command, which must have passed
     /// [`super::version::check_command_supported`], and appends the changed records to `records`.
-    /// Takes about 5 µs for a 1 KiB command.
+    /// `index` numbers the commands, several of which may share a Raft entry. 1 KiB takes 5 µs.
     pub fn apply(&mut self, index: u64, command: &[u8], records: &mut Vec<Record>) -> CommandReply {
         self.cx.index = index;
         let before = self.cx.revision;

@@ -24,7 +24,7 @@ pub struct CoreQueues {
     core: Core,
     limits: QueueLimits,
     in_flight: Vec<u32>,
-    queue_len: Vec<VecDeque<QueuedRequest>>,
+    backlogs: Vec<VecDeque<QueuedRequest>>,
     queued: usize,
     /// For each destination core, the number of queued requests that are optional.
     optional: Vec<u32>,
@@ -45,7 +45,7 @@ impl CoreQueues {
             core,
             limits,
             in_flight: vec![0; cores],
-            queue_len: (0..cores).map(|_| VecDeque::new()).collect(),
+            backlogs: (0..cores).map(|_| VecDeque::new()).collect(),
             queued: 0,
             optional: vec![0; cores],
             has_reordering_bug: false,
@@ -74,7 +74,7 @@ impl CoreQueues {
     /// Sends or queues an optional request. [`CoreQueues::has_capacity`] must have returned true.
     pub fn send(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
         let at = usize::from(to.0.0);
-        let is_ready = |queues: &Self| queues.queue_len[at].is_empty() && queues.can_send(at, true);
+        let is_ready = |queues: &Self| queues.backlogs[at].is_empty() && queues.can_send(at, true);
         if to.0 == self.core
             || is_ready(self)
             || (self.has_reordering_bug && self.can_send(at, false))
@@ -83,7 +83,7 @@ impl CoreQueues {
         }
         self.optional[at] += 1;
         self.queued += 1;
-        self.queue_len[at].push_back(QueuedRequest { core_request, is_optional: true });
+        self.backlogs[at].push_back(QueuedRequest { core_request, is_optional: true });
     }
 
     fn send_now(&mut self, to: Owner, core_request: CoreRequest, turn: &mut Turn<'_>) {
@@ -99,9 +99,9 @@ impl CoreQueues {
         let at = usize::from(to.0.0);
         if to.0 != self.core {
             self.flush_queue(at, turn);
-            if !self.queue_len[at].is_empty() || !self.can_send(at, false) {
+            if !self.backlogs[at].is_empty() || !self.can_send(at, false) {
                 self.queued += 1;
-                self.queue_len[at].push_back(QueuedRequest { core_request, is_optional: false });
+                self.backlogs[at].push_back(QueuedRequest { core_request, is_optional: false });
                 return;
             }
         }
@@ -129,14 +129,14 @@ impl CoreQueues {
         let credit = move |(in_flight, waiting): (&u32, &VecDeque<QueuedRequest>)| {
             limit.saturating_sub(*in_flight as usize + waiting.len())
         };
-        self.in_flight.iter().zip(&self.queue_len).map(credit)
+        self.in_flight.iter().zip(&self.backlogs).map(credit)
     }
 
     pub fn flush_queues(&mut self, turn: &mut Turn<'_>) {
         if self.queued == 0 {
             return;
         }
-        for at in 0..self.queue_len.len() {
+        for at in 0..self.backlogs.len() {
             self.flush_queue(at, turn);
         }
     }
@@ -156,17 +156,17 @@ impl CoreQueues {
     }
 
     fn flush_queue(&mut self, at: usize, turn: &mut Turn<'_>) {
-        while let Some(next) = self.queue_len[at].front()
+        while let Some(next) = self.backlogs[at].front()
             && self.can_send(at, next.is_optional)
         {
             let QueuedRequest { core_request, is_optional } =
-                self.queue_len[at].pop_front().expect("checked above");
+                self.backlogs[at].pop_front().expect("checked above");
             self.queued -= 1;
             self.optional[at] -= u32::from(is_optional);
             self.send_now(Owner(Core(at as u16)), core_request, turn);
         }
-        if self.queue_len[at].is_empty() && self.queue_len[at].capacity() > IDLE_CAPACITY_MAX {
-            self.queue_len[at] = VecDeque::new();
+        if self.backlogs[at].is_empty() && self.backlogs[at].capacity() > IDLE_CAPACITY_MAX {
+            self.backlogs[at] = VecDeque::new();
         }
     }
 }
