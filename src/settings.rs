@@ -117,6 +117,7 @@ pub struct Settings {
     pub backup: Option<nacre_api::local_admin::schedule::BackupSettings>,
     /// How long a stop waits for clients to disconnect.
     pub drain_ms: u32,
+    pub batch_us: u32,
     pub inventory: SettingsInventory,
     pub warnings: Vec<String>,
 }
@@ -411,6 +412,7 @@ impl Reader<'_> {
             kubernetes: None,
             backup: backup::read(self),
             drain_ms: self.integer(&keys::DRAIN) as u32,
+            batch_us: self.integer(&keys::BATCH) as u32,
             inventory: SettingsInventory::default(),
             warnings: Vec::new(),
         }

@@ -13,6 +13,7 @@ mod incoming;
 pub mod limits;
 mod link;
 pub mod locks;
+pub mod moderation;
 pub mod node;
 pub mod parker;
 pub mod payload_calls;

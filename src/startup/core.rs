@@ -8,6 +8,7 @@ use nacre_node::reactor::datagram::DatagramSocket;
 use nacre_node::reactor::deferred::DeferredCalls;
 use nacre_node::reactor::limits::PUSH_BURST_MAX;
 use nacre_node::reactor::locks::LockService;
+use nacre_node::reactor::moderation::WakeModerator;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::parker::Parker;
 use nacre_node::reactor::read_barrier::ReadBarrier;
@@ -36,6 +37,7 @@ use nacre_transport::http2;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// One core's end of the inter-core queues, before it is moved to the core's thread.
 pub type ChannelPort = Port<CoreRequest, CoreReply>;
@@ -74,8 +76,8 @@ pub struct CoreInputs {
 
 /// Creates a core's engine, shard and event loop, without listeners. Call it on that core's thread.
 pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Reactor, EngineError> {
-    let CoreInputs { core, tables, port, node, epoch, metrics, readiness, stop, policy, passwords } =
-        parts;
+    let CoreInputs { core, tables, port, node, epoch, metrics, readiness, stop, .. } = parts;
+    let CoreInputs { policy, passwords, .. } = parts;
     let core_waker = Arc::clone(port.core_waker());
     let mut engine = Engine::new(&engine_config(settings), &*core_waker)?;
     let shard_client = ShardClient::new(Arc::clone(&core_waker));
@@ -112,6 +114,7 @@ pub fn create_reactor(parts: CoreInputs, settings: &Settings) -> Result<Reactor,
         node,
     );
     core_state.datagrams = settings.http.first().and_then(|at| DatagramSocket::bind(at.ip()).ok());
+    core_state.moderator = WakeModerator::new(Duration::from_micros(settings.batch_us.into()));
     let drain_ms = u64::from(settings.drain_ms);
     let (epoch, metrics) = (core_state.clock.epoch(), core_state.metrics.clone());
     let locks = replica.clone().map(|replica| LockService::new(replica, epoch, metrics));

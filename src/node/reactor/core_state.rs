@@ -5,6 +5,7 @@ use super::deferred::{DeferredCall, DeferredCalls, DeferredOutcome, failed_read_
 use super::delayed::DelayedReplies;
 use super::incoming::{IncomingHandler, PendingUnaryCall, PostponedActions, UNKNOWN_PEER};
 use super::link::{GrpcConnection, GrpcConnections, conn_key};
+use super::moderation::WakeModerator;
 use super::node::NodeState;
 use super::protocol_deadlines::DeadlineQueue;
 use super::replica::{Proposal, StateReadRequest};
@@ -84,6 +85,7 @@ pub struct CoreState {
     /// `None` if no UDP socket could be opened: HTTP clients then only see changes by polling.
     pub datagrams: Option<DatagramSocket>,
     pub clock: Clock,
+    pub moderator: WakeModerator,
     pub now: Now,
     /// The last precise clock reading, taken once per event-loop iteration and after each received
     /// chunk, so that a call's latency includes only the work on its own chunk.
@@ -124,6 +126,7 @@ impl CoreState {
             task_calls,
             datagrams: None,
             clock,
+            moderator: WakeModerator::default(),
             now,
             read_ns: 0,
             metrics,
@@ -141,6 +144,7 @@ impl CoreState {
 
     pub fn dispatch(&mut self, sends: &mut SendQueues, message: Message<'_>) {
         self.shard_client.audit().on_message(self.home.0, &message);
+        self.moderator.record(&message, self.now.tick_ms);
         self.shard.handle(self.now, message, &mut self.effects);
         self.run_effects(sends);
     }
@@ -283,6 +287,7 @@ impl CoreState {
             metrics: &self.metrics,
             shard: &mut self.shard,
             effects: &mut self.effects,
+            moderator: &mut self.moderator,
             new_calls: &mut self.new_calls,
             pending_calls: &mut link.calls,
             push_stream: &mut link.push_stream,

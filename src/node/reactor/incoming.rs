@@ -2,6 +2,7 @@
 
 use super::audit::AuditTrail;
 use super::deferred::{DeferredCall, DeferredCalls};
+use super::moderation::WakeModerator;
 use super::payload_calls::PayloadCall;
 use super::task_calls::TaskCalls;
 use crate::grpc_api::unary::AuthGate;
@@ -56,6 +57,7 @@ pub struct IncomingHandler<'a> {
     pub metrics: &'a metrics::CoreMetricsHandle,
     pub shard: &'a mut Shard,
     pub effects: &'a mut Effects,
+    pub moderator: &'a mut WakeModerator,
     pub new_calls: &'a mut Vec<PendingUnaryCall>,
     /// Calls from earlier socket reads that are waiting for another core's reply.
     pub pending_calls: &'a mut Vec<PendingUnaryCall>,
@@ -163,8 +165,7 @@ impl IncomingHandler<'_> {
             let text = format!("Tps Flow restricted:{error}");
             let body = response::naming::typed_error(kind, Code::OverThreshold.number(), &text);
             let delay_ms = REJECTION_DELAY_MS;
-            self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
-            return;
+            return self.effects.push(Effect::Reply { conn: self.conn, stream, body, delay_ms });
         }
         if let Some(rejection) = self.deferred.reject_listing(self.conn, stream, kind) {
             return self.effects.push(rejection);
@@ -277,6 +278,7 @@ impl IncomingHandler<'_> {
     }
 
     fn dispatch(&mut self, message: Message<'_>) {
+        self.moderator.record(&message, self.now.tick_ms);
         self.shard.handle(self.now, message, self.effects);
     }
 }

@@ -84,6 +84,8 @@ impl Reactor {
             // Poll during shutdown: the core is not woken when a task stops delaying the shutdown.
             let wake_at_ms =
                 if stopping { wake_at_ms.min(now_ms + STOP_POLL_MS) } else { wake_at_ms };
+            let connections = self.core_state.conns.len();
+            self.parker.nap = self.core_state.moderator.next_nap(now_ms, connections);
             let (port, stop, shard_client) =
                 (&self.port, &self.stop, &self.core_state.shard_client);
             let (authenticator, deferred) =
@@ -101,7 +103,7 @@ impl Reactor {
             };
             let (parker, engine) = (&self.parker, &mut self.engine);
             if parker.park(engine, progress, now_ms, Some(wake_at_ms), is_idle).await {
-                self.core_state.metrics.inc(Counter::Sleeps);
+                self.core_state.metrics.inc(parker.nap.map_or(Counter::Sleeps, |_| Counter::Naps));
                 self.core_state.clock.record_sleep(Some(wake_at_ms));
             }
         }

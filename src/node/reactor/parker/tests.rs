@@ -139,6 +139,20 @@ fn messages_wake_a_sleeping_core() {
     assert!(sleeps > 0, "no core slept, so no wake-up was tested");
 }
 
+#[test]
+fn a_wake_up_from_another_core_ends_a_nap() {
+    let waker = core_waker();
+    let own_waker = waker.clone();
+    let core = spawn_core(0, move || async move {
+        let (mut engine, mut parker) = engine_and_parker(own_waker);
+        parker.nap = Some(Duration::from_secs(3_600));
+        parker.park(&mut engine, TurnProgress::default(), 0, None, || true).await
+    });
+    waker.wake();
+    assert!(core.unwrap().join().unwrap());
+    assert!(!waker.clear_eventfd(), "the wake-up would also end the next nap");
+}
+
 fn available_cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
