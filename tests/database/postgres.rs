@@ -1,12 +1,12 @@
 //! Settings and schemas that only PostgreSQL has.
 
 use crate::database::support::*;
-use crate::database::{nacos, with_nacos_tables};
+use crate::database::{nacos, with_tables};
 use nacre_testkit::database::Kind;
 
 #[test]
 fn every_form_of_the_tz_variable_is_accepted() {
-    with_nacos_tables(Kind::PostgreSql, |engine| {
+    with_tables(Kind::PostgreSql, |engine| {
         for (zone, hours) in [
             (":/etc/localtime", None),
             (":Asia/Shanghai", Some(8)),
@@ -31,7 +31,7 @@ fn every_form_of_the_tz_variable_is_accepted() {
 /// A transaction pooler shares server connections between clients, so no session state may remain.
 #[test]
 fn no_setting_or_prepared_statement_outlasts_a_transaction() {
-    with_nacos_tables(Kind::PostgreSql, |engine| {
+    with_tables(Kind::PostgreSql, |engine| {
         engine.sql(
             "CREATE FUNCTION unprepared() RETURNS boolean LANGUAGE sql \
              AS 'SELECT COUNT(*) = 0 FROM pg_prepared_statements'",
@@ -49,7 +49,7 @@ fn no_setting_or_prepared_statement_outlasts_a_transaction() {
 
 #[test]
 fn quotas_are_stored_even_if_table_columns_lack_defaults() {
-    with_nacos_tables(Kind::PostgreSql, |engine| {
+    with_tables(Kind::PostgreSql, |engine| {
         let node = start_node(engine, &[]);
         for (table, scope) in [("tenant_capacity", "tenant"), ("group_capacity", "group")] {
             engine.sql(&format!(
@@ -63,7 +63,7 @@ fn quotas_are_stored_even_if_table_columns_lack_defaults() {
 
 #[test]
 fn naming_mode_does_not_read_the_config_tables() {
-    with_nacos_tables(Kind::PostgreSql, |engine| {
+    with_tables(Kind::PostgreSql, |engine| {
         engine.sql("ALTER TABLE his_config_info RENAME COLUMN nid TO unreadable");
         wait_for_database_poll(engine, &start_node(engine, &["nacos.functionMode=naming"]));
     });

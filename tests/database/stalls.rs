@@ -126,7 +126,7 @@ pub fn logins_work_after_a_slow_database_start(engine: &mut DatabaseServer) {
 /// Since MariaDB 12, `read_only` is an enum instead of a number.
 #[test]
 fn read_only_database_is_detected_from_mariadb_12_enum_values() {
-    crate::database::with_nacos_tables(Kind::MariaDb, |engine| {
+    crate::database::with_tables(Kind::MariaDb, |engine| {
         for (word, status) in [("'OFF'             ", 200), ("'NO_LOCK_NO_ADMIN'", 503)] {
             let relay = Relay::start(engine, Some(("@@global.read_only", word)));
             let node = start_node(engine, &[&relay.url(engine, "useSSL=false")]);

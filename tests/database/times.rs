@@ -7,7 +7,7 @@ use std::time::UNIX_EPOCH;
 
 #[test]
 fn timestamps_are_written_in_the_time_zone_of_the_jdbc_url() {
-    crate::database::with_nacos_tables(Kind::MariaDb, |engine| {
+    crate::database::with_tables(Kind::MariaDb, |engine| {
         engine.try_admin_sql("SET GLOBAL time_zone = '+00:00'").expect("set the server's zone");
         let shanghai = || engine.sql("SELECT UTC_TIMESTAMP(3) + INTERVAL 8 HOUR").remove(0);
         let node = start_node(engine, &[&engine.url("serverTimezone=Asia/Shanghai")]);
@@ -36,7 +36,7 @@ fn timestamps_are_written_in_the_time_zone_of_the_jdbc_url() {
 
 #[test]
 fn database_clock_skew_is_reported() {
-    crate::database::with_nacos_tables(Kind::MariaDb, |engine| {
+    crate::database::with_tables(Kind::MariaDb, |engine| {
         let behind = "SET GLOBAL init_connect = 'SET timestamp = UNIX_TIMESTAMP() - 7200'";
         engine.try_admin_sql(behind).expect("set the clock of new sessions");
         let node = start_node(engine, &[]);
