@@ -278,8 +278,8 @@ keys! {
     IDLE = "nacre.connection.idle-ms", [], ms(1_000, DAY_MS), "20000",
         "Idle time after which the server checks that a client is alive.";
     BATCH = "nacre.connection.batch-us", [], MICROSECONDS, "900",
-        "Longest time that a core defers gRPC input while it receives only keepalives, at least \
-         1,500 per second. 0 disables batching.";
+        "Longest time that a core defers gRPC input while it receives mostly keepalives, \
+         at least 1,500 per second. 0 disables batching.";
     DRAIN = "nacre.stop.drain-ms", [], ms(0, 600_000), "10000",
         "Maximum time that a graceful shutdown waits for clients to disconnect.";
     METADATA_LENGTH = "nacos.naming.service.metadata.length", [], count(0, 1_048_576), "1024",

@@ -43,7 +43,8 @@ pub(super) fn get_provenance(api: &Api, input: &Input<'_>) -> Outcome {
 /// again. Changes nothing if the override has other values, as after a concurrent edit.
 pub(super) async fn remove_override_values(api: &Api, input: &Input<'_>) -> Outcome {
     let (name, address) = (input.service_name()?, input.instance_address()?);
-    api.validate_name_params(&Params { ip: input.get("ip"), ..name.params() })?;
+    let (ip, port, cluster) = (Some(&*address.ip), Some(address.port), input.get("clusterName"));
+    api.validate_name_params(&Params { ip, port, cluster, ..name.params() })?;
     let (weight, enabled) = (input.float("weight")?, input.flag("enabled")?);
     let has_values = |it: &&Arc<Override>| {
         (&*it.ip, i64::from(it.port)) == (address.ip.as_str(), address.port)
