@@ -1,4 +1,4 @@
-//! Runs unmodified SDKs in five languages against the real server. Each test checks one property of
+//! Runs real SDKs in five languages against the real server. Each test checks one property of
 //! one SDK, and is named `sdk::property`. See `sdk/README.md`.
 
 mod agent;
