@@ -2,6 +2,7 @@
 //!
 //! Reads a few small files in /proc, which takes some 50 µs in all and never waits for a disk.
 
+use nacre_runtime::process::memory::page_bytes;
 use std::fs;
 use std::sync::OnceLock;
 
@@ -38,8 +39,6 @@ pub struct ProcessStats {
 /// The kernel's `USER_HZ`, which is fixed.
 const TICKS_PER_SEC: f64 = 100.0;
 
-const PAGE_BYTES: u64 = 4_096;
-
 impl ProcessStats {
     pub fn read() -> ProcessStats {
         let file = |path| fs::read_to_string(path).unwrap_or_default();
@@ -50,6 +49,7 @@ impl ProcessStats {
             &file("/proc/uptime"),
             &file("/proc/loadavg"),
             STARTED_AT.get().copied().unwrap_or(0.0),
+            page_bytes(),
         );
         process.open_files =
             fs::read_dir("/proc/self/fd").map_or(0, |entries| entries.count() as u64);
@@ -78,6 +78,7 @@ fn parse_proc_files(
     uptime: &str,
     load: &str,
     program_started: f64,
+    page_bytes: u64,
 ) -> ProcessStats {
     // The second field is the program's name in parentheses, which may contain any character.
     let after_name = stat.rsplit_once(") ").map_or("", |(_, rest)| rest);
@@ -101,7 +102,7 @@ fn parse_proc_files(
     let per_cpu = |text: &&str| text.starts_with("cpu") && !text.starts_with("cpu ");
     ProcessStats {
         cpu_seconds,
-        resident_bytes: field(24) * PAGE_BYTES,
+        resident_bytes: field(24) * page_bytes,
         virtual_bytes: field(23),
         threads: field(20),
         open_files: 0,
@@ -133,10 +134,11 @@ mod tests {
         let stat = "7 (a) b) S 1 7 7 0 -1 0 0 0 0 0 250 150 0 0 20 0 5 0 1000 8192000 300 0";
         let limits = "Limit  Soft\nMax open files            20000                1048576  files\n";
         let system = "cpu  100 0 100 700 100 0 0 0 0 0\ncpu0 1\ncpu1 1\nbtime 1700000000\n";
-        let process = parse_proc_files(stat, limits, system, "110.00 5\n", "0.50 0.1 0.1\n", 0.0);
+        let (uptime, load) = ("110.00 5\n", "0.50 0.1 0.1\n");
+        let process = parse_proc_files(stat, limits, system, uptime, load, 0.0, 16_384);
         let expected = ProcessStats {
             cpu_seconds: 4.0,
-            resident_bytes: 300 * 4_096,
+            resident_bytes: 300 * 16_384,
             virtual_bytes: 8_192_000,
             threads: 5,
             open_files: 0,
@@ -149,8 +151,7 @@ mod tests {
             cpu_usage: 0.04,
         };
         assert_eq!(process, expected);
-        let after_exec =
-            parse_proc_files(stat, limits, system, "110.00 5\n", "0.50 0.1 0.1\n", 90.0);
+        let after_exec = parse_proc_files(stat, limits, system, uptime, load, 90.0, 16_384);
         assert_eq!((after_exec.uptime_seconds, after_exec.start_seconds), (20.0, 1_700_000_090.0));
     }
 
@@ -163,11 +164,11 @@ mod tests {
 
     #[test]
     fn unreadable_proc_files_yield_zeros() {
-        assert_eq!(parse_proc_files("", "", "", "", "", 0.0), ProcessStats::default());
+        assert_eq!(parse_proc_files("", "", "", "", "", 0.0, 4_096), ProcessStats::default());
         assert_eq!(
             (used_memory_ratio(""), used_memory_ratio("MemTotal: 8 kB\nMemAvailable: 6 kB\n")),
             (0.0, 0.25)
         );
-        parse_proc_files("1 (x", "Max open files", "cpu x\nbtime", "x", "", 0.0);
+        parse_proc_files("1 (x", "Max open files", "cpu x\nbtime", "x", "", 0.0, 4_096);
     }
 }

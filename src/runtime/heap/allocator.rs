@@ -17,7 +17,8 @@ const ARENA_RESERVE: mi_option_t = 23;
 /// Allocations of at least this size get their own memory mapping.
 const LARGE_BYTES: usize = 128 << 10;
 
-const PAGE_BYTES: usize = 4_096;
+/// The smallest page size of any platform. Every mapping has at least this alignment.
+const PAGE_BYTES_MIN: usize = 4_096;
 
 /// True if `RLIMIT_DATA` or `RLIMIT_AS` is set. Written once, before the first allocation.
 static HAS_RLIMIT: AtomicBool = AtomicBool::new(false);
@@ -42,7 +43,7 @@ pub(super) struct Allocator;
 
 #[inline]
 fn needs_own_mapping(size: usize, align: usize) -> bool {
-    size >= LARGE_BYTES && align <= PAGE_BYTES && HAS_RLIMIT.load(Relaxed)
+    size >= LARGE_BYTES && align <= PAGE_BYTES_MIN && HAS_RLIMIT.load(Relaxed)
 }
 
 fn mmap_result_to_ptr(mapping: *mut libc::c_void) -> *mut u8 {

@@ -1,6 +1,10 @@
-//! Returns freed memory to the system.
+//! The page size, and the release of freed memory to the system.
 
-const PAGE_BYTES: u64 = 4_096;
+/// The kernel's page size: 4 KiB on x86-64, and 4, 16 or 64 KiB on arm64.
+pub fn page_bytes() -> u64 {
+    // SAFETY: the call has no pointer arguments. It cannot fail for this name.
+    unsafe { libc::sysconf(libc::_SC_PAGESIZE) as u64 }
+}
 
 /// Returns the free pages of this thread's heap to the system. The allocator does this only during
 /// allocations, which an idle core does not make. Takes milliseconds after many clients have left.
@@ -38,7 +42,7 @@ unsafe extern "C" fn release_object_pages(
         if segment.p_type != libc::PT_LOAD || segment.p_flags & libc::PF_W != 0 {
             continue;
         }
-        let start = (base + segment.p_vaddr) & !(PAGE_BYTES - 1);
+        let start = (base + segment.p_vaddr) & !(page_bytes() - 1);
         let end = base + segment.p_vaddr + segment.p_memsz;
         // SAFETY: a read-only file mapping of the loader's; dropped pages are read from the file.
         unsafe {
