@@ -2,6 +2,7 @@
 //! because it blocks the runtime's thread and has no timeout.
 
 use super::limits::{EXEC_OUTPUT_BYTES_MAX, EXEC_TIMEOUT, MESSAGE_CHARACTERS_MAX};
+use futures_util::future::{Either, select};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::config::{ExecConfig, ExecInteractiveMode};
 use rustix::process::{Pid, Signal, kill_process_group};
@@ -10,13 +11,18 @@ use serde_json::json;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
+use std::pin::pin;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 use tokio::net::unix::pipe;
+use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 
 /// Interval of polling for the plugin's exit after it has closed its output.
 const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How much of the plugin's standard error is kept for the error message.
+const STDERR_BYTES_MAX: usize = 16 * 1024;
 
 /// The `status` of an `ExecCredential`.
 #[derive(Clone, Deserialize)]
@@ -110,31 +116,89 @@ async fn read_stdout(child: &mut Child) -> Result<Vec<u8>, ExecError> {
         |fd: Option<OwnedFd>| pipe::Receiver::from_owned_fd(fd.ok_or(io::ErrorKind::BrokenPipe)?);
     let stdout = receiver(child.stdout.take().map(OwnedFd::from))?;
     let stderr = receiver(child.stderr.take().map(OwnedFd::from))?;
-    let output = read_to_end(&stdout).await?;
-    let status = loop {
-        match child.try_wait()? {
-            Some(status) => break status,
-            None => sleep(EXIT_POLL_INTERVAL).await,
-        }
+    // Read both pipes concurrently, because the plugin blocks as soon as either is full.
+    let (exit, stderr) = (pin!(wait_for_exit(child, &stdout)), pin!(drain_stderr(&stderr)));
+    let ((status, output), stderr) = match select(exit, stderr).await {
+        Either::Left((exit, stderr)) => (exit?, Either::Left(stderr)),
+        Either::Right((stderr, exit)) => (exit.await?, Either::Right(std::future::ready(stderr))),
     };
+    // A process that the plugin has left behind may keep stderr open, so do not wait for its end.
     if status.success() {
         return Ok(output);
     }
-    let stderr = read_to_end(&stderr).await?;
+    let stderr = stderr.await?;
     let stderr = String::from_utf8_lossy(&stderr).trim().replace('\n', " ");
     Err(ExecError::Failed { status, stderr: stderr.chars().take(MESSAGE_CHARACTERS_MAX).collect() })
 }
 
-async fn read_to_end(pipe: &pipe::Receiver) -> Result<Vec<u8>, ExecError> {
-    let (mut bytes, mut chunk) = (Vec::new(), [0; 4_096]);
-    while bytes.len() <= EXEC_OUTPUT_BYTES_MAX {
-        pipe.readable().await?;
-        match pipe.try_read(&mut chunk) {
-            Ok(0) => return Ok(bytes),
-            Ok(length) => bytes.extend_from_slice(&chunk[..length]),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error.into()),
+async fn wait_for_exit(
+    child: &mut Child,
+    stdout: &pipe::Receiver,
+) -> Result<(ExitStatus, Vec<u8>), ExecError> {
+    let mut output = Vec::new();
+    while read_chunk(stdout, &mut output).await? {
+        if output.len() > EXEC_OUTPUT_BYTES_MAX {
+            return Err(ExecError::OutputTooLarge);
         }
     }
-    Err(ExecError::OutputTooLarge)
+    loop {
+        match child.try_wait()? {
+            Some(status) => return Ok((status, output)),
+            None => sleep(EXIT_POLL_INTERVAL).await,
+        }
+    }
+}
+
+/// Reads the pipe to its end, and returns the first [`STDERR_BYTES_MAX`] bytes.
+async fn drain_stderr(stderr: &pipe::Receiver) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    while read_chunk(stderr, &mut bytes).await? {
+        bytes.truncate(STDERR_BYTES_MAX);
+        // A pipe that is always readable must not starve the timeout or other tasks.
+        yield_now().await;
+    }
+    Ok(bytes)
+}
+
+/// Appends the next chunk to `bytes`. Returns false at the end of the stream.
+async fn read_chunk(pipe: &pipe::Receiver, bytes: &mut Vec<u8>) -> io::Result<bool> {
+    let mut chunk = [0; 4_096];
+    loop {
+        pipe.readable().await?;
+        match pipe.try_read(&mut chunk) {
+            Ok(length) => {
+                bytes.extend_from_slice(&chunk[..length]);
+                return Ok(length > 0);
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Writes more to stderr than a pipe holds.
+    const FILL_STDERR: &str = "head -c 2000000 /dev/zero >&2";
+
+    fn run_script(script: &str) -> Result<PluginCredential, ExecError> {
+        let config = json!({"command": "sh", "args": ["-c", script]});
+        let config: ExecConfig = serde_json::from_value(config).unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(run(&config))
+    }
+
+    #[test]
+    fn plugin_that_fills_its_stderr_pipe_returns_its_token() {
+        let script = format!(r#"{FILL_STDERR}; echo '{{"status": {{"token": "t"}}}}'"#);
+        assert_eq!(run_script(&script).unwrap().token.as_deref(), Some("t"));
+    }
+
+    #[test]
+    fn failure_reports_the_start_of_a_long_stderr() {
+        let error = run_script(&format!("echo expired >&2; {FILL_STDERR}; exit 7")).err().unwrap();
+        assert!(error.to_string().starts_with("exit status: 7: expired"), "{error}");
+    }
 }
