@@ -103,6 +103,19 @@ fn stream_errors_keep_the_connection_open() {
 }
 
 #[test]
+fn headers_that_depend_on_their_own_stream_reset_it() {
+    const PRIORITY_FLAG: u8 = 0x20;
+    let payload = [&5u32.to_be_bytes()[..], &[7], &header_block(&request_fields("/bidi"))].concat();
+    let whole = frame(HEADERS, PRIORITY_FLAG | END_HEADERS, 5, &payload);
+    let split = [
+        frame(HEADERS, PRIORITY_FLAG, 5, &payload[..9]),
+        frame(CONTINUATION, END_HEADERS, 5, &payload[9..]),
+    ];
+    assert_eq!(response_to(&whole), "RST_STREAM 5 PROTOCOL_ERROR");
+    assert_eq!(response_to(&split.concat()), "RST_STREAM 5 PROTOCOL_ERROR");
+}
+
+#[test]
 fn malformed_headers_reset_the_stream() {
     let good = [(":method", "POST"), (":scheme", "http"), (":path", "/unary")];
     let cases: &[(&str, &[(&str, &str)])] = &[

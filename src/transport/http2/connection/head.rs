@@ -37,6 +37,7 @@ impl<C: Default> Connection<C> {
         partial.block.extend_from_slice(block);
         partial.block_stream = id;
         partial.block_end = end;
+        partial.block_depends_on_itself = depends_on_itself;
         partial.block_frames = 1;
         Ok(None)
     }
@@ -64,9 +65,9 @@ impl<C: Default> Connection<C> {
             return Ok(None);
         }
         let block = std::mem::take(&mut partial.block);
-        let end = partial.block_end;
+        let (end, depends_on_itself) = (partial.block_end, partial.block_depends_on_itself);
         self.partial = None;
-        self.handle_header_block(frame.stream, end, false, &block, core, out)
+        self.handle_header_block(frame.stream, end, depends_on_itself, &block, core, out)
     }
 
     /// Decodes a header block, even for a rejected stream, to keep the HPACK state in sync.

@@ -9,6 +9,7 @@ pub(super) struct PartialInput {
     pub block_stream: u32,
     pub block_frames: u16,
     pub block_end: bool,
+    pub block_depends_on_itself: bool,
 }
 
 impl<C: Default> Connection<C> {
