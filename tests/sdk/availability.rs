@@ -86,11 +86,24 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
     let mut subscribers = SDKS.map(|sdk| start_subscriber(sdk, &servers, &services));
 
     let (should_stop, started_at) = (AtomicBool::new(false), Instant::now());
+    // A watcher that cannot subscribe sees no loss, so each must work before and after the faults.
+    let is_subscribed = NODES.map(|_| AtomicBool::new(false));
+    let wait_for_watchers = || {
+        for (node, flag) in is_subscribed.iter().enumerate() {
+            wait_until(&format!("the watcher of node {node} to subscribe"), || {
+                flag.load(Ordering::Relaxed)
+            });
+        }
+    };
     let (mut losses, acknowledged) = thread::scope(|scope| {
         let stop = StopOnDrop(&should_stop);
-        let watchers = endpoints.each_ref().map(|item| {
-            scope.spawn(|| watch_for_losses(item, &services, started_at, &should_stop))
+        let watchers = NODES.map(|node| {
+            let (endpoint, is_subscribed) = (&endpoints[node], &is_subscribed[node]);
+            scope.spawn(|| {
+                watch_for_losses(endpoint, &services, started_at, is_subscribed, &should_stop)
+            })
         });
+        wait_for_watchers();
         let writer = scope.spawn(|| run_writer(&endpoints, &should_stop));
         let cpus = thread::available_parallelism().expect("the number of CPUs").get();
         for _ in 0..plan.busy_threads * cpus {
@@ -101,6 +114,7 @@ fn no_live_instance_disappears_and_no_write_is_lost() {
             });
         }
         restart_and_partition(&mut bed, &plan, started_at);
+        wait_for_watchers();
         drop(stop);
         let losses = watchers.into_iter().flat_map(|watcher| watcher.join().expect("a watcher"));
         (losses.collect::<Vec<_>>(), writer.join().expect("the writer"))
@@ -198,23 +212,26 @@ fn watch_for_losses(
     node: &Endpoint,
     services: &[String],
     started_at: Instant,
+    is_subscribed: &AtomicBool,
     should_stop: &AtomicBool,
 ) -> Vec<String> {
     let mut losses = Vec::new();
     let mut record_loss = |service: &str| {
         losses.push(format!("{:.1?}: {} lost {service}", started_at.elapsed(), node.ip()));
     };
-    while !should_stop.load(Ordering::Relaxed) {
+    'reconnect: while !should_stop.load(Ordering::Relaxed) {
+        is_subscribed.store(false, Ordering::Relaxed);
         thread::sleep(POLL_INTERVAL);
         let Ok(mut client) = Client::connect(node.grpc(), Profile::default()) else { continue };
         client.set_call_timeout(DEADLINE);
         for service in services {
             let name = ServiceName { group: GROUP.into(), ..ServiceName::public(service) };
-            let Ok(list) = client.subscribe(&name, "") else { break };
+            let Ok(list) = client.subscribe(&name, "") else { continue 'reconnect };
             if !list.hosts.iter().any(|host| host.healthy) {
                 record_loss(service);
             }
         }
+        is_subscribed.store(true, Ordering::Relaxed);
         while !should_stop.load(Ordering::Relaxed) && !client.is_closed() {
             let Ok(push) = client.next_push(POLL_INTERVAL) else { continue };
             if push.kind == "ConnectResetRequest" {

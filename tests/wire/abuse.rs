@@ -9,7 +9,6 @@ use nacre_client::http2::frame::{self, flag, kind, setting};
 use nacre_client::raw::{RawError, RawPeer, header_block, unary_frames};
 use nacre_client::{Client, ClientError, instance};
 use nacre_testkit::server::Server;
-use std::io::Read;
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -289,6 +288,7 @@ fn subscriber_with_zero_window_uses_bounded_memory_and_is_dropped() {
 #[test]
 fn half_open_sockets_block_no_client_and_time_out() {
     const SOCKETS: usize = 1_000;
+    const PROTOCOL_ERROR: u32 = 1;
     let server = Server::start();
     let (mut silent, mut honest) = (Vec::new(), None);
     until("a client is served before the silent sockets time out", || {
@@ -297,14 +297,10 @@ fn half_open_sockets_block_no_client_and_time_out() {
         honest.insert(client(&server)).health_check().unwrap();
         metric(&server, &closed_metric_name("preface_timeout")) == timed_out
     });
-    for mut socket in silent {
-        socket.set_read_timeout(Some(WAIT)).unwrap();
-        let mut response = Vec::new();
-        let _ = socket.read_to_end(&mut response);
-        // The response is the server's SETTINGS and a GOAWAY.
-        assert!(
-            response.windows(4).any(|part| part == [0, 0, 8, kind::GOAWAY]) || response.len() > 9
-        );
+    for socket in silent {
+        let mut peer = RawPeer::from_stream(socket).unwrap();
+        assert_eq!(peer.expect_goaway(WAIT).unwrap(), PROTOCOL_ERROR);
+        peer.expect_close(WAIT).unwrap();
     }
     until_metric(&server, &closed_metric_name("preface_timeout"), SOCKETS as f64);
     honest.expect("a client").health_check().unwrap();
