@@ -94,6 +94,7 @@ fn override_values_are_removed_only_if_they_are_unchanged() {
     set_override(&server, "3", "false");
     for (params, expected) in [
         (&[("weight", "4"), ("enabled", "false")][..], json!([false, false, 3.0])),
+        (&[("clusterName", "other"), ("enabled", "false")], json!([false, false, 3.0])),
         (&[("enabled", "false")], json!([false, true, 3.0])),
         (&[("weight", "3")], json!([false, true, 1.0])),
     ] {

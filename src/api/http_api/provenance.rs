@@ -47,13 +47,14 @@ pub(super) async fn remove_override_values(api: &Api, input: &Input<'_>) -> Outc
     api.validate_name_params(&Params { ip, port, cluster, ..name.params() })?;
     let (weight, enabled) = (input.float("weight")?, input.flag("enabled")?);
     let has_values = |it: &&Arc<Override>| {
-        (&*it.ip, i64::from(it.port)) == (address.ip.as_str(), address.port)
-            && *it.cluster == *cluster_or_default(&address.cluster)
-            && weight.is_none_or(|_| weight == it.weight)
-            && enabled.is_none_or(|_| enabled == it.enabled)
+        weight.is_none_or(|_| weight == it.weight) && enabled.is_none_or(|_| enabled == it.enabled)
     };
     let entry = api.tables.services().get(&name.required_key()?);
-    let edit = entry.iter().flat_map(|it| &it.overrides).find(has_values).map(|it| Edit {
+    let stored = entry.as_ref().and_then(|it| {
+        let port = i32::try_from(address.port).ok()?;
+        it.instance_override(&address.ip, port, cluster_or_default(&address.cluster))
+    });
+    let edit = stored.filter(has_values).map(|it| Edit {
         weight: it.weight.filter(|_| weight.is_none()),
         enabled: it.enabled.filter(|_| enabled.is_none()),
         metadata: Some(it.metadata.clone()),
