@@ -15,6 +15,7 @@ pub mod options;
 mod overrides;
 mod precedence;
 mod resources;
+mod saved_map;
 mod scanner;
 mod service_names;
 mod status;

@@ -13,13 +13,11 @@
 
 use super::instances::RETENTION_MS;
 use super::mirrors::{PROBE_WEIGHT, is_mirror};
+use super::saved_map::{SavedEntry, SavedMap};
 use crate::item::Item;
 use crate::provenance::Hold;
 use crate::services::{Instance, InstanceKey, ServiceName};
-use crate::state::{StateDirectory, StateError};
-use std::collections::{BTreeMap, HashMap};
-
-const FILE: &str = "holds.json";
+use std::collections::HashMap;
 
 /// Nacos keeps an operator's override for 60 s after its client leaves; 10 s allow for stale lists.
 pub const OVERRIDE_LIFETIME_MS: u64 = 50_000;
@@ -33,7 +31,7 @@ const TIME_PRECISION_MS: u64 = 5_000;
 
 /// What the bridge has observed at an address that was disabled on Nacos. Times are Unix ms.
 #[derive(Debug, Clone, Copy)]
-struct AddressHistory {
+pub struct AddressHistory {
     /// When Nacos last listed the disabled client.
     listed_ms: u64,
     /// The earliest time at which an operator's override on Nacos could have expired. Until then,
@@ -41,23 +39,24 @@ struct AddressHistory {
     deadline_ms: u64,
 }
 
-impl AddressHistory {
-    fn new(listed_ms: u64) -> Self {
+impl SavedEntry for AddressHistory {
+    const FILE: &'static str = "holds.json";
+    type Saved = u64;
+
+    fn from_saved(listed_ms: u64) -> Self {
         Self { listed_ms, deadline_ms: listed_ms.saturating_add(OVERRIDE_LIFETIME_MS) }
     }
-}
 
-type SavedObservations = Vec<(ServiceName, InstanceKey, u64)>;
+    fn to_saved(&self) -> Option<u64> {
+        Some(self.listed_ms)
+    }
+}
 
 /// A change to the hold that keeps an instance disabled on nacre: `Some` sets it, `None` lifts it.
 pub type HoldChange = (InstanceKey, Option<Hold>);
 
 /// Tracks the instances held disabled that the bridge may still re-enable without an operator.
-#[derive(Default)]
-pub struct HoldTracker {
-    observations: BTreeMap<ServiceName, BTreeMap<InstanceKey, AddressHistory>>,
-    saved: SavedObservations,
-}
+pub type HoldTracker = SavedMap<AddressHistory>;
 
 /// Indexes ephemeral instances by address. A client's instance takes precedence over a mirror.
 pub fn ephemeral_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance> {
@@ -67,53 +66,15 @@ pub fn ephemeral_by_address(list: &[Instance]) -> HashMap<InstanceKey, &Instance
 }
 
 impl HoldTracker {
-    pub fn load(state: &StateDirectory) -> Result<Self, StateError> {
-        Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
-    }
-
-    fn from_saved(saved: SavedObservations) -> Self {
-        let mut tracker = Self { saved, ..Self::default() };
-        for (name, key, listed_ms) in &tracker.saved {
-            let observations = tracker.observations.entry(name.clone()).or_default();
-            observations.insert(key.clone(), AddressHistory::new(*listed_ms));
-        }
-        tracker
-    }
-
-    fn snapshot(&self) -> SavedObservations {
-        let all = self.observations.iter().flat_map(|(name, observations)| {
-            observations.iter().map(|(key, it)| (name.clone(), key.clone(), it.listed_ms))
-        });
-        all.collect()
-    }
-
-    /// Writes the observations if they have changed.
-    pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
-        let current = self.snapshot();
-        if current != self.saved {
-            state.save(FILE, &current)?;
-            self.saved = current;
-        }
-        Ok(())
-    }
-
-    pub fn observed_services(&self) -> impl Iterator<Item = &ServiceName> {
-        self.observations.keys()
-    }
-
     /// Drops observations too old to justify re-enabling an instance. Call before
     /// [`Self::plan_changes`].
     pub fn drop_old_observations(&mut self, unix_ms: u64) {
-        self.observations.retain(|_, observations| {
+        self.entries.retain(|_, observations| {
             observations.retain(|_, it| {
                 unix_ms < it.deadline_ms.min(it.listed_ms.saturating_add(RETENTION_MS))
             });
             !observations.is_empty()
         });
-    }
-
-    fn has_observation(&self, name: &ServiceName, key: &InstanceKey) -> bool {
-        self.observations.get(name).is_some_and(|it| it.contains_key(key))
     }
 
     /// Plans which instances of a service to hold disabled or release, from its lists on Nacos and
@@ -126,14 +87,14 @@ impl HoldTracker {
         unix_ms: u64,
     ) -> Vec<HoldChange> {
         let is_relevant = |it: &Instance| it.ephemeral && (!it.enabled || it.hold.is_some());
-        if !self.observations.contains_key(name) && !old.iter().chain(new).any(is_relevant) {
+        if !self.entries.contains_key(name) && !old.iter().chain(new).any(is_relevant) {
             return Vec::new();
         }
         let (old, new) = (ephemeral_by_address(old), ephemeral_by_address(new));
-        let observations = self.observations.entry(name.clone()).or_default();
+        let observations = self.entries.entry(name.clone()).or_default();
         for (key, _) in old.iter().filter(|(_, it)| !it.enabled && !is_mirror(it)) {
-            observations
-                .insert(key.clone(), AddressHistory::new(unix_ms - unix_ms % TIME_PRECISION_MS));
+            let listed_ms = unix_ms - unix_ms % TIME_PRECISION_MS;
+            observations.insert(key.clone(), AddressHistory::from_saved(listed_ms));
         }
         for (key, observation) in observations.iter_mut() {
             if new.get(key).is_none_or(|it| is_mirror(it)) {
@@ -155,7 +116,7 @@ impl HoldTracker {
         for (name, list) in lists {
             for instance in list.iter().filter(|it| it.is_disabled_by_hold()) {
                 let item = Item::Instance(name.clone(), instance.key());
-                if !is_mirror(instance) && !self.has_observation(name, &instance.key()) {
+                if !is_mirror(instance) && self.get(name, &instance.key()).is_none() {
                     unresolved.push(format!(
                         "{item}: stays offline, because an operator may have disabled it on the \
                          old server; enable or disable it on the new server"

@@ -176,8 +176,8 @@ impl<'a> EphemeralReconciler<'a> {
             .servers
             .iter()
             .flat_map(|server| server.originals.keys().chain(server.records.keys()))
-            .chain(self.overrides.tracked_services())
-            .chain(self.holds.observed_services())
+            .chain(self.overrides.services())
+            .chain(self.holds.services())
             .chain(self.precedence.services());
         self.services = names.iter().flat_map(|it| &it.names).chain(tracked).cloned().collect();
         let mut lists = self.read_lists(now_ms);

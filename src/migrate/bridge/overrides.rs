@@ -14,19 +14,17 @@ use super::mirrors::{
     self, EXPIRED_MS, MirrorForm, MirrorRecord, MirrorRecords, PROBE_MARK, PROBE_WEIGHT, is_mirror,
 };
 use super::options::SIDE_NAMES;
+use super::saved_map::{SavedEntry, SavedMap};
 use super::writer::MirrorWriter;
 use crate::http::HttpError;
 use crate::item::Item;
 use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey, ServiceName};
 use crate::side::Server;
-use crate::state::{StateDirectory, StateError};
 use nacre_shards::naming::host::mirror::INTERVAL_KEY;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::io::{self, Write};
-
-const FILE: &str = "overrides.json";
 
 /// The heartbeat interval of a probe instance. The odd value distinguishes it from mirrored ones.
 const PROBE_INTERVAL_MS: u64 = 5_007;
@@ -39,13 +37,11 @@ const TIME_PRECISION_MS: u64 = 60_000;
 
 /// An operator's instance override that the bridge has seen, saved so that it can be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-struct SavedOverride {
+pub struct SavedOverride {
     values: Override,
     /// When the bridge last had a mirror or probe instance at the address, in Unix ms.
     copied_ms: u64,
 }
-
-type SavedOverrides = Vec<(ServiceName, InstanceKey, SavedOverride)>;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Clocks {
@@ -73,7 +69,7 @@ struct AddressListing<'a> {
 }
 
 #[derive(Default)]
-struct OverrideState {
+pub struct OverrideState {
     known: Option<SavedOverride>,
     /// The override values listed for the client's instance when its address was last probed.
     checked: Option<Override>,
@@ -153,55 +149,31 @@ impl OverrideState {
 }
 
 /// Tracks the instance addresses on Nacos that are known to have an operator's override.
-#[derive(Default)]
-pub struct OverrideTracker {
-    entries: BTreeMap<ServiceName, BTreeMap<InstanceKey, OverrideState>>,
-    saved: SavedOverrides,
+pub type OverrideTracker = SavedMap<OverrideState>;
+
+impl SavedEntry for OverrideState {
+    const FILE: &'static str = "overrides.json";
+    type Saved = SavedOverride;
+
+    fn from_saved(known: SavedOverride) -> Self {
+        Self { known: Some(known), ..Self::default() }
+    }
+
+    fn to_saved(&self) -> Option<SavedOverride> {
+        self.known
+    }
 }
 
 impl OverrideTracker {
-    pub fn load(state: &StateDirectory) -> Result<Self, StateError> {
-        Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
-    }
-
-    fn from_saved(saved: SavedOverrides) -> Self {
-        let mut tracker = Self { saved, ..Self::default() };
-        for (name, key, known) in &tracker.saved {
-            let entry = OverrideState { known: Some(*known), ..OverrideState::default() };
-            tracker.entries.entry(name.clone()).or_default().insert(key.clone(), entry);
-        }
-        tracker
-    }
-
-    /// Writes the known overrides to the state directory if they have changed.
-    pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
-        let current = self.collect_overrides(|_| true);
-        if current != self.saved {
-            state.save(FILE, &current)?;
-            self.saved = current;
-        }
-        Ok(())
-    }
-
-    fn collect_overrides(&self, is_selected: fn(&OverrideState) -> bool) -> SavedOverrides {
-        let all = self.entries.iter().flat_map(|(name, entries)| {
-            let selected = entries.iter().filter(move |(_, it)| is_selected(it));
-            selected.filter_map(|(key, it)| Some((name.clone(), key.clone(), it.known?)))
-        });
-        all.collect()
-    }
-
     /// Whether the override at this address is saved, because Nacos may still delete it.
     pub fn is_saved(&self, name: &ServiceName, key: &InstanceKey) -> bool {
-        self.entries.get(name).and_then(|it| it.get(key)).is_some_and(|it| it.known.is_some())
-    }
-
-    pub fn tracked_services(&self) -> impl Iterator<Item = &ServiceName> {
-        self.entries.keys()
+        self.get(name, key).is_some_and(|it| it.known.is_some())
     }
 
     pub fn describe_lost_overrides(&self) -> Vec<String> {
-        let lost = self.collect_overrides(|it| it.is_lost).into_iter().map(|(name, key, known)| {
+        let mut rows = self.rows();
+        rows.retain(|(name, key, _)| self.get(name, key).is_some_and(|it| it.is_lost));
+        let lost = rows.into_iter().map(|(name, key, known)| {
             let (item, values) = (Item::Instance(name, key), known.values);
             format!("{item}: the old server has deleted its override ({values}); set it again")
         });

@@ -7,13 +7,10 @@
 use super::holds::{OVERRIDE_LIFETIME_MS, ephemeral_by_address};
 use super::mirrors::{MirrorRecord, MirrorRecords, is_mirror};
 use super::overrides::Clocks;
+use super::saved_map::{SavedEntry, SavedMap};
 use crate::provenance::Override;
 use crate::services::{Instance, InstanceKey, ServiceName};
-use crate::state::{StateDirectory, StateError};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-const FILE: &str = "precedence.json";
 
 /// How long a baseline outlasts its instance on nacre, which keeps the override for a minute.
 const UNLISTED_TTL_MS: u64 = 120_000;
@@ -106,51 +103,29 @@ impl Baseline {
     }
 }
 
-type SavedBaselines = Vec<(ServiceName, InstanceKey, Baseline)>;
-
 /// Keeps the non-empty baselines, each with the time at which nacre last listed its address.
-#[derive(Default)]
-pub struct PrecedenceTracker {
-    baselines: BTreeMap<ServiceName, BTreeMap<InstanceKey, (Baseline, u64)>>,
-    saved: SavedBaselines,
+pub type PrecedenceTracker = SavedMap<(Baseline, u64)>;
+
+impl SavedEntry for (Baseline, u64) {
+    const FILE: &'static str = "precedence.json";
+    type Saved = Baseline;
+
+    fn from_saved(baseline: Baseline) -> Self {
+        (baseline, 0)
+    }
+
+    fn to_saved(&self) -> Option<Baseline> {
+        Some(self.0)
+    }
 }
 
 impl PrecedenceTracker {
-    pub fn load(state: &StateDirectory) -> Result<Self, StateError> {
-        Ok(Self::from_saved(state.load(FILE)?.unwrap_or_default()))
-    }
-
-    fn from_saved(saved: SavedBaselines) -> Self {
-        let mut tracker = Self { saved, ..Self::default() };
-        for (name, key, baseline) in &tracker.saved {
-            tracker.baselines.entry(name.clone()).or_default().insert(key.clone(), (*baseline, 0));
-        }
-        tracker
-    }
-
-    /// Writes the baselines if they have changed.
-    pub fn save(&mut self, state: &StateDirectory) -> Result<(), StateError> {
-        let all = self.baselines.iter().flat_map(|(name, baselines)| {
-            baselines.iter().map(|(key, (baseline, _))| (name.clone(), key.clone(), *baseline))
-        });
-        let current: SavedBaselines = all.collect();
-        if current != self.saved {
-            state.save(FILE, &current)?;
-            self.saved = current;
-        }
-        Ok(())
-    }
-
-    pub fn services(&self) -> impl Iterator<Item = &ServiceName> {
-        self.baselines.keys()
-    }
-
     pub fn has_baselines(&self, name: &ServiceName) -> bool {
-        self.baselines.contains_key(name)
+        self.entries.contains_key(name)
     }
 
     pub fn baseline(&self, name: &ServiceName, key: &InstanceKey) -> Baseline {
-        self.baselines.get(name).and_then(|it| it.get(key)).map(|it| it.0).unwrap_or_default()
+        self.get(name, key).map(|it| it.0).unwrap_or_default()
     }
 
     /// Updates the baselines of one service from its lists on Nacos and on nacre. Returns the
@@ -163,7 +138,7 @@ impl PrecedenceTracker {
         now: Clocks,
     ) -> Vec<(InstanceKey, Override)> {
         let (now_ms, unix_ms) = (now.elapsed_ms, now.unix_ms - now.unix_ms % TIME_PRECISION_MS);
-        let mut baselines = self.baselines.remove(name).unwrap_or_default();
+        let mut baselines = self.entries.remove(name).unwrap_or_default();
         let is_relevant = |it: &Instance| !it.enabled || !it.overridden.is_empty();
         if baselines.is_empty() && !old.iter().chain(new).any(is_relevant) {
             return Vec::new();
@@ -189,7 +164,7 @@ impl PrecedenceTracker {
         }
         baselines.retain(|_, (_, listed_ms)| now_ms < *listed_ms + UNLISTED_TTL_MS);
         if !baselines.is_empty() {
-            self.baselines.insert(name.clone(), baselines);
+            self.entries.insert(name.clone(), baselines);
         }
         superseded
     }

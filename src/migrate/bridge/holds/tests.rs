@@ -1,9 +1,10 @@
 use super::*;
 use crate::bridge::mirrors::{self, MirrorForm};
+use crate::bridge::saved_map::Rows;
 use crate::provenance::Override;
 
 /// The state of a bridge that saw a disabled client on Nacos at [`LISTED_MS`].
-fn saved_state() -> SavedObservations {
+fn saved_state() -> Rows<u64> {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/holds.json")).unwrap()
 }
 
@@ -42,7 +43,7 @@ fn keep_disabled_marker_on_nacre_follows_the_clients_state_on_nacos() {
         run_plan(tracker, [vec![original(false, None)], vec![mirrored(None)]], LISTED_MS),
         [held]
     );
-    assert_eq!(tracker.snapshot(), saved_state());
+    assert_eq!(tracker.rows(), saved_state());
     assert_eq!(
         run_plan(tracker, [vec![original(false, None)], vec![mirrored(held)]], LISTED_MS),
         []

@@ -1,10 +1,11 @@
 use super::*;
+use crate::bridge::saved_map::Rows;
 
 const OFFLINE: Override = Override { weight: Some(3.0), enabled: Some(false) };
 const ONLINE: Override = Override { weight: Some(1.0), enabled: Some(true) };
 
 /// The saved state of a bridge that stopped while a mirrored instance had the override [`OFFLINE`].
-fn saved_state() -> SavedOverrides {
+fn saved_state() -> Rows<SavedOverride> {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/overrides.json")).unwrap()
 }
 
@@ -75,9 +76,9 @@ fn the_override_of_a_mirror_is_saved_until_the_address_is_empty() {
     mirrors::record_step(&mut records, step, Some(MirrorForm::Full), "old", 0);
     let (mut tracker, now) = (OverrideTracker::default(), Clocks { elapsed_ms: 0, unix_ms: 1 });
     assert_eq!(tracker.plan(&name, &mut vec![mirror], &records, now), []);
-    assert_eq!(tracker.collect_overrides(|_| true), saved_state());
+    assert_eq!(tracker.rows(), saved_state());
     assert_eq!(tracker.plan(&name, &mut Vec::new(), &MirrorRecords::new(), now), []);
-    assert_eq!(tracker.tracked_services().count(), 0);
+    assert_eq!(tracker.services().count(), 0);
 }
 
 #[test]
@@ -111,7 +112,7 @@ fn override_that_expired_on_nacos_is_not_restored_after_a_bridge_restart() {
         FakeNacos { overridden: OFFLINE, ..FakeNacos::default() }.run_until_stable(&mut tracker, 0),
         OFFLINE
     );
-    let mut restarted = OverrideTracker::from_saved(tracker.collect_overrides(|_| true));
+    let mut restarted = OverrideTracker::from_saved(tracker.rows());
     assert!(FakeNacos::default().run_until_stable(&mut restarted, 0).is_empty());
 }
 

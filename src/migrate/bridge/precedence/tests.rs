@@ -1,5 +1,6 @@
 use super::*;
 use crate::bridge::mirrors::{MirrorForm, to_mirror};
+use crate::bridge::saved_map::Rows;
 
 const NONE: Override = Override { weight: None, enabled: None };
 const ENABLE: Override = Override { weight: None, enabled: Some(true) };
@@ -11,7 +12,7 @@ const fn values(weight: f64, enabled: bool) -> Override {
 }
 
 /// The state of a bridge whose client has the override [`SHARED`] on both servers at [`NOW_MS`].
-fn fixture() -> SavedBaselines {
+fn fixture() -> Rows<Baseline> {
     serde_json::from_str(include_str!("../../../../tests/moving/recorded/precedence.json")).unwrap()
 }
 
