@@ -101,7 +101,7 @@ async fn query_over_tcp(to: SocketAddr, request: &[u8], out: &mut [u8]) -> io::R
     let stream = connect(to).await?;
     let mut message = (request.len() as u16).to_be_bytes().to_vec();
     message.extend_from_slice(request);
-    tcp::write_all(&stream, &message).await?;
+    stream.write_all(&message).await?;
     let mut length = [0; 2];
     tcp::read_exact(&stream, &mut length).await?;
     let length = usize::from(u16::from_be_bytes(length));

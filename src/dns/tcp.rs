@@ -9,7 +9,7 @@ use nacre_node::telemetry::counter::Counter;
 use nacre_runtime::executor::{Pollable, sleep, spawn, with_timeout, yield_now};
 use nacre_runtime::process::open_files;
 use std::cell::Cell;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read};
 use std::net::{IpAddr, TcpListener, TcpStream};
 use std::rc::Rc;
 use std::time::Duration;
@@ -82,7 +82,7 @@ async fn serve_connection(dns: &Rc<Dns>, stream: TcpStream, from: IpAddr) -> io:
         out.resize(2 + TCP_RESPONSE_BYTES_MAX, 0);
         let length = respond(dns, &query, from, &mut out[2..]).await?;
         out[..2].copy_from_slice(&(length as u16).to_be_bytes());
-        with_timeout(IO_TIMEOUT, write_all(&stream, &out[..2 + length]))
+        with_timeout(IO_TIMEOUT, stream.write_all(&out[..2 + length]))
             .await
             .ok_or_else(timed_out)??;
         // Free the buffers, so that an idle connection holds no memory.
@@ -124,22 +124,9 @@ pub async fn read_message(stream: &Pollable<TcpStream>, into: &mut Vec<u8>) -> i
 
 pub async fn read_exact(stream: &Pollable<TcpStream>, mut buffer: &mut [u8]) -> io::Result<()> {
     while !buffer.is_empty() {
-        match stream.get_ref().read(buffer) {
-            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-            Ok(count) => buffer = &mut buffer[count..],
-            Err(error) if error.kind() == ErrorKind::WouldBlock => stream.readable().await?,
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
-}
-
-pub async fn write_all(stream: &Pollable<TcpStream>, mut bytes: &[u8]) -> io::Result<()> {
-    while !bytes.is_empty() {
-        match stream.get_ref().write(bytes) {
-            Ok(count) => bytes = &bytes[count..],
-            Err(error) if error.kind() == ErrorKind::WouldBlock => stream.writable().await?,
-            Err(error) => return Err(error),
+        match stream.read_with(|mut it| it.read(buffer)).await? {
+            0 => return Err(ErrorKind::UnexpectedEof.into()),
+            count => buffer = &mut buffer[count..],
         }
     }
     Ok(())

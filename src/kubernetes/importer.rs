@@ -6,15 +6,13 @@ use super::counts::SyncCounters;
 use super::deletion_guard::DeletionGuard;
 use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
-use super::limits::{
-    BATCH_SERVICES_MAX, DRIFT_CHECK_MS, EVENTS_MAX, IDLE_TIMEOUT, STEPS_MAX, backoff_ms,
-};
+use super::limits::{BATCH_SERVICES_MAX, DRIFT_CHECK_MS, IDLE_TIMEOUT, STEPS_MAX, backoff_ms};
 use super::objects::{Kind, Metadata, Service, ServiceDiscovery};
 use super::problems::{Problem, SyncJob};
 use super::publication::{self, DesiredService, ImportMarker, ImportRules};
 use super::shard_calls::{ShardCaller, Stopped};
 use super::steps::{self, EPHEMERAL_CONFLICT, Step};
-use super::watch_event::WatchEvent;
+use super::watch_event::{WatchEvent, receive_events};
 use nacre_proto::code::Code;
 use nacre_runtime::clock::Epoch;
 use nacre_shards::config::table::Tables;
@@ -25,7 +23,7 @@ use nacre_shards::message::config;
 use nacre_shards::message::result::CallResult;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 pub struct Importer {
@@ -61,15 +59,7 @@ pub struct ServiceDiscoveryState {
 
 impl Importer {
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
-        loop {
-            match inbox.recv_timeout(self.time_until_next_work()) {
-                Ok(event) => {
-                    self.handle_event(event);
-                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
-            }
+        while receive_events(inbox, self.time_until_next_work(), |event| self.handle_event(event)) {
             if self.is_active() {
                 self.queue_drifted_services();
                 if self.reconcile_due_services().is_err() {

@@ -8,9 +8,7 @@ use super::connection::COMPONENT;
 use super::counts::SyncCounters;
 use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
-use super::limits::{
-    BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, EVENTS_MAX, IDLE_TIMEOUT, backoff_ms,
-};
+use super::limits::{BATCH_SERVICES_MAX, CONFIG_SCAN_INTERVAL, IDLE_TIMEOUT, backoff_ms};
 use super::namespaces::NamespaceMap;
 use super::objects::{DynamicConfig, Kind, Object};
 use super::plan::{PlannedKey, SyncAction};
@@ -19,14 +17,14 @@ use super::reporter::{put_status, remove_finalizer};
 use super::shard_calls::{ShardCaller, Stopped};
 use super::sync_pass::{PassError, SyncPass};
 use super::sync_status;
-use super::watch_event::WatchEvent;
+use super::watch_event::{WatchEvent, receive_events};
 use nacre_reconcile::deletions::DeletionWindow;
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::panic::isolate;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 /// The finalizer that `nacos-controller` adds to objects.
@@ -56,21 +54,15 @@ pub struct ResourceState {
 
 impl ConfigSyncer {
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
-        loop {
-            match inbox.recv_timeout(self.time_until_next_task()) {
-                Ok(event) => {
-                    self.cache.apply(event, &self.leader, &self.scopes);
-                    for event in inbox.try_iter().take(EVENTS_MAX) {
-                        self.cache.apply(event, &self.leader, &self.scopes);
-                    }
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
-            }
+        while receive_events(inbox, self.time_until_next_task(), |event| self.handle_event(event)) {
             if self.cache.is_current(&self.leader) && self.reconcile_due().is_err() {
                 return;
             }
         }
+    }
+
+    fn handle_event(&mut self, event: WatchEvent) {
+        self.cache.apply(event, &self.leader, &self.scopes);
     }
 
     fn time_until_next_task(&self) -> Duration {

@@ -1,6 +1,9 @@
 //! Events that the watch tasks send to the reconciler threads.
 
+use super::limits::EVENTS_MAX;
 use super::objects::Object;
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::time::Duration;
 
 #[derive(Debug)]
 pub struct WatchEvent {
@@ -18,4 +21,19 @@ pub enum ObjectChange {
     },
     Applied(Object),
     Deleted(Object),
+}
+
+/// Waits for an event, and passes it and those already queued to `handle`. Returns false if the
+/// watch tasks have ended.
+pub fn receive_events(
+    inbox: &Receiver<WatchEvent>,
+    timeout: Duration,
+    handle: impl FnMut(WatchEvent),
+) -> bool {
+    match inbox.recv_timeout(timeout) {
+        Ok(first) => [first].into_iter().chain(inbox.try_iter().take(EVENTS_MAX)).for_each(handle),
+        Err(RecvTimeoutError::Timeout) => {}
+        Err(RecvTimeoutError::Disconnected) => return false,
+    }
+    true
 }

@@ -72,7 +72,7 @@ pub struct Database {
     is_stopping: Cell<bool>,
     status: RefCell<Health>,
     problems: RefCell<DatabaseProblems>,
-    waiters: RefCell<WakerSet>,
+    waiters: WakerSet,
     pub counters: DatabaseCounters,
 }
 
@@ -109,7 +109,7 @@ impl Database {
             is_stopping: Cell::new(false),
             status: RefCell::default(),
             problems: RefCell::default(),
-            waiters: RefCell::default(),
+            waiters: WakerSet::default(),
             counters: DatabaseCounters::default(),
         });
         executor::spawn(database.clone().process_reports()).detach();
@@ -164,7 +164,7 @@ impl Database {
             self.complete(ticket, reply_result);
         }
         if count > 0 {
-            self.waiters.borrow_mut().wake_all();
+            self.waiters.wake_all();
         }
         count
     }
@@ -266,7 +266,7 @@ impl Database {
             if let Health::Unusable(error) = &*self.status.borrow() {
                 return Poll::Ready(Err(error.clone()));
             }
-            self.waiters.borrow_mut().add(cx);
+            self.waiters.add(cx);
             Poll::Pending
         });
         let is_loaded = match executor::with_timeout(timeout, decided).await {
@@ -290,7 +290,7 @@ impl Database {
     /// Makes [`Database::wait_until_loaded`] return, because the node is stopping.
     pub fn stop(&self) {
         self.is_stopping.set(true);
-        self.waiters.borrow_mut().wake_all();
+        self.waiters.wake_all();
     }
 
     pub fn status(&self) -> Status {

@@ -14,12 +14,11 @@ use nacre_storage::raft::network::PeerChannel;
 use nacre_storage::raft::runtime::{WakerSet, spawn};
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::task::Poll;
 use std::time::{Duration, Instant};
 
 #[derive(Debug)]
@@ -202,25 +201,18 @@ impl PeerPort {
 struct ResponseQueue {
     outbox: Outbox,
     in_flight: Cell<usize>,
-    waiters: RefCell<WakerSet>,
+    waiters: WakerSet,
 }
 
 impl ResponseQueue {
     /// Counts a request as in flight, first waiting until fewer than [`REQUESTS_MAX`] are.
     async fn acquire_request_slot(&self) {
-        poll_fn(|cx| {
-            if self.in_flight.get() < REQUESTS_MAX {
-                return Poll::Ready(());
-            }
-            self.waiters.borrow_mut().add(cx);
-            Poll::Pending
-        })
-        .await;
+        self.waiters.wait_until(|| self.in_flight.get() < REQUESTS_MAX).await;
         self.in_flight.set(self.in_flight.get() + 1);
     }
 
     fn release_request_slot(&self) {
         self.in_flight.set(self.in_flight.get() - 1);
-        self.waiters.borrow_mut().wake_all();
+        self.waiters.wake_all();
     }
 }

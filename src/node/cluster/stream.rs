@@ -108,16 +108,9 @@ impl PeerStream {
     }
 
     async fn read_tls(&self) -> io::Result<()> {
-        loop {
-            let read = self.tls.borrow_mut().read_tls(&mut self.socket.get_ref());
-            match read {
-                Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-                Ok(_) => break,
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.socket.readable().await?;
-                }
-                Err(error) => return Err(error),
-            }
+        let read = self.socket.read_with(|mut socket| self.tls.borrow_mut().read_tls(&mut socket));
+        if read.await? == 0 {
+            return Err(ErrorKind::UnexpectedEof.into());
         }
         let processed = self.tls.borrow_mut().process_new_packets();
         processed.map(drop).map_err(|error| io::Error::new(ErrorKind::InvalidData, error))

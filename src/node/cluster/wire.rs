@@ -6,9 +6,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use nacre_storage::raft::runtime::WakerSet;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::io::{self, ErrorKind};
-use std::task::Poll;
 
 const HEADER_BYTES: usize = 8;
 
@@ -17,7 +15,7 @@ const HEADER_BYTES: usize = 8;
 pub struct Outbox {
     queue: RefCell<VecDeque<(u32, Bytes)>>,
     bytes: Cell<usize>,
-    sender: RefCell<WakerSet>,
+    sender: WakerSet,
     is_closed: Cell<bool>,
 }
 
@@ -30,7 +28,7 @@ impl Outbox {
         }
         self.bytes.set(bytes);
         self.queue.borrow_mut().push_back((call, message));
-        self.sender.borrow_mut().wake_all();
+        self.sender.wake_all();
         true
     }
 
@@ -46,7 +44,7 @@ impl Outbox {
 
     pub fn close(&self) {
         self.is_closed.set(true);
-        self.sender.borrow_mut().wake_all();
+        self.sender.wake_all();
     }
 
     pub fn is_closed(&self) -> bool {
@@ -54,14 +52,7 @@ impl Outbox {
     }
 
     pub async fn wait_for_message(&self) {
-        poll_fn(|cx| {
-            if self.is_closed.get() || !self.queue.borrow().is_empty() {
-                return Poll::Ready(());
-            }
-            self.sender.borrow_mut().add(cx);
-            Poll::Pending
-        })
-        .await;
+        self.sender.wait_until(|| self.is_closed.get() || !self.queue.borrow().is_empty()).await;
     }
 
     pub async fn send_all(&self, stream: &PeerStream) -> io::Error {

@@ -4,7 +4,7 @@ use super::limits::{READ_CHUNK_BYTES, RESPONSE_BYTES_MAX};
 use super::peer::{ProbeSocket, classify_error};
 use nacre_shards::health::check::ProbeOutcome;
 use nacre_shards::health::probe::HttpProbe;
-use std::io::{self, Read, Write};
+use std::io::{self, Read};
 use std::net::SocketAddr;
 
 /// The position of the code in a status line: `HTTP/1.1 200 `.
@@ -29,7 +29,7 @@ pub(super) async fn fetch_status(
     to: SocketAddr,
     get: &HttpProbe,
 ) -> Result<(u16, usize), ProbeOutcome> {
-    write_all(peer, &encode_request(to, get)).await.map_err(classify_error)?;
+    peer.write_all(&encode_request(to, get)).await.map_err(classify_error)?;
     let mut start = [0; STATUS_PREFIX_BYTES];
     let mut filled = 0;
     while filled < STATUS_PREFIX_BYTES {
@@ -66,28 +66,8 @@ pub(super) async fn drain_response(peer: &ProbeSocket, read_before: usize) {
     }
 }
 
-pub(super) async fn write_all(peer: &ProbeSocket, mut bytes: &[u8]) -> io::Result<()> {
-    while !bytes.is_empty() {
-        match peer.get_ref().write(bytes) {
-            Ok(count) => bytes = &bytes[count..],
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                peer.writable().await?;
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
-}
-
 pub(super) async fn read_when_ready(peer: &ProbeSocket, buffer: &mut [u8]) -> io::Result<usize> {
-    loop {
-        match peer.get_ref().read(buffer) {
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                peer.readable().await?;
-            }
-            result => return result,
-        }
-    }
+    peer.read_with(|mut socket| socket.read(buffer)).await
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ async fn drive_protocol(
 ) -> io::Result<(ProbeOutcome, ProbeSocket)> {
     let (mut chunk, mut out) = ([0; READ_CHUNK_BYTES], Vec::new());
     loop {
-        get::write_all(&peer, &out).await?;
+        peer.write_all(&out).await?;
         out.clear();
         let outcome = match get::read_when_ready(&peer, &mut chunk).await? {
             0 => Some(ProbeOutcome::Failed),
@@ -66,7 +66,7 @@ async fn drive_protocol(
         };
         if let Some(outcome) = outcome {
             // Best effort: the peer may already have closed the connection.
-            let _ = get::write_all(&peer, &out).await;
+            let _ = peer.write_all(&out).await;
             return Ok((outcome, peer));
         }
     }

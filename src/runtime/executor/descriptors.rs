@@ -181,6 +181,30 @@ impl<T: AsFd> Pollable<T> {
         self.wait(&self.sides.write).await
     }
 
+    /// Runs a non-blocking read, and again after each `WouldBlock` once the descriptor is readable.
+    pub async fn read_with<R>(&self, mut read: impl FnMut(&T) -> io::Result<R>) -> io::Result<R> {
+        loop {
+            match read(self.get_ref()) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.readable().await?,
+                result => return result,
+            }
+        }
+    }
+
+    pub async fn write_all(&self, mut bytes: &[u8]) -> io::Result<()>
+    where
+        for<'a> &'a T: io::Write,
+    {
+        while !bytes.is_empty() {
+            match io::Write::write(&mut self.get_ref(), bytes) {
+                Ok(count) => bytes = &bytes[count..],
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.writable().await?,
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
     async fn wait(&self, side: &DirectionReadiness) -> io::Result<()> {
         let before = side.events.get();
         poll_fn(|cx: &mut Context<'_>| {

@@ -100,7 +100,7 @@ pub struct AppliedState<M: Machine> {
     checkpointed: Cell<Option<LogId>>,
     /// True while a checkpoint is being written or a snapshot is being installed.
     is_checkpointing: Cell<bool>,
-    checkpoint_waiters: RefCell<WakerSet>,
+    checkpoint_waiters: WakerSet,
     on_checkpoint: RefCell<Option<Box<dyn Fn()>>>,
     /// Held while entries are applied or a snapshot is installed. The value is the generation of
     /// the newest [`Applier`]; older ones may no longer change the state.
@@ -132,7 +132,7 @@ impl<M: Machine> AppliedState<M> {
             outputs: awaited,
             checkpointed: Cell::new(checkpointed),
             is_checkpointing: Cell::new(false),
-            checkpoint_waiters: RefCell::default(),
+            checkpoint_waiters: WakerSet::default(),
             on_checkpoint: RefCell::default(),
             apply_lock: LocalMutex::new(0),
         }))

@@ -75,12 +75,12 @@ struct Proposal<M: Machine> {
 pub(super) struct ProposalQueue<M: Machine> {
     items: RefCell<VecDeque<Proposal<M>>>,
     bytes: Cell<usize>,
-    driver: RefCell<WakerSet>,
+    driver: WakerSet,
 }
 
 impl<M: Machine> Default for ProposalQueue<M> {
     fn default() -> Self {
-        Self { items: RefCell::default(), bytes: Cell::new(0), driver: RefCell::default() }
+        Self { items: RefCell::default(), bytes: Cell::new(0), driver: WakerSet::default() }
     }
 }
 
@@ -96,7 +96,7 @@ impl<M: Machine> ProposalQueue<M> {
     }
 
     pub fn wake_writer(&self) {
-        self.driver.borrow_mut().wake_all();
+        self.driver.wake_all();
     }
 
     /// Dequeues the next log entry's commands: as many as the batch limits allow, at least one.
@@ -182,7 +182,7 @@ impl<M: Machine> Inner<M> {
                 if *self.state.borrow() == State::Stopped {
                     return Poll::Ready(true);
                 }
-                self.queue.driver.borrow_mut().add(cx);
+                self.queue.driver.add(cx);
                 Poll::Pending
             })
             .await;

@@ -9,9 +9,7 @@ use bytes::Bytes;
 use nacre_runtime::executor;
 use nacre_shards::durable::{Record, Table};
 use std::collections::HashMap;
-use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::Poll;
 
 /// Changed records, with the latest value of each key.
 #[derive(Debug, Default)]
@@ -119,14 +117,7 @@ impl<M: Machine> AppliedState<M> {
             this.pending.borrow().bytes >= this.pending_bytes_max.get()
                 && this.is_checkpointing.get()
         };
-        poll_fn(|cx| {
-            if !is_over_limit() {
-                return Poll::Ready(());
-            }
-            this.checkpoint_waiters.borrow_mut().add(cx);
-            Poll::Pending
-        })
-        .await;
+        this.checkpoint_waiters.wait_until(|| !is_over_limit()).await;
     }
 
     /// Waits for any checkpoint in progress, then writes a checkpoint of all applied state.
@@ -137,14 +128,7 @@ impl<M: Machine> AppliedState<M> {
 
     /// Waits for any checkpoint in progress, then blocks new ones until `unlock_checkpoints`.
     pub(super) async fn lock_checkpoints(&self) {
-        poll_fn(|cx| {
-            if !self.is_checkpointing.replace(true) {
-                return Poll::Ready(());
-            }
-            self.checkpoint_waiters.borrow_mut().add(cx);
-            Poll::Pending
-        })
-        .await;
+        self.checkpoint_waiters.wait_until(|| !self.is_checkpointing.replace(true)).await;
     }
 
     pub async fn without_checkpoints<T>(&self, work: impl Future<Output = T>) -> T {
@@ -156,7 +140,7 @@ impl<M: Machine> AppliedState<M> {
 
     pub(super) fn unlock_checkpoints(&self) {
         self.is_checkpointing.set(false);
-        self.checkpoint_waiters.borrow_mut().wake_all();
+        self.checkpoint_waiters.wake_all();
     }
 
     async fn write_checkpoint(&self) -> Result<(), StoreError> {

@@ -6,9 +6,7 @@ use crate::raft::types::LogId;
 use openraft::LogIdOptionExt;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
-use std::future::poll_fn;
 use std::rc::Rc;
-use std::task::Poll;
 
 /// Maximum entries whose outputs are retained. Older outcomes are reported as unknown.
 const ENTRIES_MAX: usize = 1_024;
@@ -20,7 +18,7 @@ pub struct RecentOutputs<A> {
     outputs: RefCell<VecDeque<(LogId, Vec<A>)>>,
     /// The last log entry whose effects are visible to readers.
     last_visible: Cell<Option<LogId>>,
-    wakers: RefCell<WakerSet>,
+    wakers: WakerSet,
 }
 
 impl<A> Default for RecentOutputs<A> {
@@ -29,7 +27,7 @@ impl<A> Default for RecentOutputs<A> {
             waiters: Cell::new(0),
             outputs: RefCell::default(),
             last_visible: Cell::new(None),
-            wakers: RefCell::default(),
+            wakers: WakerSet::default(),
         }
     }
 }
@@ -51,18 +49,11 @@ impl<A: Clone> RecentOutputs<A> {
     /// Records that all log entries up to `last` are visible to readers, and wakes the waiters.
     pub fn set_visible(&self, last: Option<LogId>) {
         self.last_visible.set(last);
-        self.wakers.borrow_mut().wake_all();
+        self.wakers.wake_all();
     }
 
     pub async fn wait_until_visible(&self, index: u64) {
-        poll_fn(|cx| {
-            if self.last_visible.get().index() >= Some(index) {
-                return Poll::Ready(());
-            }
-            self.wakers.borrow_mut().add(cx);
-            Poll::Pending
-        })
-        .await;
+        self.wakers.wait_until(|| self.last_visible.get().index() >= Some(index)).await;
     }
 }
 

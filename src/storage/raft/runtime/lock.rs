@@ -10,27 +10,27 @@ use std::task::Poll;
 #[derive(Debug)]
 pub struct LocalMutex<T> {
     value: RefCell<T>,
-    waiters: RefCell<WakerSet>,
+    waiters: WakerSet,
 }
 
 #[derive(Debug)]
 pub struct LocalGuard<'a, T> {
     value: Option<RefMut<'a, T>>,
-    waiters: &'a RefCell<WakerSet>,
+    waiters: &'a WakerSet,
 }
 
 impl<T: 'static> Mutex<T> for LocalMutex<T> {
     type Guard<'a> = LocalGuard<'a, T>;
 
     fn new(value: T) -> Self {
-        Self { value: RefCell::new(value), waiters: RefCell::default() }
+        Self { value: RefCell::new(value), waiters: WakerSet::default() }
     }
 
     fn lock(&self) -> impl Future<Output = LocalGuard<'_, T>> {
         poll_fn(|cx| match self.value.try_borrow_mut() {
             Ok(value) => Poll::Ready(LocalGuard { value: Some(value), waiters: &self.waiters }),
             Err(_) => {
-                self.waiters.borrow_mut().add(cx);
+                self.waiters.add(cx);
                 Poll::Pending
             }
         })
@@ -55,6 +55,6 @@ impl<T> Drop for LocalGuard<'_, T> {
     fn drop(&mut self) {
         // Release the value before waking the tasks that wait for it.
         self.value = None;
-        self.waiters.borrow_mut().wake_all();
+        self.waiters.wake_all();
     }
 }

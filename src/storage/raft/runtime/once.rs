@@ -2,7 +2,6 @@
 
 use openraft::async_runtime::{Oneshot, OneshotSender};
 use std::cell::RefCell;
-use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -25,16 +24,9 @@ pub struct LocalOneshotSender<T>(Rc<RefCell<Slot<T>>>);
 #[derive(Debug)]
 pub struct LocalOneshotReceiver<T>(Rc<RefCell<Slot<T>>>);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the task ended without a response")]
 pub struct SenderDroppedError;
-
-impl fmt::Display for SenderDroppedError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the task ended without a response")
-    }
-}
-
-impl std::error::Error for SenderDroppedError {}
 
 pub fn oneshot_channel<T>() -> (LocalOneshotSender<T>, LocalOneshotReceiver<T>) {
     let slot = Slot { value: None, receiver: None, sender_dropped: false, receiver_dropped: false };

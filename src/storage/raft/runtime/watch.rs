@@ -16,13 +16,13 @@ struct WatchState<T> {
     version: Cell<u64>,
     senders: Cell<usize>,
     receivers: Cell<usize>,
-    waiters: RefCell<WakerSet>,
+    waiters: WakerSet,
 }
 
 impl<T> WatchState<T> {
     fn notify_changed(&self) {
         self.version.set(self.version.get() + 1);
-        self.waiters.borrow_mut().wake_all();
+        self.waiters.wake_all();
     }
 }
 
@@ -46,7 +46,7 @@ impl Watch for LocalWatch {
             version: Cell::new(0),
             senders: Cell::new(1),
             receivers: Cell::new(1),
-            waiters: RefCell::default(),
+            waiters: WakerSet::default(),
         });
         (LocalWatchSender(shared.clone()), LocalWatchReceiver { shared, seen_version: 0 })
     }
@@ -95,7 +95,7 @@ impl<T> Drop for LocalWatchSender<T> {
     fn drop(&mut self) {
         self.0.senders.set(self.0.senders.get() - 1);
         if self.0.senders.get() == 0 {
-            self.0.waiters.borrow_mut().wake_all();
+            self.0.waiters.wake_all();
         }
     }
 }
@@ -111,7 +111,7 @@ impl<T> WatchReceiver<LocalWatch, T> for LocalWatchReceiver<T> {
             if self.shared.senders.get() == 0 {
                 return Poll::Ready(Err(RecvError(())));
             }
-            self.shared.waiters.borrow_mut().add(cx);
+            self.shared.waiters.add(cx);
             Poll::Pending
         })
         .await

@@ -8,13 +8,11 @@ use nacre_runtime::executor::now;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt;
-use std::future::poll_fn;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
-use std::task::Poll;
 use std::thread;
 use std::time::Instant;
 
@@ -137,7 +135,7 @@ pub struct WorkerHandle<F> {
 #[derive(Debug, Default)]
 struct JobLimiter {
     in_flight: Cell<usize>,
-    waiters: RefCell<WakerSet>,
+    waiters: WakerSet,
 }
 
 #[derive(Debug)]
@@ -146,7 +144,7 @@ pub struct JobPermit(Rc<JobLimiter>);
 impl Drop for JobPermit {
     fn drop(&mut self) {
         self.0.in_flight.set(self.0.in_flight.get() - 1);
-        self.0.waiters.borrow_mut().wake_all();
+        self.0.waiters.wake_all();
     }
 }
 
@@ -162,14 +160,7 @@ impl<F: WorkerState> WorkerHandle<F> {
 
     /// Waits until fewer than [`STORAGE_JOBS_MAX`] jobs are in flight, and returns a permit.
     pub async fn acquire_permit(&self) -> JobPermit {
-        poll_fn(|cx| {
-            if self.limiter.in_flight.get() < STORAGE_JOBS_MAX {
-                return Poll::Ready(());
-            }
-            self.limiter.waiters.borrow_mut().add(cx);
-            Poll::Pending
-        })
-        .await;
+        self.limiter.waiters.wait_until(|| self.limiter.in_flight.get() < STORAGE_JOBS_MAX).await;
         self.limiter.in_flight.set(self.limiter.in_flight.get() + 1);
         JobPermit(self.limiter.clone())
     }
