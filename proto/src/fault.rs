@@ -32,10 +32,6 @@ impl ParseError {
         self.0.reason
     }
 
-    pub fn field_name(&self) -> Option<&'static str> {
-        self.0.field_name
-    }
-
     pub fn offset(&self) -> usize {
         self.0.offset
     }

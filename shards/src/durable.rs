@@ -29,6 +29,8 @@ pub mod sharing;
 pub mod state;
 pub mod stored;
 mod switches;
+#[cfg(test)]
+mod test_disk;
 pub mod version;
 
 use crate::codec::DecodeError;

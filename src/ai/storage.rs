@@ -49,7 +49,7 @@ fn describe_entry(entry: &Entry, with_content: bool) -> Option<Value> {
         "namespaceId": name.namespace,
         "groupName": name.group,
         "dataId": name.data_id,
-        "md5": String::from_utf8_lossy(&formal.md5.hex_bytes()),
+        "md5": formal.md5.to_hex(),
         "type": formal.details().config_type,
         "appName": formal.details().app_name,
         "configTags": formal.details().tags,

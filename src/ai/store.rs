@@ -375,7 +375,7 @@ fn parse_variant_json(formal: &Variant) -> Result<Value> {
 }
 
 fn variant_md5(formal: &Variant) -> String {
-    String::from_utf8_lossy(&formal.md5.hex_bytes()).into_owned()
+    formal.md5.to_hex()
 }
 
 fn remove_request(

@@ -246,9 +246,7 @@ impl NameCache {
             None
         });
         loop {
-            let [namespace, group, service] =
-                [key.namespace(), key.group(), key.service()].map(str::to_owned);
-            let call = Call::Watch { name: RawName { namespace, group, service }, after };
+            let call = Call::Watch { name: RawName::from_key(key), after };
             let next = self.shard_client.call_cancellable(call, Call::CancelWatch);
             match future::or(async { Some(next.await) }, timeout.as_mut()).await {
                 None => return Some(after),

@@ -133,7 +133,7 @@ pub fn cas_publish_call(
 }
 
 fn stored_md5(config: &Config) -> String {
-    String::from_utf8_lossy(&config.variant.md5.hex_bytes()).into_owned()
+    config.variant.md5.to_hex()
 }
 
 /// Builds a publish request that keeps the config's type, description and other attributes.

@@ -20,7 +20,7 @@ pub struct SyncStatus {
 }
 
 pub fn md5(content: &str) -> String {
-    String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
+    Md5::digest(content).to_hex()
 }
 
 pub fn mirror_group_name(kind: Kind, name: &str) -> String {

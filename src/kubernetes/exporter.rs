@@ -10,14 +10,12 @@ use super::deletion_guard::DeletionGuard;
 use super::export::{self, SERVICE_ANNOTATION, ServiceExport};
 use super::informer_cache::{InformerCache, WatchScope};
 use super::leader_term::LeaderTerm;
-use super::limits::{
-    BATCH_SERVICES_MAX, EVENTS_MAX, IDLE_TIMEOUT, SCAN_INTERVAL, SCAN_SHARE, backoff_ms,
-};
+use super::limits::{BATCH_SERVICES_MAX, IDLE_TIMEOUT, SCAN_INTERVAL, SCAN_SHARE, backoff_ms};
 use super::objects::{Kind, Metadata, Service};
 use super::problems::{Problem, SyncJob};
 use super::publication;
 use super::shard_calls::{ShardCaller, Stopped};
-use super::watch_event::WatchEvent;
+use super::watch_event::{WatchEvent, receive_events};
 use nacre_proto::client::{Instance, ServiceInfo};
 use nacre_runtime::clock::Epoch;
 use nacre_runtime::clock::redo::ReregistrationPeriod;
@@ -33,7 +31,7 @@ use nacre_shards::naming::view::Filter;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
+use std::sync::mpsc::Receiver;
 use std::time::Duration;
 
 /// Version conflicts are reported only after this many in a row.
@@ -98,15 +96,7 @@ impl From<Stopped> for ExportError {
 
 impl Exporter {
     pub fn run(mut self, inbox: &Receiver<WatchEvent>) {
-        loop {
-            match inbox.recv_timeout(self.time_until_next_work()) {
-                Ok(event) => {
-                    self.handle_event(event);
-                    inbox.try_iter().take(EVENTS_MAX).for_each(|event| self.handle_event(event));
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-                Err(RecvTimeoutError::Disconnected) => return,
-            }
+        while receive_events(inbox, self.time_until_next_work(), |event| self.handle_event(event)) {
             if self.cache.is_current(&self.term) && self.reconcile_due().is_err() {
                 return;
             }
@@ -265,9 +255,7 @@ impl Exporter {
     }
 
     fn healthy_instances(&self, key: &ServiceKey) -> Result<Vec<Instance>, ExportError> {
-        let [namespace, group, service] =
-            [key.namespace(), key.group(), key.service()].map(str::to_owned);
-        let name = RawName { namespace, group, service };
+        let name = RawName::from_key(key);
         let (clusters, needs) = (String::new(), ExistenceCheck::OwnOrEmpty);
         let call = Call::List { name, clusters, healthy_only: true, needs, poller: None };
         let view = match self.shards.call(call)? {

@@ -39,12 +39,6 @@ pub fn service_key(publication: &DesiredService) -> Option<ServiceKey> {
     ServiceKey::new(&publication.namespace, &publication.group, &publication.service).ok()
 }
 
-fn service_name(key: &ServiceKey) -> RawName {
-    let [namespace, group, service] =
-        [key.namespace(), key.group(), key.service()].map(str::to_owned);
-    RawName { namespace, group, service }
-}
-
 fn has_import_marker(host: &Host, mark: ImportMarker<'_>) -> bool {
     host.metadata_pairs().get(mark.key) == Some(mark.source)
 }
@@ -110,7 +104,7 @@ pub fn removal_step(key: &ServiceKey, mark: ImportMarker<'_>, entry: Option<&Ent
 fn prerequisite_step(key: &ServiceKey, entry: Option<&Entry>, is_empty: bool) -> Option<Step> {
     let Some(entry) = entry else {
         let settings = RawSettings::default();
-        let create = Call::Create { name: service_name(key), settings, ephemeral: false };
+        let create = Call::Create { name: RawName::from_key(key), settings, ephemeral: false };
         return (!is_empty).then(|| Step::Calls(vec![create]));
     };
     let is_ephemeral = entry.explicit.as_ref().is_some_and(|explicit| explicit.ephemeral);
@@ -144,7 +138,7 @@ fn register_call(key: &ServiceKey, ip: &str, port: i32, instance: &Instance, wei
         metadata: Pairs(metadata.collect()),
         ..Described::default()
     };
-    Call::Register { name: service_name(key), instance: described }
+    Call::Register { name: RawName::from_key(key), instance: described }
 }
 
 fn deregister_calls<'a>(
@@ -160,6 +154,6 @@ fn deregister_calls<'a>(
     instances.map(|stored| &stored.host).filter(is_removed).map(move |host| {
         let (ip, port) = (host.ip().to_owned(), i64::from(host.port()));
         let address = RawAddress { ip, port, cluster: host.cluster().to_owned() };
-        Call::Deregister { name: service_name(key), address, ephemeral: false }
+        Call::Deregister { name: RawName::from_key(key), address, ephemeral: false }
     })
 }

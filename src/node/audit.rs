@@ -11,7 +11,7 @@ pub use rate_limit::metrics;
 
 use command::AuditedChange;
 use nacre_runtime::executor::with_task_local;
-use nacre_shards::auth::{Denial, Resource, ResourceKind};
+use nacre_shards::auth::{Denial, Resource};
 use nacre_shards::config::change::{self, ChangeEvent};
 use nacre_shards::durable::answer::{CommandReply, CommitError};
 use nacre_shards::key::PUBLIC;
@@ -331,12 +331,7 @@ fn format_resource(resource: &Resource<'_>) -> String {
         Resource::Named(name) => name.to_owned(),
         Resource::Item { namespace, group, kind, name } => {
             let part = |part, default| non_empty(part).unwrap_or(default);
-            let kind = match kind {
-                ResourceKind::Config => "config",
-                ResourceKind::Lock => "lock",
-                ResourceKind::Naming => "naming",
-                ResourceKind::Ai => "ai",
-            };
+            let kind = kind.text();
             format!("{}:{}:{kind}/{}", part(namespace, PUBLIC), part(group, "*"), part(name, "*"))
         }
     }

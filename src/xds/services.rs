@@ -153,14 +153,9 @@ async fn watch_loop(
     service: Weak<WatchedService>,
 ) {
     let Some(key) = service.upgrade().map(|service| service.key.clone()) else { return };
-    let name = RawName {
-        namespace: key.namespace().to_owned(),
-        group: key.group().to_owned(),
-        service: key.service().to_owned(),
-    };
     let mut after = 0;
     loop {
-        let call = Call::Watch { name: name.clone(), after };
+        let call = Call::Watch { name: RawName::from_key(&key), after };
         let response = shard_client.call_cancellable(call, Call::CancelWatch).await;
         let Some(service) = service.upgrade() else { return };
         match response {

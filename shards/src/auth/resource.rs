@@ -17,7 +17,7 @@ pub enum ResourceKind {
 }
 
 impl ResourceKind {
-    const fn text(self) -> &'static str {
+    pub const fn text(self) -> &'static str {
         match self {
             ResourceKind::Config => "config",
             ResourceKind::Naming => "naming",

@@ -306,6 +306,22 @@ pub(crate) fn read_config_name<'a>(reader: &mut Reader<'a>) -> Result<ConfigName
 }
 
 impl<'a> Publish<'a> {
+    /// An unconditional publish of the formal config, without details or a comment.
+    pub fn new(at_ms: u64, limits: Limits, name: ConfigName<'a>, content: &'a str) -> Self {
+        Self {
+            at_ms,
+            limits,
+            name,
+            gray: None,
+            cas_md5: "",
+            md5: Md5::digest(content),
+            details: Details::default(),
+            content,
+            comment: "",
+            is_author_verified: false,
+        }
+    }
+
     fn write(&self, writer: &mut Writer) {
         writer.u64(self.at_ms);
         self.limits.write(writer);

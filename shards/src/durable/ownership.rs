@@ -5,7 +5,6 @@ use crate::auth::resource::ResourceKind;
 use crate::config::class::{AI_RECORD_GROUP, MCP_SERVICE_GROUP};
 use crate::config::entry::{Entry, Variant};
 use crate::config::layout;
-use crate::config::md5::Md5;
 use crate::config::rules::Limits;
 use crate::config::table::Tables;
 use crate::durable::command::{Command, Publish};
@@ -154,22 +153,16 @@ pub fn clear_owner_command(tables: &Tables, key: &ConfigKey, user: &str) -> Opti
     let entry = tables.get_any(key.name())?;
     let record = entry.formal.as_ref()?;
     let (content, md5) = (record_without_owner(&record.content(), user)?, record.md5.hex_bytes());
+    let limits = Limits {
+        grays_max: 0,
+        history_entries_max: Limits::NO_HISTORY,
+        history_bytes_max: u64::MAX,
+        quotas: None,
+    };
     let publish = Publish {
-        at_ms: record.modified_ms,
-        limits: Limits {
-            grays_max: 0,
-            history_entries_max: Limits::NO_HISTORY,
-            history_bytes_max: u64::MAX,
-            quotas: None,
-        },
-        name: key.name(),
-        gray: None,
         cas_md5: str::from_utf8(&md5).ok()?,
-        md5: Md5::digest(&content),
         details: record.details(),
-        content: &content,
-        comment: "",
-        is_author_verified: false,
+        ..Publish::new(record.modified_ms, limits, key.name(), &content)
     };
     Some(Command::Publish(publish).encode())
 }

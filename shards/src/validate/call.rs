@@ -151,6 +151,12 @@ fn validate_service_call(call: Call, rules: &NamingSettings) -> Result<CheckedCa
 }
 
 impl RawName {
+    pub fn from_key(key: &ServiceKey) -> Self {
+        let [namespace, group, service] =
+            [key.namespace(), key.group(), key.service()].map(str::to_owned);
+        Self { namespace, group, service }
+    }
+
     pub fn params(&self) -> Params<'_> {
         Params {
             namespace: Some(&self.namespace),

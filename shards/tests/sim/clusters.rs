@@ -1,6 +1,6 @@
 //! The simulation of whole clusters, over many seeds. See `src/sim/cluster.rs`.
 
-use crate::env_number;
+use crate::{env_bug, env_number};
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::cluster::{RunCoverage, run};
 
@@ -67,12 +67,8 @@ fn runs_are_deterministic() {
 #[test]
 fn replay() {
     let Some(seed) = env_number("NACRE_SIM_SEED") else { return };
-    let bug = std::env::var("NACRE_SIM_BUG").ok();
-    let bug = bug.map(|name| {
-        let mut all = PlantedBug::ALL.into_iter();
-        all.find(|bug| format!("{bug:?}") == name).expect("a planted bug's name")
-    });
-    match run(seed, bug, true) {
+
+    match run(seed, env_bug(), true) {
         Ok(summary) => println!("seed {seed} holds: {summary:?}"),
         Err(failure) => panic!("{failure}"),
     }

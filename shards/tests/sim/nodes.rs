@@ -1,6 +1,6 @@
 //! Simulates a single node with many seeds. See `src/sim.rs`.
 
-use crate::env_number;
+use crate::{env_bug, env_number};
 use nacre_shards::settings::PlantedBug;
 use nacre_shards::sim::{self, Summary};
 
@@ -77,12 +77,8 @@ fn runs_are_deterministic() {
 #[test]
 fn replays_the_seed_given_in_nacre_sim_seed() {
     let Some(seed) = env_number("NACRE_SIM_SEED") else { return };
-    let bug = std::env::var("NACRE_SIM_BUG").ok();
-    let bug = bug.map(|name| {
-        let all = PlantedBug::ALL.into_iter();
-        all.clone().find(|bug| format!("{bug:?}") == name).expect("a planted bug's name")
-    });
-    match sim::run(seed, bug, true) {
+
+    match sim::run(seed, env_bug(), true) {
         Ok(summary) => println!("seed {seed} holds: {summary:?}"),
         Err(failure) => panic!("{failure}"),
     }

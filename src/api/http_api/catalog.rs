@@ -200,8 +200,7 @@ async fn encode_services(
         // Fail early if there is no memory to concatenate the encoded services.
         drop(memory::reserve(bytes)?);
         let send = |service: &ServiceKey| {
-            let (namespace, group) = (service.namespace().to_owned(), service.group().to_owned());
-            let name = RawName { namespace, group, service: service.service().to_owned() };
+            let name = RawName::from_key(service);
             api.call_shard(Call::Service { name, with_instances: form.has_hosts() })
         };
         // Send all requests before awaiting any reply, so that they run concurrently.

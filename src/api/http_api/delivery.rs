@@ -35,7 +35,7 @@ pub(super) async fn local_config_delivery(api: &Api, key: ConfigKey) -> Outcome 
     let topics: Vec<_> = api.tables.served_names(key).into_iter().map(Topic::Config).collect();
     let all = collect_delivery(api, &topics, |client| client.md5 == client.served).await?;
     let formal = entry.as_ref().and_then(|entry| entry.formal.as_ref());
-    let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex_bytes()).into_owned());
+    let md5 = formal.map(|formal| formal.md5.to_hex());
     Ok(delivery_response(DeliveryReport { md5: Some(md5.unwrap_or_default()), ..all }))
 }
 

@@ -96,7 +96,7 @@ fn event_json(event: &Event) -> Value {
                 "group": group,
                 "data_id": data_id,
                 "gray": gray,
-                "md5": md5.map(|md5| String::from_utf8_lossy(&md5.hex_bytes()).into_owned()),
+                "md5": md5.map(|md5| md5.to_hex()),
                 "user": author.user,
                 "ip": author.ip,
             })

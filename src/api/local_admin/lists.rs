@@ -214,7 +214,7 @@ fn scan_config_batch(
 fn config_entry_json(entry: &Entry) -> Value {
     let name = entry.key.name();
     let formal = entry.formal.as_ref();
-    let md5 = formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex_bytes()).into_owned());
+    let md5 = formal.map(|formal| formal.md5.to_hex());
     json!({
         "namespace": name.namespace,
         "group": name.group,

@@ -102,7 +102,7 @@ fn describe_config(handler: &AdminHandler, name: ConfigName<'_>) -> CommandResul
         "group": name.group,
         "name": name.data_id,
         "exists": formal.is_some(),
-        "md5": formal.map(|formal| String::from_utf8_lossy(&formal.md5.hex_bytes()).into_owned()),
+        "md5": formal.map(|formal| formal.md5.to_hex()),
         "modified_ms": formal.map(|formal| formal.modified_ms),
         "grays": entry.as_ref().map_or(0, |entry| entry.grays.len()),
     }))
@@ -137,7 +137,7 @@ fn subscriber_json(traced: &SubscriberTrace, core: u16) -> Value {
         "app": traced.app,
         "core": core,
         "revision": if traced.revision == 0 { None } else { Some(traced.revision) },
-        "md5": traced.md5.map(|md5| String::from_utf8_lossy(&md5.hex_bytes()).into_owned()),
+        "md5": traced.md5.map(|md5| md5.to_hex()),
         "state": state,
         "state_until_ms": at_ms,
         "newer_waits": traced.held,

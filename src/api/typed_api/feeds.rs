@@ -143,14 +143,9 @@ impl Drop for NextView<'_> {
 /// Keeps a feed up to date until it is dropped or the watch is rejected.
 async fn run_feed(shard_client: ShardClient, feed: Weak<Feed>) {
     let Some(key) = feed.upgrade().map(|feed| feed.key.clone()) else { return };
-    let name = RawName {
-        namespace: key.namespace().to_owned(),
-        group: key.group().to_owned(),
-        service: key.service().to_owned(),
-    };
     let mut after = 0;
     loop {
-        let call = Call::Watch { name: name.clone(), after };
+        let call = Call::Watch { name: RawName::from_key(&key), after };
         let reply = shard_client.call_cancellable(call, Call::CancelWatch).await;
         let Some(feed) = feed.upgrade() else { return };
         let update = match reply {

@@ -105,20 +105,12 @@ fn login_during_startup_returns_503() {
 #[test]
 fn every_request_type_checks_its_permission() {
     let mut env = fixture();
-    env.apply_change(IdentityChange::CreateUser { name: "eve", hash: Secret("x") });
-    env.apply_change(IdentityChange::AddRole { role: "other", user: "eve" });
-    env.apply_change(IdentityChange::AddPermission {
-        role: "other",
-        resource: "prod:*:*",
-        action: PermissionAction::ReadWrite,
-    });
-    env.apply_change(IdentityChange::CreateUser { name: "amy", hash: Secret("x") });
-    env.apply_change(IdentityChange::AddRole { role: "full", user: "amy" });
-    env.apply_change(IdentityChange::AddPermission {
-        role: "full",
-        resource: "dev:*:*",
-        action: PermissionAction::ReadWrite,
-    });
+    for (user, role, resource) in [("eve", "other", "prod:*:*"), ("amy", "full", "dev:*:*")] {
+        env.apply_change(IdentityChange::CreateUser { name: user, hash: Secret("x") });
+        env.apply_change(IdentityChange::AddRole { role, user });
+        let action = PermissionAction::ReadWrite;
+        env.apply_change(IdentityChange::AddPermission { role, resource, action });
+    }
     let resource = "public:*:lock/k";
     env.apply_change(IdentityChange::AddPermission {
         role: "full",

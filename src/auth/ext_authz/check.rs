@@ -3,7 +3,7 @@
 use nacre_proto::services::authorization::{
     Address, AttributeContext, CheckRequest, HttpRequest, Peer, Request, SocketAddress,
 };
-use nacre_shards::auth::{Action, Resource, ResourceKind};
+use nacre_shards::auth::{Action, Resource};
 use nacre_shards::key::PUBLIC;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::net::IpAddr;
@@ -46,12 +46,7 @@ impl AuthzCheck {
     /// Builds the check of `action` on `resource`; `None` if the resource is not in a namespace.
     pub fn new(principal: &Rc<Principal>, action: Action, resource: &Resource<'_>) -> Option<Self> {
         let Resource::Item { namespace, group, kind, name } = *resource else { return None };
-        let kind = match kind {
-            ResourceKind::Config => "config",
-            ResourceKind::Lock => "lock",
-            ResourceKind::Naming => "naming",
-            ResourceKind::Ai => "ai",
-        };
+        let kind = kind.text();
         let or_default = |text: &str, blank: &str| match text.trim() {
             "" => blank.into(),
             text => text.into(),

@@ -15,7 +15,7 @@ const FILE_BYTES_MAX: u64 = 32 * 1024 * 1024;
 pub type FormatCheck = fn(&str, &str) -> Vec<String>;
 
 pub fn md5_hex(content: &str) -> String {
-    String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
+    Md5::digest(content).to_hex()
 }
 
 /// Reads a config's UTF-8 content verbatim, up to `FILE_BYTES_MAX` bytes.

@@ -4,7 +4,6 @@
 //! backup, and its vote has that entry's term, so everything it writes later is ordered after the
 //! restored state.
 
-use super::counters::Counters;
 use super::encoding::Totals;
 use super::error::StoreError;
 use super::files::StoreFiles;
@@ -38,8 +37,7 @@ pub fn create_store(
 ) -> Result<Identity, StoreError> {
     let rejected = |error: std::io::Error| StoreError::Rejected(error.to_string());
     let identity = generate_identity().map_err(rejected)?;
-    let shared =
-        StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
+    let shared = StoreContext::new(files);
     let last = log_id(meta.term, meta.index);
     let leader = leader_id_std::LeaderId { term: meta.term, voted_for: identity.node };
     let mut log = LogFile::new(&shared);

@@ -45,6 +45,12 @@ pub struct StoreContext {
     pub counters: Arc<Counters>,
 }
 
+impl StoreContext {
+    pub fn new(files: Arc<dyn StoreFiles>) -> Self {
+        Self { files, health: Arc::default(), counters: Arc::default() }
+    }
+}
+
 /// The storage threads, before their files are opened. Create them before the cores start, because
 /// a thread inherits its creator's CPU affinity, then move them to the Raft core.
 #[derive(Debug)]
@@ -63,8 +69,7 @@ impl StorageThreads {
         let core_waker = Arc::new(CoreWaker::new(event_fd()?));
         // Sending a result never blocks: the queue holds one for every unfinished job.
         let (sender, results) = sync_channel(2 * STORAGE_JOBS_MAX);
-        let shared =
-            StoreContext { files, health: Arc::default(), counters: Arc::new(Counters::default()) };
+        let shared = StoreContext::new(files);
         let result_sender = ResultSender { sender, core_waker: core_waker.clone() };
         let log = StorageThread::start("raft-log", LogFile::new(&shared), result_sender.clone())?;
         let state =

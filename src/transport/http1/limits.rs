@@ -37,9 +37,6 @@ pub const READ_BYTES: usize = 8 * 1024;
 /// Connections accepted in a row before other tasks of the core run.
 pub const ACCEPT_BATCH_MAX: usize = 64;
 
-/// Maximum events per epoll call. The next call returns the rest.
-pub const EVENTS_PER_POLL: usize = 256;
-
 /// Milliseconds to wait after an accept failed for lack of file descriptors or memory.
 pub const ACCEPT_RETRY_MS: u64 = 100;
 

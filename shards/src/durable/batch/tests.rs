@@ -1,5 +1,4 @@
 use super::*;
-use crate::config::details::Details;
 use crate::config::rules::{DefaultQuotas, Limits};
 use crate::durable::admission;
 use crate::durable::query::{Lookup, StateQuery, StateReply};
@@ -26,20 +25,7 @@ fn encode_write(data_id: &str, content: &str) -> Bytes {
         let remove = Remove { at_ms, limits, name, gray: "", source_user: "", source_ip: "" };
         return Command::Remove(remove).encode();
     }
-    let (md5, details, gray) = (Md5::digest(content), Details::default(), None);
-    let publish = Publish {
-        at_ms,
-        limits,
-        name,
-        gray,
-        cas_md5: "",
-        md5,
-        details,
-        content,
-        comment: "",
-        is_author_verified: false,
-    };
-    Command::Publish(publish).encode()
+    Command::Publish(Publish::new(at_ms, limits, name, content)).encode()
 }
 
 /// Each item is a data ID, the expected old content, and the new content or `keep`.

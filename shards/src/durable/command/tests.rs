@@ -57,18 +57,7 @@ fn example_commands() -> Vec<Command<'static>> {
 fn config_examples() -> Vec<Command<'static>> {
     let details = Details { config_type: "yaml", source_ip: "::1", ..Details::default() };
     let rule = Rule { kind: RuleKind::Tag, expression: "t1", priority: -1 };
-    let publish = Publish {
-        at_ms: 1_795_264_950_755,
-        limits: LIMITS,
-        name: NAME,
-        gray: None,
-        cas_md5: "",
-        md5: Md5::digest("x"),
-        details,
-        content: "x",
-        comment: "",
-        is_author_verified: false,
-    };
+    let publish = Publish { details, ..Publish::new(1_795_264_950_755, LIMITS, NAME, "x") };
     let namespace = NamespaceDraft { at_ms: 1, id: "dev", name: "Dev", description: "é" };
     let sizes = CapacityLimits { quota: 7, content_bytes: u32::MAX, ..CapacityLimits::default() };
     vec![

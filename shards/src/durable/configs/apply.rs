@@ -4,7 +4,7 @@ use crate::config::class::is_internal_group;
 use crate::config::details::Details;
 use crate::config::entry;
 use crate::config::entry::{Entry, Gray, Variant, VariantParams};
-use crate::config::gray::TAG_PREFIX;
+use crate::config::gray::{Rule, TAG_PREFIX};
 use crate::config::rules::Limits;
 use crate::durable::answer::CommandReply;
 use crate::durable::batch::{self, Batch};
@@ -24,6 +24,19 @@ struct HistoryWriteInfo<'a> {
     ip: &'a str,
     comment: &'a str,
     limits: &'a Limits,
+}
+
+impl<'a> HistoryWriteInfo<'a> {
+    fn row(
+        self,
+        operation: Operation,
+        name: ConfigName<'a>,
+        gray: Option<(&'a str, Rule<'a>)>,
+        draft: VariantParams<'a>,
+    ) -> Row<'a> {
+        let Self { at_ms, user: source_user, ip: source_ip, comment, .. } = self;
+        Row { operation, at_ms, name, source_user, source_ip, comment, gray, draft }
+    }
 }
 
 fn omits_history(limits: &Limits, cx: &ApplyContext) -> bool {
@@ -153,16 +166,8 @@ impl Configs {
         match old {
             Some(old) => self.write_history(Operation::Update, &key, None, old, info, cx),
             None => {
-                let row = Row {
-                    operation: Operation::Insert,
-                    at_ms: info.at_ms,
-                    name: publish.name,
-                    source_user: info.user,
-                    source_ip: info.ip,
-                    comment: info.comment,
-                    gray: None,
-                    draft: VariantParams { id: 0, ..draft },
-                };
+                let draft = VariantParams { id: 0, ..draft };
+                let row = info.row(Operation::Insert, publish.name, None, draft);
                 self.write_history_row(&row, &key, info.limits, cx);
                 self.counts.increment(publish.name.namespace);
             }
@@ -193,16 +198,9 @@ impl Configs {
                 self.write_history(Operation::Update, &key, Some(old), &old.variant, info, cx);
             }
             None => {
-                let row = Row {
-                    operation: Operation::Insert,
-                    at_ms: info.at_ms,
-                    name: publish.name,
-                    source_user: info.user,
-                    source_ip: info.ip,
-                    comment: info.comment,
-                    gray: Some((gray.name, gray.rule)),
-                    draft: VariantParams { id: 0, ..draft },
-                };
+                let draft = VariantParams { id: 0, ..draft };
+                let row =
+                    info.row(Operation::Insert, publish.name, Some((gray.name, gray.rule)), draft);
                 self.write_history_row(&row, &key, info.limits, cx);
             }
         }
@@ -268,23 +266,16 @@ impl Configs {
         cx: &mut ApplyContext,
     ) {
         let content = if omits_history(info.limits, cx) { "".into() } else { old.content() };
-        let row = Row {
-            operation,
-            at_ms: info.at_ms,
-            name: key.name(),
-            source_user: info.user,
-            source_ip: info.ip,
-            comment: info.comment,
-            gray: gray.map(|gray| (&*gray.name, gray.rule())),
-            draft: VariantParams {
-                content: &content,
-                md5: old.md5,
-                id: old.id,
-                created_ms: old.created_ms,
-                modified_ms: old.modified_ms,
-                details: old.details(),
-            },
+        let draft = VariantParams {
+            content: &content,
+            md5: old.md5,
+            id: old.id,
+            created_ms: old.created_ms,
+            modified_ms: old.modified_ms,
+            details: old.details(),
         };
+        let gray = gray.map(|gray| (&*gray.name, gray.rule()));
+        let row = info.row(operation, key.name(), gray, draft);
         self.write_history_row(&row, key, info.limits, cx);
     }
 

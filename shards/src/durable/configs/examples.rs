@@ -1,6 +1,5 @@
 //! Example config commands, for the tests that run on every resource kind.
 
-use crate::config::details::Details;
 use crate::config::gray::{Rule, RuleKind};
 use crate::config::md5::Md5;
 use crate::config::rules::Limits;
@@ -17,21 +16,8 @@ pub const NAME: ConfigName<'static> = ConfigName { data_id: "a", group: "g", nam
 pub fn commands() -> Vec<Bytes> {
     let limits =
         Limits { grays_max: 2, history_entries_max: 10, history_bytes_max: 1 << 20, quotas: None };
-    let draft = |at_ms, name, gray, content| {
-        let (md5, details) = (Md5::digest(content), Details::default());
-        Publish {
-            at_ms,
-            limits,
-            name,
-            gray,
-            cas_md5: "",
-            md5,
-            details,
-            content,
-            comment: "",
-            is_author_verified: false,
-        }
-    };
+    let draft =
+        |at_ms, name, gray, content| Publish { gray, ..Publish::new(at_ms, limits, name, content) };
     let publish = |at_ms, name, gray, content| Command::Publish(draft(at_ms, name, gray, content));
     let rule = Rule { kind: RuleKind::Tag, expression: "canary", priority: 1 };
     let labels = Rule { kind: RuleKind::MultiLabel, expression: "a=1&&b=2", priority: -1 };

@@ -3,28 +3,23 @@ use crate::auth::identities::Secret;
 use crate::durable::answer::CommandRejection;
 use crate::durable::command::Command;
 use crate::durable::state::ReplicatedState;
-use std::collections::BTreeMap;
+use crate::durable::test_disk::{self, Disk};
 
 struct Fixture {
     state: ReplicatedState,
-    disk: BTreeMap<Bytes, Bytes>,
+    disk: Disk,
 }
 
 impl Fixture {
     fn new() -> Self {
-        Self { state: ReplicatedState::new(Arc::default()), disk: BTreeMap::new() }
+        Self { state: ReplicatedState::new(Arc::default()), disk: Disk::new() }
     }
 
     fn apply(&mut self, change: IdentityChange<'_>) -> CommandReply {
         let mut records = Vec::new();
         let reply = self.state.apply(1, &Command::Identity(change).encode(), &mut records);
-        for Record { table, key, value } in records {
-            match (table, value) {
-                (Table::Identity, Some(value)) => _ = self.disk.insert(key, value),
-                (Table::Identity, None) => _ = self.disk.remove(&key),
-                _ => {}
-            }
-        }
+        records.retain(|record| record.table == Table::Identity);
+        test_disk::store(&mut self.disk, records);
         self.state.publish_tables();
         reply
     }
@@ -184,13 +179,7 @@ fn identities_survive_restart() {
     ] {
         fixture.apply_ok(change);
     }
-    let mut state = ReplicatedState::new(Arc::default());
-    for (key, value) in &fixture.disk {
-        let record =
-            Record { table: Table::Identity, key: key.clone(), value: Some(value.clone()) };
-        state.load(record).unwrap();
-    }
-    state.finish_loading();
+    let mut state = test_disk::reload(&fixture.disk);
     assert_eq!(state.identities(), fixture.state.identities());
     let identities = state.tables().identities().load_full();
     assert!(identities.user("bob").is_some() && identities.epoch() > 0);

@@ -4,7 +4,6 @@ use super::*;
 use crate::auth::identities::{PermissionAction, Secret};
 use crate::auth::resource::for_config;
 use crate::auth::{Action, Subject};
-use crate::config::details::Details;
 use crate::config::rules::ConfigSettings;
 use crate::durable::answer::CommandReply;
 use crate::durable::identity::change::IdentityChange;
@@ -54,19 +53,8 @@ impl Store {
 
     fn put(&mut self, name: (&str, &str), content: &str, history_entries_max: u32) -> usize {
         let key = key(name);
-        let publish = Publish {
-            at_ms: 1,
-            limits: Limits { history_entries_max, ..ConfigSettings::default().limits() },
-            name: key.name(),
-            gray: None,
-            cas_md5: "",
-            md5: Md5::digest(content),
-            details: Details::default(),
-            content,
-            comment: "",
-            is_author_verified: false,
-        };
-        self.apply(&Command::Publish(publish).encode())
+        let limits = Limits { history_entries_max, ..ConfigSettings::default().limits() };
+        self.apply(&Command::Publish(Publish::new(1, limits, key.name(), content)).encode())
     }
 
     fn readers(&self, name: (&str, &str)) -> Vec<&'static str> {

@@ -4,17 +4,17 @@ use crate::durable::Table;
 use crate::durable::command::Command;
 use crate::durable::naming::HealthChange;
 use crate::durable::state::ReplicatedState;
+use crate::durable::test_disk::{self, Disk};
 use crate::key::Core;
 use crate::naming::host::IdGenerator;
 use crate::time::Now;
-use bytes::Bytes;
 use nacre_proto::naming::Instance;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 struct Fixture {
     state: ReplicatedState,
-    disk: BTreeMap<(Table, Bytes), Bytes>,
+    disk: Disk,
 }
 
 const SERVICE: ServiceRef<'static> = ServiceRef { namespace: "public", group: "G", service: "s" };
@@ -40,18 +40,13 @@ impl Fixture {
         let mut state = ReplicatedState::new(Arc::default());
         state.finish_loading();
         state.take_changed_slots();
-        Self { state, disk: BTreeMap::new() }
+        Self { state, disk: Disk::new() }
     }
 
     fn apply_change(&mut self, change: NamingChange<'_>) -> CommandReply {
         let mut records = Vec::new();
         let reply = self.state.apply(1, &Command::Naming(change).encode(), &mut records);
-        for Record { table, key, value } in records {
-            match value {
-                Some(value) => _ = self.disk.insert((table, key), value),
-                None => _ = self.disk.remove(&(table, key)),
-            }
-        }
+        test_disk::store(&mut self.disk, records);
         reply
     }
 
@@ -83,16 +78,6 @@ impl Fixture {
             HealthChange { service: SERVICE, ip, port: 80, healthy, revision: if_revision };
         let list = HealthChange::encode_list(std::iter::once(change));
         self.apply_change(NamingChange::SetHealth { changes: HealthChanges::new(&list) })
-    }
-
-    fn reload(&self) -> ReplicatedState {
-        let mut state = ReplicatedState::new(Arc::default());
-        for ((table, key), value) in &self.disk {
-            let (table, key, value) = (*table, key.clone(), Some(value.clone()));
-            state.load(Record { table, key, value }).unwrap();
-        }
-        state.finish_loading();
-        state
     }
 
     fn all_entries(state: &ReplicatedState) -> Vec<Arc<Entry>> {
@@ -281,10 +266,7 @@ fn reloading_the_records_restores_the_same_state() {
         before,
         "readers keep the old data"
     );
-    for ((table, key), value) in &fixture.disk {
-        let (table, key, value) = (*table, key.clone(), Some(value.clone()));
-        fixture.state.load(Record { table, key, value }).unwrap();
-    }
+    test_disk::load_into(&mut fixture.state, &fixture.disk);
     fixture.state.finish_loading();
     assert_eq!(fixture.entry(), before);
     assert_eq!(fixture.state.service_counts(), (1, 0, 1));
@@ -401,7 +383,8 @@ proptest! {
         let mut fixture = Fixture::new();
         before.iter().for_each(|step| _ = run_step(&mut fixture, step));
         fixture.state.publish_tables();
-        let mut other = Fixture { state: fixture.reload(), disk: fixture.disk.clone() };
+        let disk = fixture.disk.clone();
+        let mut other = Fixture { state: test_disk::reload(&disk), disk };
         prop_assert_eq!(Fixture::all_entries(&fixture.state), Fixture::all_entries(&other.state));
         prop_assert_eq!(fixture.state.service_counts(), other.state.service_counts());
         for step in &after {

@@ -8,19 +8,19 @@ use crate::durable::answer::CommandRejection;
 use crate::durable::command::*;
 use crate::durable::history::{ContentLocation, Operation};
 use crate::durable::query::HistoryRow;
+use crate::durable::test_disk::{self, Disk};
 use crate::key::ConfigName;
 use crate::naming::fuzzy::NameChange;
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
-use std::collections::BTreeMap;
 
 const LIMITS: Limits =
     Limits { grays_max: 2, history_entries_max: 1_000, history_bytes_max: 1 << 30, quotas: None };
 
 struct Fixture {
     state: ReplicatedState,
-    disk: BTreeMap<(Table, Bytes), Bytes>,
+    disk: Disk,
     now_ms: u64,
 }
 
@@ -29,7 +29,7 @@ impl Fixture {
         let mut state = ReplicatedState::new(Arc::default());
         assert_eq!(*state.finish_loading(), []);
         state.tables().set_ready();
-        Self { state, disk: BTreeMap::new(), now_ms: 1_000 }
+        Self { state, disk: Disk::new(), now_ms: 1_000 }
     }
 
     fn apply(&mut self, command: Command<'_>) -> CommandReply {
@@ -39,29 +39,14 @@ impl Fixture {
     fn apply_bytes(&mut self, command: &[u8]) -> CommandReply {
         let mut records = Vec::new();
         let reply = self.state.apply(1, command, &mut records);
-        for Record { table, key, value } in records {
-            match value {
-                Some(value) => _ = self.disk.insert((table, key), value),
-                None => _ = self.disk.remove(&(table, key)),
-            }
-        }
+        test_disk::store(&mut self.disk, records);
         reply
     }
 
     fn build_publish<'a>(&mut self, data_id: &'a str, content: &'a str) -> Publish<'a> {
         self.now_ms += 1;
-        Publish {
-            at_ms: self.now_ms,
-            limits: LIMITS,
-            name: name(data_id),
-            gray: None,
-            cas_md5: "",
-            md5: Md5::digest(content),
-            details: Details { config_type: "text", ..Details::default() },
-            content,
-            comment: "",
-            is_author_verified: false,
-        }
+        let details = Details { config_type: "text", ..Details::default() };
+        Publish { details, ..Publish::new(self.now_ms, LIMITS, name(data_id), content) }
     }
 
     fn publish_config(&mut self, data_id: &str, content: &str) -> CommandReply {
@@ -141,16 +126,6 @@ impl Fixture {
                 }
             }
         }
-    }
-
-    fn reload(&self) -> ReplicatedState {
-        let mut state = ReplicatedState::new(Arc::default());
-        for ((table, key), value) in &self.disk {
-            let (table, key, value) = (*table, key.clone(), Some(value.clone()));
-            state.load(Record { table, key, value }).unwrap();
-        }
-        state.finish_loading();
-        state
     }
 }
 
@@ -391,7 +366,7 @@ fn namespaces_are_created_updated_and_deleted() {
     assert_eq!(expect_rejection(unknown).0, Code::NamespaceNotExist);
     fixture.apply(Command::UpdateNamespace(draft("dev", "Dev")));
     assert_eq!(&*fixture.state.namespaces().get("dev").unwrap().name, "Dev");
-    assert_eq!(fixture.reload().namespaces(), fixture.state.namespaces());
+    assert_eq!(test_disk::reload(&fixture.disk).namespaces(), fixture.state.namespaces());
     for _ in 0..2 {
         let done = fixture.apply(Command::DeleteNamespace { id: "dev" });
         assert!(matches!(done, CommandReply::Done { .. }));
@@ -446,9 +421,7 @@ fn readers_see_the_old_state_until_a_snapshot_load_or_reopen_completes() {
     other.publish_config("c", "1");
     fixture.state.clear();
     assert_eq!(fixture.content("a").as_deref(), Some("1"));
-    for ((table, key), value) in other.disk {
-        fixture.state.load(Record { table, key, value: Some(value) }).unwrap();
-    }
+    test_disk::load_into(&mut fixture.state, &other.disk);
     assert_eq!(fixture.content("a").as_deref(), Some("1"));
     let changes = fixture.state.finish_loading();
     assert_eq!(
@@ -599,7 +572,7 @@ proptest! {
         one.state.publish_tables();
         other.state.publish_tables();
         assert_same_state(&one.state, &other.state);
-        let mut restarted = one.reload();
+        let mut restarted = test_disk::reload(&one.disk);
         assert_same_state(&one.state, &restarted);
         // The restarted state must behave the same from here on.
         std::mem::swap(&mut other.state, &mut restarted);
@@ -614,18 +587,7 @@ proptest! {
 fn a_comment_counts_against_the_size_of_the_history() {
     let history_bytes = |comment: &str| {
         let mut state = ReplicatedState::new(Arc::default());
-        let publish = Publish {
-            is_author_verified: false,
-            at_ms: 1,
-            limits: LIMITS,
-            name: name("a"),
-            gray: None,
-            cas_md5: "",
-            md5: Md5::digest("x"),
-            details: Details::default(),
-            content: "x",
-            comment,
-        };
+        let publish = Publish { comment, ..Publish::new(1, LIMITS, name("a"), "x") };
         state.apply(1, &Command::Publish(publish).encode(), &mut Vec::new());
         state.history().bytes()
     };

@@ -18,18 +18,8 @@ fn limits() -> Limits {
 }
 
 fn build_publish(content: &str) -> Publish<'_> {
-    Publish {
-        at_ms: 7,
-        limits: limits(),
-        name: NAME,
-        gray: None,
-        cas_md5: "",
-        md5: Md5::digest(content),
-        details: Details { source_user: "me", ..Details::default() },
-        content,
-        comment: "",
-        is_author_verified: false,
-    }
+    let details = Details { source_user: "me", ..Details::default() };
+    Publish { details, ..Publish::new(7, limits(), NAME, content) }
 }
 
 fn variant(content: &str, id: u64) -> Variant {

@@ -184,7 +184,7 @@ fn has_same_content(
 fn summary_json(formal: &Variant) -> Value {
     let details = formal.details();
     json!({
-        "md5": String::from_utf8_lossy(&formal.md5.hex_bytes()),
+        "md5": formal.md5.to_hex(),
         "type": details.config_type,
         "modifyTime": formal.modified_ms,
         "srcUser": details.source_user,

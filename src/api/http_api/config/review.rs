@@ -143,7 +143,7 @@ fn current_version_json(entry: &Entry) -> Value {
     let Some(formal) = &entry.formal else { return Value::Null };
     let details = formal.details();
     json!({
-        "md5": String::from_utf8_lossy(&formal.md5.hex_bytes()),
+        "md5": formal.md5.to_hex(),
         "type": details.config_type,
         "modifyTime": formal.modified_ms,
         "srcUser": details.source_user,

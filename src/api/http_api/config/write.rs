@@ -115,7 +115,7 @@ pub async fn update_metadata(api: &Api, input: &Input<'_>) -> HandlerResult {
         reserve_republish_memory(formal).map(|_reservation| formal.content().into_owned())?;
     let mut request = parts.into_publish_request(content);
     nacre_node::hooks::hash_content(&mut request).await;
-    request.cas_md5 = Some(owned_text(&String::from_utf8_lossy(&formal.md5.hex_bytes())));
+    request.cas_md5 = Some(owned_text(&formal.md5.to_hex()));
     let param_or = |name: &str, current: &str| input.form.get(name).unwrap_or(current).to_owned();
     let members = [
         ("type", details.config_type.to_owned()),

@@ -15,7 +15,7 @@ use nacre_shards::auth::resource::for_service;
 use nacre_shards::auth::{Action, Denial, Resource, ResourceKind};
 use nacre_shards::config::sharing::record::Kind;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::Call;
+use nacre_shards::message::call::{Call, RawName};
 use nacre_shards::message::inspection::{Inspection, InspectionReply, InstanceFilter};
 use nacre_shards::message::result::{CallError, CallResult};
 use nacre_shards::naming::host::Host;
@@ -129,7 +129,7 @@ async fn scan_namespace(
     }
     let linked = api.tables.sharing().load().linked_services(namespace, &|_| true);
     for service in &linked {
-        let call = Call::Sources { name: instance::service_name(service) };
+        let call = Call::Sources { name: RawName::from_key(service) };
         let CallResult::Sources(found) = api.call_shard(call).await? else {
             return Err(unexpected_reply());
         };

@@ -65,11 +65,6 @@ pub async fn list_persistent_services(api: &Api) -> Vec<Arc<Entry>> {
     result
 }
 
-pub fn service_name(key: &ServiceKey) -> RawName {
-    let (namespace, group) = (key.namespace().into(), key.group().into());
-    RawName { namespace, group, service: key.service().into() }
-}
-
 /// The service's name in Consul. Consul has no groups, so a non-default one gives `GROUP@@NAME`.
 pub fn consul_name(key: &ServiceKey) -> &str {
     if key.group() == DEFAULT_GROUP { key.service() } else { key.grouped() }
@@ -77,11 +72,11 @@ pub fn consul_name(key: &ServiceKey) -> &str {
 
 /// Whether a service's name is valid in a query. Invalid names exist if validation is disabled.
 pub fn has_valid_name(key: &ServiceKey) -> bool {
-    validated_key(&service_name(key), true).is_ok_and(|valid| valid == *key)
+    validated_key(&RawName::from_key(key), true).is_ok_and(|valid| valid == *key)
 }
 
 pub fn deregister_call(service: &ServiceKey, host: &Host) -> Call {
     let (ip, cluster) = (host.ip().into(), host.cluster().into());
     let address = RawAddress { ip, port: host.port().into(), cluster };
-    Call::Deregister { name: service_name(service), address, ephemeral: false }
+    Call::Deregister { name: RawName::from_key(service), address, ephemeral: false }
 }

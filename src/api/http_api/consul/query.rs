@@ -2,18 +2,18 @@
 
 use super::blocking::{self, WaitParams};
 use super::cache::{self, CacheKey, Freshness};
+use super::catalog;
 use super::document::{Document, Rows};
 use super::entry::{Format, Instance, QueryFilter, SidecarFilter};
 use super::pace::wait_for_budget;
 use super::request::Request;
-use super::{catalog, instance};
 use crate::http_api::{Api, Outcome, unexpected_result};
 use futures_lite::future;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use nacre_shards::auth::Action;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{Call, ExistenceCheck};
+use nacre_shards::message::call::{Call, ExistenceCheck, RawName};
 use nacre_shards::message::result::{CallError, CallResult, ErrorKind};
 use nacre_shards::naming::view::View;
 use std::collections::BTreeSet;
@@ -151,14 +151,13 @@ async fn respond(request: &Request<'_>, keys: &[ServiceKey], selection: QueryFil
 }
 
 async fn fetch_current_view(api: &Api, key: &ServiceKey) -> Result<Arc<View>, CallError> {
-    let (name, clusters, needs) =
-        (instance::service_name(key), String::new(), ExistenceCheck::Nothing);
+    let (name, clusters, needs) = (RawName::from_key(key), String::new(), ExistenceCheck::Nothing);
     let call = Call::List { name, clusters, healthy_only: false, needs, poller: None };
     Ok(api.fetch_view(call).await?.0)
 }
 
 async fn next_view(api: &Api, key: &ServiceKey, after: u64) -> Result<Arc<View>, CallError> {
-    let call = Call::Watch { name: instance::service_name(key), after };
+    let call = Call::Watch { name: RawName::from_key(key), after };
     match api.shard_client.call_cancellable(call, Call::CancelWatch).await {
         CallResult::View(view) => Ok(view),
         CallResult::Rejected(error) => Err(error),

@@ -12,7 +12,7 @@ use nacre_proto::text::Pairs;
 use nacre_shards::auth::Action;
 use nacre_shards::durable::answer::CommitError;
 use nacre_shards::key::ServiceKey;
-use nacre_shards::message::call::{self, Call};
+use nacre_shards::message::call::{self, Call, RawName};
 use nacre_shards::message::result::UnavailableCause;
 use nacre_shards::message::result::{CallError, ErrorKind};
 use nacre_shards::naming::host::Host;
@@ -89,7 +89,7 @@ async fn write_registration(
         ..Instance::default()
     };
     // Register the instance first, because cluster settings would make an empty service ephemeral.
-    api.call_write(Call::Register { name: instance::service_name(key), instance }).await?;
+    api.call_write(Call::Register { name: RawName::from_key(key), instance }).await?;
     let Some(entry) = api.tables.services().get(key) else { return Ok(()) };
     if !entry.cluster(&cluster).is_some_and(|cluster| has_same_check(cluster, registration)) {
         let cluster = call::RawCluster {
@@ -99,7 +99,7 @@ async fn write_registration(
             checker: registration.checker.clone(),
             metadata: String::new(),
         };
-        api.call_write(Call::SetCluster { name: instance::service_name(key), cluster }).await?;
+        api.call_write(Call::SetCluster { name: RawName::from_key(key), cluster }).await?;
     }
     // Remove this sidecar's old instance at another port, or its check would keep passing.
     for host in entry.instances.iter().map(|it| &it.host) {

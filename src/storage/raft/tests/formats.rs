@@ -93,11 +93,7 @@ fn disk_only_records_are_read_on_demand() {
 }
 
 fn convert_to_legacy_log(files: &SimFiles) {
-    let shared = StoreContext {
-        files: Arc::new(files.clone()),
-        health: Arc::default(),
-        counters: Arc::default(),
-    };
+    let shared = StoreContext::new(Arc::new(files.clone()));
     let mut log = LogFile::new(&shared);
     let opened = log.open(Identity { node: 0, cluster: 0 }, true).unwrap();
     files.create(legacy::NAME).unwrap();

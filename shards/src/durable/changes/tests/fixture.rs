@@ -12,7 +12,7 @@ use crate::durable::batch::BatchBuilder;
 use crate::durable::changes::contents;
 use crate::durable::changes::request::{ChangeOperation, ChangeRef, ChangeRequest};
 use crate::durable::state::ReplicatedState;
-use crate::durable::{Record, Table};
+use crate::durable::test_disk::{self, Disk};
 use crate::key::ConfigName;
 use crate::time::Now;
 use crate::validate::config::{self, Caller};
@@ -20,7 +20,6 @@ use bytes::Bytes;
 use nacre_proto::code::Code;
 use nacre_proto::config::{ConfigPublishRequest, ConfigRemoveRequest};
 use nacre_proto::text::Pairs;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub type Outcome = Result<(), Code>;
@@ -52,14 +51,14 @@ pub fn rollout_plan() -> Option<Plan> {
 
 pub struct Replicas {
     pub states: [ReplicatedState; 2],
-    pub records: BTreeMap<(Table, Bytes), Bytes>,
+    pub records: Disk,
 }
 
 impl Replicas {
     /// Creates each config with the content `0`, and then sets the approval policy.
     pub fn new(data_ids: &[&str], policy: Policy) -> Self {
         let states = [(); 2].map(|()| ReplicatedState::new(Arc::default()));
-        let mut replicas = Self { states, records: BTreeMap::new() };
+        let mut replicas = Self { states, records: Disk::new() };
         data_ids.iter().for_each(|data_id| replicas.write_config("", data_id, "0", &[]).unwrap());
         replicas.request("admin", ChangeOperation::SetPolicy { policy }, &[]).unwrap();
         replicas
@@ -75,21 +74,12 @@ impl Replicas {
             assert_eq!(first.1, [], "a rejected command changes nothing");
             return Err(rejection.code);
         }
-        for Record { table, key, value } in first.1 {
-            match value {
-                Some(value) => self.records.insert((table, key), value),
-                None => self.records.remove(&(table, key)),
-            };
-        }
+        test_disk::store(&mut self.records, first.1);
         Ok(())
     }
 
     pub fn restart(&mut self) {
-        self.states[1] = ReplicatedState::new(Arc::default());
-        for ((table, key), value) in self.records.clone() {
-            self.states[1].load(Record { table, key, value: Some(value) }).unwrap();
-        }
-        self.states[1].finish_loading();
+        self.states[1] = test_disk::reload(&self.records);
         let [first, second] = self.states.each_ref().map(|state| state.tables());
         assert_eq!(first.changes().namespaces, second.changes().namespaces);
         assert_eq!(first.budget().usage().get("n"), second.budget().usage().get("n"));

@@ -1,6 +1,5 @@
 use super::*;
 use crate::hooks::webhook::WebhookAddress;
-use nacre_shards::config::md5::Md5;
 use nacre_shards::config::rules::ConfigSettings;
 use nacre_shards::durable::answer::CommandRejection;
 use nacre_shards::durable::command::{Publish, Remove};
@@ -21,18 +20,8 @@ fn publish_command(content: &str) -> Vec<u8> {
         source_ip: "192.0.2.1",
         ..Details::default()
     };
-    let publish = Publish {
-        at_ms: 1_795_265_056_831,
-        limits: ConfigSettings::default().limits(),
-        name: NAME,
-        gray: None,
-        cas_md5: "",
-        md5: Md5::digest(content),
-        details,
-        content,
-        comment: "",
-        is_author_verified: false,
-    };
+    let limits = ConfigSettings::default().limits();
+    let publish = Publish { details, ..Publish::new(1_795_265_056_831, limits, NAME, content) };
     Command::Publish(publish).encode().to_vec()
 }
 

@@ -22,11 +22,7 @@ fn small_disk() -> SimFiles {
 }
 
 fn open_log(files: &SimFiles) -> Result<(LogFile, OpenedLog), StoreError> {
-    let shared = StoreContext {
-        files: Arc::new(files.clone()),
-        health: Arc::default(),
-        counters: Arc::default(),
-    };
+    let shared = StoreContext::new(Arc::new(files.clone()));
     let mut log = LogFile::new(&shared);
     let opened = log.open(IDENTITY, false)?;
     Ok((log, opened))
