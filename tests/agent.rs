@@ -10,5 +10,5 @@ mod outages;
 mod redis;
 mod registration;
 mod settings;
-mod support;
+pub mod support;
 mod templates;

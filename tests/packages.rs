@@ -3,13 +3,13 @@
 
 mod quick_start;
 
+use nacre_testkit::prepared::prepare;
 use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::skip::{has_programs, skipped};
+use nacre_testkit::tool::run_ok;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
-
-const EXIT_MISSING_TOOL: i32 = 3;
+use std::process::Command;
 
 fn repo_path(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(path)
@@ -17,14 +17,6 @@ fn repo_path(path: &str) -> PathBuf {
 
 fn lossy_utf8(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
-}
-
-fn run_ok(command: &mut Command) -> String {
-    let output = command.output().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let Output { status, stdout, stderr } = output;
-    let printed = lossy_utf8(&stdout);
-    assert!(status.success(), "{command:?}: {status}\n{printed}{}", lossy_utf8(&stderr));
-    printed
 }
 
 /// Whether the programs are installed and this user may create namespaces.
@@ -112,17 +104,8 @@ fn container_image_accepts_nacos_environment_variables() {
 
 /// Returns the directory with helm and the manifest validator, or `None` if the test is skipped.
 fn prepare_helm_tools() -> Option<PathBuf> {
-    let output = Command::new(repo_path("tests/packages/prepare")).output().expect("it runs");
-    let printed = lossy_utf8(&output.stdout);
-    let last = printed.lines().last().unwrap_or_default();
-    match output.status.code() {
-        Some(0) => Some(PathBuf::from(last)),
-        Some(EXIT_MISSING_TOOL) => {
-            skipped(last.trim_start_matches("skipped: "));
-            None
-        }
-        _ => panic!("prepare: {printed}{}", lossy_utf8(&output.stderr)),
-    }
+    let printed = prepare("packages", &[]).inspect_err(|reason| skipped(reason)).ok()?;
+    Some(PathBuf::from(printed.lines().last().unwrap_or_default()))
 }
 
 fn render_chart(tools: &Path, arguments: &[&str]) -> String {

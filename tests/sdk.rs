@@ -46,50 +46,31 @@ macro_rules! sdk_tests {
     };
 }
 
-sdk_tests! {
-    properties:
-    java_3_2_1 is "java-3.2.1":
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
-        is_removed_on_disconnect
-        reregisters_after_restart;
-    java_3_1_1 is "java-3.1.1":
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
-        is_removed_on_disconnect
-        reregisters_after_restart;
-    java_2_5_1 is "java-2.5.1":
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
-        is_removed_on_disconnect
-        reregisters_after_restart;
-    go_2_3_2 is "go-2.3.2":
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
-        is_removed_on_disconnect
-        reregisters_after_restart;
-    python_3_2_0 is "python-3.2.0":
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
-        is_removed_on_disconnect
-        reregisters_after_restart;
+/// Like `sdk_tests!`, and adds the properties that every gRPC naming client has.
+macro_rules! naming_tests {
+    ($($module:ident is $sdk:literal $(($tier:ident))?: $($more:ident)*;)*) => {
+        sdk_tests! {
+            properties:
+            $($module is $sdk $(($tier))?:
+                registration_is_visible registers_a_batch_and_replaces_it
+                is_notified_of_add_change_and_removal is_removed_on_disconnect $($more)*;)*
+        }
+    };
+}
+
+naming_tests! {
+    java_3_2_1 is "java-3.2.1": gets_no_push_after_unsubscribe reregisters_after_restart;
+    java_3_1_1 is "java-3.1.1": gets_no_push_after_unsubscribe reregisters_after_restart;
+    java_2_5_1 is "java-2.5.1": gets_no_push_after_unsubscribe reregisters_after_restart;
+    go_2_3_2 is "go-2.3.2": gets_no_push_after_unsubscribe reregisters_after_restart;
+    python_3_2_0 is "python-3.2.0": gets_no_push_after_unsubscribe reregisters_after_restart;
     python_2_0_11 is "python-2.0.11" (slow):
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
-        is_removed_on_disconnect
-        reregisters_after_a_detected_outage;
+        gets_no_push_after_unsubscribe reregisters_after_a_detected_outage;
     rust_0_8_3 is "rust-0.8.3" (slow):
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal gets_no_push_after_unsubscribe
-        is_removed_on_disconnect
-        reregisters_after_restart median_call_takes_under_1_ms;
+        gets_no_push_after_unsubscribe reregisters_after_restart median_call_takes_under_1_ms;
     python_rust_0_8_0 is "python_rust-0.8.0":
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal is_removed_on_disconnect reregisters_after_restart
-        queries_right_after_subscribe;
-    npm_rust_0_8_0 is "npm_rust-0.8.0":
-        registration_is_visible registers_a_batch_and_replaces_it
-        is_notified_of_add_change_and_removal is_removed_on_disconnect reregisters_after_restart;
+        reregisters_after_restart queries_right_after_subscribe;
+    npm_rust_0_8_0 is "npm_rust-0.8.0": reregisters_after_restart;
 }
 
 sdk_tests! {

@@ -17,13 +17,12 @@ mod typed;
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::send_ok;
-use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_tool, run};
+use nacre_testkit::prepared::{TOOL_SECONDS_MAX, has_tool, run, tool_command};
 use nacre_testkit::server::{Directory, Server};
 use serde_json::Value;
 
@@ -213,8 +212,7 @@ fn health_watcher_is_notified_of_shutdown() {
     }
     let mut server = Server::start();
     let address = server.grpc_address().to_string();
-    let program = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("target/tools/grpcurl");
-    let mut watcher = Command::new(program)
+    let mut watcher = tool_command("grpcurl")
         .args(["-plaintext", "-max-time", TOOL_SECONDS_MAX, &address])
         .arg("grpc.health.v1.Health/Watch")
         .stdin(Stdio::null())

@@ -5,10 +5,10 @@ use nacre_shards::durable::{Record, Table};
 use nacre_storage::raft::MachineError;
 use nacre_storage::raft::runtime::CoreRuntime;
 use nacre_storage::raft::{DIR, Directory, Group, Machine, Settings, StorageThreads};
+use nacre_testkit::tool::run_tool;
 use openraft::AsyncRuntime;
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Command, Output};
 use std::sync::Arc;
 
 #[derive(Default)]
@@ -60,12 +60,6 @@ impl DataDir {
             group.stop().await;
         });
     }
-
-    fn run_command(&self, arguments: &[&str]) -> Output {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_nacre"));
-        command.env_clear().args(arguments).arg("--data").arg(&self.0);
-        command.output().expect("the command runs")
-    }
 }
 
 impl Drop for DataDir {
@@ -74,26 +68,20 @@ impl Drop for DataDir {
     }
 }
 
-fn output_text(output: &Output) -> String {
-    String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
-}
-
 #[test]
 fn intact_directory_verifies_and_is_not_modified() {
     let data = DataDir::new("whole");
     data.populate();
     let read = || ["log.wal", "state.redb"].map(|name| fs::read(data.0.join(DIR).join(name)));
     let before = read().map(Result::unwrap);
-    let verified = data.run_command(&["verify"]);
-    assert_eq!(verified.status.code(), Some(0), "{}", output_text(&verified));
-    assert!(output_text(&verified).contains("100 records"), "{}", output_text(&verified));
-    let inspected = data.run_command(&["inspect", "--json"]);
-    assert_eq!(inspected.status.code(), Some(0), "{}", output_text(&inspected));
-    let report: serde_json::Value = serde_json::from_slice(&inspected.stdout).unwrap();
+    run_tool(&data.0, &["verify"]).assert_exit(0, "100 records");
+    let inspected = run_tool(&data.0, &["inspect", "--json"]);
+    assert_eq!(inspected.exit, 0, "{}", inspected.text);
+    let report = inspected.json();
     assert_eq!(report["log"]["commands"], 100);
     assert_eq!(report["state"]["families"]["config"]["records"], 100);
     assert_eq!(report["state"]["applied"], report["log"]["last"]);
-    assert!(output_text(&data.run_command(&["inspect"])).contains("commands: 100"));
+    assert!(run_tool(&data.0, &["inspect"]).text.contains("commands: 100"));
     assert_eq!(read().map(Result::unwrap), before, "the commands modified a file");
 }
 
@@ -110,13 +98,12 @@ fn corrupt_byte_is_reported_with_its_file() {
         let mut flipped = original.clone();
         flipped[at + 100] ^= 4;
         fs::write(&path, &flipped).unwrap();
-        let verified = data.run_command(&["verify"]);
-        assert_eq!(verified.status.code(), Some(1), "{}", output_text(&verified));
-        assert!(output_text(&verified).contains(name), "{}", output_text(&verified));
-        assert!(output_text(&verified).contains("What to do"), "{}", output_text(&verified));
+        let verified = run_tool(&data.0, &["verify"]);
+        assert!(verified.text.contains("What to do"), "{}", verified.text);
+        verified.assert_exit(1, name);
         fs::write(&path, &original).unwrap();
     }
-    assert_eq!(data.run_command(&["verify"]).status.code(), Some(0));
+    assert_eq!(run_tool(&data.0, &["verify"]).exit, 0);
 }
 
 #[test]
@@ -130,24 +117,20 @@ fn garbage_in_state_file_is_reported_without_a_crash() {
     half[4_096..].copy_from_slice(&noise[4_096..]);
     for bytes in [&noise[..], &half, &original[..original.len() / 2], &original[..100], b""] {
         fs::write(&path, bytes).unwrap();
-        let verified = data.run_command(&["verify"]);
-        assert_eq!(verified.status.code(), Some(1), "{}", output_text(&verified));
-        assert!(output_text(&verified).contains("state.redb"), "{}", output_text(&verified));
+        run_tool(&data.0, &["verify"]).assert_exit(1, "state.redb");
     }
 }
 
 #[test]
 fn missing_or_locked_directory_exits_with_2() {
     let data = DataDir::new("none");
-    assert_eq!(data.run_command(&["verify"]).status.code(), Some(2), "no directory");
+    assert_eq!(run_tool(&data.0, &["verify"]).exit, 2, "no directory");
     assert!(!data.0.exists(), "the directory was created");
     fs::create_dir_all(&data.0).unwrap();
-    assert_eq!(data.run_command(&["verify"]).status.code(), Some(2), "no files");
+    assert_eq!(run_tool(&data.0, &["verify"]).exit, 2, "no files");
     data.populate();
     let lock = nacre::startup::data::DataDirectory::open(&data.0).unwrap();
-    let rejected = data.run_command(&["inspect"]);
-    assert_eq!(rejected.status.code(), Some(2));
-    assert!(output_text(&rejected).contains("in use"), "{}", output_text(&rejected));
+    run_tool(&data.0, &["inspect"]).assert_exit(2, "in use");
     drop(lock);
-    assert_eq!(data.run_command(&["inspect"]).status.code(), Some(0));
+    assert_eq!(run_tool(&data.0, &["inspect"]).exit, 0);
 }

@@ -81,7 +81,7 @@ mod support;
 mod switches;
 mod telemetry;
 mod tls;
-mod tool;
+
 mod typed_input;
 mod untrusted_text;
 mod walk;

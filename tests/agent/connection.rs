@@ -7,7 +7,7 @@ use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::port::Port;
 use nacre_testkit::server::{Server, binary, free_port};
-use nacre_testkit::wait::until;
+use nacre_testkit::wait::{until, until_some};
 use rustix::process::Signal;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -51,13 +51,11 @@ fn agent_fails_over_from_a_frozen_server() {
     );
     until("the cluster has a leader", || cluster.publish(0, "a", "1"));
     home.wait_for_file("a", "1");
-    let mut connected = None;
-    until("the agent is connected", || {
+    let frozen = until_some("the agent is connected", || {
         let server = agent.status()["server"].take();
-        connected = addresses.iter().position(|address| server == **address);
-        connected.is_some()
+        addresses.iter().position(|address| server == **address)
     });
-    let (frozen, registrations) = (connected.unwrap(), agent.event_count("registered"));
+    let registrations = agent.event_count("registered");
     send_signal(cluster.nodes[frozen].pid(), Signal::STOP);
     until("another server is connected", || {
         agent.status()["server"].as_str().is_some_and(|server| server != addresses[frozen])

@@ -12,7 +12,7 @@ use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::{Server, free_port};
-use nacre_testkit::wait::{WAIT, until};
+use nacre_testkit::wait::{WAIT, until, until_some};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::path::Path;
 use std::sync::Arc;
@@ -293,14 +293,12 @@ fn the_holder_keeps_the_lock_when_its_server_is_killed() {
     wait_for_lines(&home, "grants", 1);
     let mut waiter = home.start_lock("job -- sh hold");
     until("the waiter is queued", || get_lock_state(&cluster.nodes[0], "job").waiters.len() == 1);
-    let mut last_server = None;
-    until("the log names the server", || {
+    let last_server = until_some("the log names the server", || {
         let log = holder.log();
         let line = log.lines().rfind(|line| line.contains("connected")).unwrap_or_default();
-        last_server = addresses.iter().position(|address| line.contains(address));
-        last_server.is_some()
+        addresses.iter().position(|address| line.contains(address))
     });
-    cluster.nodes[last_server.unwrap()].kill();
+    cluster.nodes[last_server].kill();
     let before = renewal_count(&holder);
     until("the lease is renewed", || renewal_count(&holder) > before);
     assert_eq!(home.read("grants").lines().count(), 1);

@@ -228,7 +228,7 @@ fn http_register(http: &Http, name: &str, port: &str) -> Response {
     http.post(ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
 }
 
-fn send_heartbeat(http: &Http) -> Response {
+pub fn send_heartbeat(http: &Http) -> Response {
     http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
 }
 

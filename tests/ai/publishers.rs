@@ -1,6 +1,6 @@
 //! MCP endpoints of HTTP clients.
 
-use crate::ai::mcp::mcp_spec;
+use crate::ai::mcp::{mcp_spec, send_heartbeat};
 use crate::ai::support::{Http, Response, TestCluster, shared_node, until};
 use serde_json::Value;
 
@@ -18,10 +18,6 @@ fn with_client_id(http: &Http, id: &str) -> Http {
 
 fn call_endpoint(http: &Http, method: &str, name: &str, port: &str) -> Response {
     http.send(method, ENDPOINTS, &[("mcpName", name), ("address", "127.0.0.1"), ("port", port)])
-}
-
-fn send_heartbeat(http: &Http) -> Response {
-    http.put(&format!("{ENDPOINTS}/heartbeat"), &[])
 }
 
 fn endpoint_ports(http: &Http, name: &str) -> Vec<Value> {

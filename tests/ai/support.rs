@@ -4,8 +4,10 @@ pub use nacre_testkit::http::Response;
 pub use nacre_testkit::wait::{WAIT, until};
 
 use nacre_client::{Client, Profile};
+use nacre_testkit::grpc;
 use nacre_testkit::http::{self, Error, Request};
 use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::wait::until_some;
 use serde_json::Value;
 use std::io::Write;
 use std::net::SocketAddr;
@@ -142,15 +144,12 @@ impl Http {
     }
 
     fn login(&self, user: &str, password: &str) -> String {
-        let mut token = None;
-        until("the user can log in", || {
+        until_some("the user can log in", || {
             let reply =
                 self.post("/v3/auth/user/login", &[("username", user), ("password", password)]);
             assert!(matches!(reply.status, 200 | 503), "{reply:?}");
-            token = reply.json()["accessToken"].as_str().map(str::to_owned);
-            token.is_some()
-        });
-        token.expect("a token")
+            reply.json()["accessToken"].as_str().map(str::to_owned)
+        })
     }
 
     pub fn get(&self, path: &str, fields: Fields<'_>) -> Response {
@@ -240,8 +239,7 @@ impl Http {
     }
 
     pub fn connect_grpc_with(&self, profile: Profile) -> Grpc {
-        let mut client = Client::connect(self.grpc_address, profile).expect("connect");
-        client.set_call_timeout(WAIT);
+        let client = grpc::connect_as(self.grpc_address, profile);
         Grpc { client, _fixture: self.fixture.clone() }
     }
 }
@@ -253,7 +251,6 @@ pub struct Grpc {
 
 impl Grpc {
     pub fn call(&self, kind: &str, body: Value) -> Value {
-        let response = self.client.call_raw(kind, body.to_string().as_bytes(), &[]);
-        response.expect("a response").json().expect("JSON")
+        grpc::call_json(&self.client, kind, &body, &[])
     }
 }

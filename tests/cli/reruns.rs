@@ -1,6 +1,7 @@
 //! A pipeline that is rerun for an older version does not revert later applies.
 
 use crate::cli::support::{Cli, assert_contains, start};
+use nacre_testkit::tool::run_ok;
 use std::fs;
 use std::process::Command;
 
@@ -11,8 +12,7 @@ fn run_git(cli: &Cli, line: &str) {
     git.args(["-c", "user.name=ci", "-c", "user.email=ci@example.com"]).args(line.split(' '));
     git.env("GIT_CONFIG_GLOBAL", "/dev/null").current_dir(cli.path(""));
     // Give all commits the same timestamp, so that it cannot be used to order them.
-    let output = git.env("GIT_COMMITTER_DATE", "2020-01-01T00:00:00Z").output().expect("run git");
-    assert!(output.status.success(), "{line}: {output:?}");
+    run_ok(git.env("GIT_COMMITTER_DATE", "2020-01-01T00:00:00Z"));
 }
 
 /// Commits `files`, as configs of group `G`, on a new git branch.

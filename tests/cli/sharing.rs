@@ -15,8 +15,7 @@ fn linked_configs_reach_clients_but_are_not_pulled() {
     cli.fails(1, "sharing export e --config * --to typo", "namespace typo does not exist");
     cli.ok("sharing export e --config log* --to dev");
     dev.ok(link);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
 
     assert_contains(&dev.ok("config watch log.txt --count 1"), "common");
     assert_eq!(dev.json("sharing sources --config log.txt")["sources"][0]["active"], true);

@@ -35,8 +35,7 @@ fn apply_from_fresh_checkout_conflicts_with_server_edit() {
     let (data, home) = (server.home().join("data"), Directory::new("restored"));
     cli.ok(&format!("backup backup --data {}", data.display()));
     cli.ok(&format!("restore backup --data {}", home.path().join("data").display()));
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let restored = Server::start_in(home, &[], &[]);
     let pipelines = [&server, &restored].map(|it| cli.env("NACRE_SERVER", &it.address()));
     for (cli, resolution) in pipelines.iter().zip(["config pull", "config apply"]) {

@@ -1,5 +1,6 @@
 //! Runs `nacre` in a temporary working directory, with only the given environment variables.
 
+pub use crate::agent::support::assert_contains;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, binary};
@@ -133,9 +134,4 @@ pub fn start() -> (Server, Cli) {
 #[track_caller]
 pub fn call_api(server: &Server, method: &str, target: &str) -> Value {
     send_ok(server, method, &format!("/nacos{target}")).json()["data"].take()
-}
-
-#[track_caller]
-pub fn assert_contains(text: &str, part: &str) {
-    assert!(text.contains(part), "expected {part:?} in:\n{text}");
 }

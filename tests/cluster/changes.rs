@@ -4,9 +4,10 @@ use crate::cluster::upgrade::wait_for_highest_cluster_version;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_shards::config::md5::Md5;
 use nacre_testkit::auth_checks::call;
+use nacre_testkit::grpc;
 use nacre_testkit::http::{metric, request, send};
 use nacre_testkit::nodes::Nodes;
-use nacre_testkit::wait::{WAIT, until};
+use nacre_testkit::wait::until;
 use serde_json::json;
 
 const CHANGE: &str = "/nacos/v3/admin/cs/change";
@@ -26,10 +27,7 @@ fn a_new_leader_rolls_back_a_change_whose_canary_has_exited() {
         let ip = format!("127.0.1.{number}");
         let [config, naming] = ["config", "naming"].map(|module| {
             let profile = Profile { client_ip: ip.clone(), ..Profile::for_module(module) };
-            let address = nodes.nodes[1 + number % 2].grpc_address();
-            let mut client = Client::connect(address, profile).unwrap();
-            client.set_call_timeout(WAIT);
-            client
+            grpc::client_as(&nodes.nodes[1 + number % 2], profile)
         });
         call(&config, "ConfigBatchListenRequest", &listen, "");
         naming.register(&ServiceName::public("orders"), &instance(&ip, 80, &[])).unwrap();

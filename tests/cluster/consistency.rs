@@ -13,7 +13,7 @@ use nacre_storage::raft::{DIR, Directory};
 use nacre_testkit::http::{self, get_text, metric};
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::server::{Server, binary};
-use nacre_testkit::wait::until;
+use nacre_testkit::wait::{until, until_some};
 use std::fs;
 use std::process::Command;
 use std::sync::Arc;
@@ -35,18 +35,9 @@ fn is_ready(node: &Server) -> bool {
     get_text(node, "/nacos/v1/console/health/readiness").is_some()
 }
 
-fn read_log(node: &Server) -> String {
-    fs::read_to_string(node.home().join("log")).expect("read the log")
-}
-
-fn run_status_command(node: &Server) -> (String, bool) {
-    let output = node.run_command(&["status"]);
-    (String::from_utf8_lossy(&output.stdout).into_owned(), output.status.success())
-}
-
 fn open_raft_store_context(node: &Server) -> StoreContext {
     let directory = Directory::new(&node.home().join("data").join(DIR)).expect("the Raft folder");
-    StoreContext { files: Arc::new(directory), health: Arc::default(), counters: Arc::default() }
+    StoreContext::new(Arc::new(directory))
 }
 
 fn await_digest_comparisons(node: &Server, count: u64) {
@@ -67,14 +58,14 @@ fn cluster_version_rises_only_when_all_members_are_up_and_allow_it() {
     nodes.nodes[..2].iter_mut().for_each(Server::respawn);
     let blocked = format!("[\"{}\"]", nodes.nodes[2].address());
     until("the leader reports the member that is down", || {
-        nodes.nodes[..2].iter().any(|node| read_log(node).contains(&blocked))
+        nodes.nodes[..2].iter().any(|node| node.log().contains(&blocked))
     });
     until("the version stays at 1", || nodes.nodes[..2].iter().all(|node| has_version(node, 1)));
     nodes.nodes[2].start_again();
     until("the version rises", || {
         nodes.nodes.iter().all(|node| has_version(node, SUPPORTED.into()))
     });
-    let (text, _) = run_status_command(&nodes.nodes[0]);
+    let text = nodes.nodes[0].run_command(&["status"]).stdout;
     assert!(text.contains(&format!("{SUPPORTED} (this node supports {SUPPORTED})")), "{text}");
 }
 
@@ -142,15 +133,13 @@ fn a_committed_command_of_a_newer_release_halts_the_node() {
     }
     nodes.nodes.iter_mut().for_each(Server::respawn);
     // The leader halts first, so the others may never learn that the entry is committed.
-    let mut halted = None;
-    until("a node halts", || {
+    let halted = until_some("a node halts", || {
         let ended = |node: &mut Server| node.wait_exit(std::time::Duration::ZERO).is_some();
-        halted = nodes.nodes.iter_mut().position(ended);
-        halted.is_some()
+        nodes.nodes.iter_mut().position(ended)
     });
-    let node = &mut nodes.nodes[halted.expect("a node")];
+    let node = &mut nodes.nodes[halted];
     assert_eq!(node.wait_exit(WAIT).and_then(|status| status.code()), Some(5));
-    let text = read_log(node);
+    let text = node.log();
     assert!(text.contains("unknown command") && text.contains("upgrade this node"), "{text}");
 }
 
@@ -179,7 +168,7 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     let has_diverged = |node: &Server| metric(node, "nacre_cluster_state_diverged") == Some(1.0);
     until("the node detects its divergence", || has_diverged(&nodes.nodes[2]));
     assert_eq!(metric(&nodes.nodes[2], MISMATCH_METRIC), Some(2.0));
-    assert!(!is_ready(&nodes.nodes[2]) && read_log(&nodes.nodes[2]).contains("tables=[Config]"));
+    assert!(!is_ready(&nodes.nodes[2]) && nodes.nodes[2].log().contains("tables=[Config]"));
     assert_eq!(nodes.content(2, "kept"), None, "a diverged node serves no configs");
     let mut backup = Command::new(binary());
     let backup = backup.args(["backup", "backup"]).current_dir(nodes.nodes[2].home()).output();
@@ -187,8 +176,8 @@ fn diverged_node_stops_serving_until_its_data_is_replaced() {
     assert!(report.contains("may be stale") && report.contains("diverged"), "{report}");
     for node in &nodes.nodes[..2] {
         until("the other nodes alert", || metric(node, MISMATCH_METRIC) == Some(1.0));
-        let (text, is_healthy) = run_status_command(node);
-        assert!(!is_healthy && text.contains("differs from this node's"), "{text}");
+        let text = node.run_command(&["status"]).into_result().unwrap_err();
+        assert!(text.contains("differs from this node's"), "{text}");
         assert!(!has_diverged(node));
         until("the other nodes stay ready", || is_ready(node));
     }
@@ -234,8 +223,7 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     let writers: Vec<_> = ports.into_iter().map(write).collect();
     for node in &mut nodes.nodes {
         await_digest_comparisons(node, 2);
-        node.kill();
-        node.start_again();
+        node.kill_and_restart();
     }
     // Write more than the log retains, so that an empty node needs a snapshot.
     let client = nodes.client(0);
@@ -253,12 +241,10 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     is_done.store(true, Ordering::Relaxed);
     writers.into_iter().for_each(|writer| writer.join().expect("a writer"));
     for node in &nodes.nodes {
-        assert!(!read_log(node).contains("state mismatch"), "{}", node.log_tail());
+        assert!(!node.log().contains("state mismatch"), "{}", node.log_tail());
     }
 }
 
 fn has_purged_log(node: &Server) -> bool {
-    let output = node.run_command(&["status", "--json"]).stdout;
-    let status: serde_json::Value = serde_json::from_slice(&output).expect("JSON");
-    status["store"]["log_purged"].is_u64()
+    node.run_command(&["status", "--json"]).json()["store"]["log_purged"].is_u64()
 }

@@ -1,6 +1,7 @@
 //! The console shows the whole cluster on any node.
 
 use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_testkit::grpc;
 use nacre_testkit::http::{get_json, send};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
@@ -82,8 +83,7 @@ fn subscriber_and_listener_lists_cover_all_nodes() {
         .map(|node| {
             let client_ip = format!("192.0.2.{node}");
             let profile = Profile { client_ip, ..Profile::for_module("config") };
-            let address = nodes.nodes[node].grpc_address();
-            let client = Client::connect(address, profile).expect("connect");
+            let client = grpc::client_as(&nodes.nodes[node], profile);
             let context = json!({"dataId": "settings", "group": "G", "tenant": "", "md5": ""});
             let body = json!({"listen": true, "configListenContexts": [context]}).to_string();
             client.call_raw("ConfigBatchListenRequest", body.as_bytes(), &[]).expect("listen");

@@ -1,10 +1,11 @@
 //! From cluster version 3 on, each core replicates its hash slots over its own peer connections.
 
-use nacre_client::{Client, Profile, ServiceName, instance, sorted_addrs};
+use crate::cluster::availability::connect;
+use nacre_client::{Client, ServiceName, instance, sorted_addrs};
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::server::Server;
-use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, wait_for, wait_until};
+use nacre_testkit::testbed::{STABLE_LEADER, Testbed, wait_for, wait_until};
 use nacre_testkit::wait::until;
 
 /// The number of test services, large enough that each core's replication link carries some.
@@ -159,11 +160,7 @@ fn blocked_core_links_raise_an_alert_until_they_reconnect() {
     // The per-core replication links open only once node 2 restarts without this version limit.
     bed[2].settings.push("nacre.cluster.max-version=2".to_owned());
     bed.start_three_nodes();
-    let [provider, reader] = [0, 1].map(|node| {
-        let mut client = Client::connect(bed[node].endpoint().grpc(), Profile::default()).unwrap();
-        client.set_call_timeout(DEADLINE);
-        client
-    });
+    let [provider, reader] = [0, 1].map(|node| connect(&bed, node));
     register_in_all_services(&provider, "10.0.0.1");
     wait_until("the control connection", || all_services_have_ips(&reader, &["10.0.0.1"]));
     bed.network.block_new_connections(0, 1);

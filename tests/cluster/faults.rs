@@ -2,22 +2,18 @@
 //! lost, no watcher receives an empty list, and all nodes converge after each fault.
 
 use crate::cluster::clients::{Clients, NodeAddresses, is_healthy};
+use nacre_testkit::agent::send_signal;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::random::{Random, env_number};
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
+use rustix::process::Signal;
 use std::fs;
-use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const DEFAULT_FAULTS: u64 = 6;
 const DOWN_MS_MAX: u64 = 2_000;
-
-fn send_signal(node: &Server, name: &str) {
-    let sent = Command::new("kill").args([name, &node.pid().to_string()]).status();
-    assert!(sent.expect("run kill").success());
-}
 
 fn kill_and_restart(node: &mut Server, downtime: Duration) -> &'static str {
     node.kill();
@@ -40,9 +36,9 @@ fn inject_fault(nodes: &mut Nodes, random: &mut Random) -> &'static str {
             "a node is restarted gracefully"
         }
         3 => {
-            send_signal(node, "-STOP");
+            send_signal(node.pid(), Signal::STOP);
             thread::sleep(duration);
-            send_signal(node, "-CONT");
+            send_signal(node.pid(), Signal::CONT);
             "a node is frozen"
         }
         4 => {

@@ -1,6 +1,7 @@
 //! Readiness, `nacre status` and the metrics report the true state of a member.
 
-use nacre_client::{Client, Profile, ServiceName, instance};
+use crate::cluster::availability::connect;
+use nacre_client::{ServiceName, instance};
 use nacre_testkit::testbed::disk::DiskFault;
 use nacre_testkit::testbed::{Testbed, assert_throughout, wait_for, wait_until};
 use std::time::Duration;
@@ -29,8 +30,7 @@ fn without_a_quorum_status_fails_and_the_node_stays_ready() {
 #[test]
 fn a_follower_with_a_frozen_disk_becomes_unready_and_sheds_its_clients() {
     let (mut bed, [leader, frozen, other]) = Testbed::start_cluster(&[]);
-    let client = Client::connect(bed[frozen].endpoint().grpc(), Profile::default());
-    let client = client.expect("connect");
+    let client = connect(&bed, frozen);
     bed[frozen].disk.set_fault(Some(DiskFault::Hung));
     let mut version = 0;
     wait_until("the follower to become unready", || {
@@ -65,8 +65,7 @@ fn a_restarted_node_is_not_ready_until_its_peers_reach_it() {
     bed.publish(leader, "app", "old");
     bed[restarted].terminate();
     bed.publish(leader, "app", "new");
-    let provider = Client::connect(bed[leader].endpoint().grpc(), Profile::default());
-    let provider = provider.expect("connect");
+    let provider = connect(&bed, leader);
     let service = ServiceName::public("orders");
     provider.register(&service, &instance("127.0.0.1", 80, &[])).expect("register");
 

@@ -1,10 +1,9 @@
 //! Linearizable config reads through every API.
 
-use nacre_client::http2::frame::{flag, kind};
-use nacre_client::raw::{RawPeer, header_block};
 use nacre_proto::typed::config::{GetConfigRequest, Key};
+use nacre_testkit::grpc;
 use nacre_testkit::http::send;
-use nacre_testkit::nodes::{Nodes, WAIT};
+use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
 use prost::Message;
@@ -32,21 +31,16 @@ fn read_via_http(node: &Server, path: &str) -> ReadResult {
 }
 
 fn read_via_nacos_grpc(nodes: &Nodes, node: usize) -> ReadResult {
-    let query = json!({"dataId": "d", "group": "g", "tenant": ""}).to_string();
-    let response = nodes.client(node).call_raw("ConfigQueryRequest", query.as_bytes(), &[]);
-    let response = response.expect("a response").json().expect("JSON");
+    let query = json!({"dataId": "d", "group": "g", "tenant": ""});
+    let response = grpc::call_json(&nodes.client(node), "ConfigQueryRequest", &query, &[]);
     (response["errorCode"] != 503).then(|| response.to_string())
 }
 
 fn read_via_typed_api(node: &Server) -> ReadResult {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "d".to_owned() };
     let request = GetConfigRequest { key: Some(key) }.encode_to_vec();
-    let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
-    let mut peer = RawPeer::handshake(node.grpc_address(), WAIT).expect("connect");
-    let headers = header_block("/nacre.config.v1.ConfigService/GetConfig");
-    peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
-    peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");
-    let response = peer.read_response(1, WAIT).expect("a response");
+    let path = "/nacre.config.v1.ConfigService/GetConfig";
+    let response = grpc::call_raw_typed(node, path, &request, &[]);
     let is_unavailable = response.header("grpc-status") == Some("14");
     (!is_unavailable).then(|| String::from_utf8_lossy(&response.data).into_owned())
 }

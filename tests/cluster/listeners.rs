@@ -1,12 +1,10 @@
 //! Without a quorum, a node does not notify config listeners that hold content it has never seen.
 
-use nacre_client::http2::frame::{flag, kind};
-use nacre_client::raw::{RawPeer, header_block};
 use nacre_proto::typed::config::{Key, WatchConfigRequest};
-use nacre_testkit::http;
 use nacre_testkit::nodes::{Nodes, WAIT};
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
+use nacre_testkit::{grpc, http};
 use prost::Message;
 use serde_json::json;
 
@@ -18,13 +16,9 @@ fn config_watch_grpc_status(node: &Server) -> Option<String> {
     let key = Key { namespace: String::new(), group: "g".to_owned(), data_id: "app".to_owned() };
     let request =
         WatchConfigRequest { key: Some(key), cached_md5: UNSEEN_MD5.into(), ..Default::default() };
-    let request = request.encode_to_vec();
-    let message = [&[0][..], &(request.len() as u32).to_be_bytes(), &request].concat();
-    let mut peer = RawPeer::handshake(node.grpc_address(), WAIT).expect("connect");
-    let headers = header_block("/nacre.config.v1.ConfigService/WatchConfig");
-    peer.send_frame(kind::HEADERS, flag::END_HEADERS, 1, &headers).expect("send");
-    peer.send_frame(kind::DATA, flag::END_STREAM, 1, &message).expect("send");
-    peer.read_response(1, WAIT).expect("the stream ends").header("grpc-status").map(Into::into)
+    let path = "/nacre.config.v1.ConfigService/WatchConfig";
+    let response = grpc::call_raw_typed(node, path, &request.encode_to_vec(), &[]);
+    response.header("grpc-status").map(Into::into)
 }
 
 fn long_poll(node: &Server, md5: &str, may_hold: bool) -> String {

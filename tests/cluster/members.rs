@@ -11,8 +11,7 @@ use std::time::Duration;
 /// Runs `nacre cluster` on a node. Returns its output and whether it succeeded.
 fn cluster_command(nodes: &Nodes, node: usize, arguments: &[&str]) -> (String, bool) {
     let output = nodes.nodes[node].run_command(&[&["cluster"], arguments].concat());
-    let text = [output.stdout, output.stderr].concat();
-    (String::from_utf8_lossy(&text).into_owned(), output.status.success())
+    (output.text, output.exit == 0)
 }
 
 fn member_addresses(nodes: &Nodes, node: usize) -> Vec<String> {
@@ -159,7 +158,6 @@ fn members_are_discovered_through_an_address_server() {
         (0..count).all(|node| cluster.content(node, "listed") == Some("1".into()))
     });
     let last = cluster.nodes.last_mut().expect("a node");
-    last.kill();
-    last.start_again();
+    last.kill_and_restart();
     until("the node catches up", || cluster.content(count - 1, "listed") == Some("1".into()));
 }

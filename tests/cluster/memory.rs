@@ -1,5 +1,6 @@
 //! The memory budget of a cluster is that of its smallest member.
 
+use nacre_testkit::grpc;
 use nacre_testkit::http::metric;
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::server::DATA_LIMIT;
@@ -22,8 +23,7 @@ fn writes_are_limited_by_the_smallest_members_memory_budget() {
     let (client, content) = (nodes.client(0), "x".repeat(500_000));
     let rejection = (0..300).find_map(|number| {
         let body = json!({"dataId": format!("d{number}"), "group": "g", "content": content});
-        let response = client.call_raw("ConfigPublishRequest", body.to_string().as_bytes(), &[]);
-        let message = response.unwrap().json().unwrap();
+        let message = grpc::call_json(&client, "ConfigPublishRequest", &body, &[]);
         message["message"].as_str().map(|message| (number, message.to_owned()))
     });
     let (stored, message) = rejection.expect("150 MB do not fit");

@@ -129,8 +129,7 @@ fn concurrent_edits_of_the_member_file_do_not_change_membership() {
             });
         }
         for node in 0..3 {
-            nodes.nodes[node].kill();
-            nodes.nodes[node].start_again();
+            nodes.nodes[node].kill_and_restart();
             let all = || (0..3).all(|node| members(&nodes, node) == 3);
             until("each node lists all members", all);
             println!("node {node} was killed and is a member as before");

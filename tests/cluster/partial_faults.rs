@@ -11,6 +11,7 @@ use nacre_testkit::http::{Client as HttpClient, Response};
 use nacre_testkit::server::binary;
 use nacre_testkit::testbed::firewall::{ConnectionKind, Rule};
 use nacre_testkit::testbed::{DEADLINE, STABLE_LEADER, Testbed, assert_throughout, wait_until};
+use nacre_testkit::tool;
 use std::process::Command;
 use std::time::Duration;
 
@@ -96,9 +97,8 @@ fn assert_lists_are_served_only_to_operators(bed: &Testbed, node: usize) {
 fn assert_cli_skips_unready_node(bed: &Testbed, unready: usize, ready: usize) {
     let servers =
         [unready, ready].map(|node| bed[node].endpoint().http_address().to_string()).join(",");
-    let output = Command::new(binary()).args(["service", "list", "--server", &servers]).output();
-    let output = output.expect("run nacre");
-    assert!(String::from_utf8_lossy(&output.stdout).contains("orders"), "{output:?}");
+    let output = tool::run(Command::new(binary()).args(["service", "list", "--server", &servers]));
+    assert!(output.stdout.contains("orders"), "{}", output.text);
 }
 
 /// Asserts that subscribing raises the list's revision. The subscriber may have come from an

@@ -1,8 +1,8 @@
 //! A password reset on one node revokes tokens and closes connections on all of them.
 
-use nacre_testkit::http;
 use nacre_testkit::nodes::{Nodes, WAIT};
-use nacre_testkit::wait::until;
+use nacre_testkit::wait::{until, until_some};
+use nacre_testkit::{grpc, http};
 use serde_json::{Value, json};
 
 #[test]
@@ -15,12 +15,8 @@ fn password_reset_revokes_tokens_on_every_node() {
     };
     let login = |password: &str| {
         let target = format!("/v1/auth/login?username=nacos&password={password}");
-        let mut response = None;
-        until("a login", || {
-            response = send(0, "POST", &target, "");
-            response.is_some()
-        });
-        response.expect("a response")["accessToken"].as_str().expect("a token").to_owned()
+        let response = until_some("a login", || send(0, "POST", &target, ""));
+        response["accessToken"].as_str().expect("a token").to_owned()
     };
     let renews = |node, token: &str| send(node, "POST", "/v1/auth/login", token).is_some();
     until("an administrator", || {
@@ -31,10 +27,10 @@ fn password_reset_revokes_tokens_on_every_node() {
         until("the node accepts the token", || renews(node, &old));
         let client = nodes.client(node);
         let context = json!({"group": "g", "dataId": "d", "md5": ""});
-        let listen = json!({"listen": true, "configListenContexts": [context]}).to_string();
+        let listen = json!({"listen": true, "configListenContexts": [context]});
         let headers = [("accessToken", &*old)];
-        let response = client.call_raw("ConfigBatchListenRequest", listen.as_bytes(), &headers);
-        assert_eq!(response.expect("a response").json().expect("JSON")["resultCode"], 200);
+        let response = grpc::call_json(&client, "ConfigBatchListenRequest", &listen, &headers);
+        assert_eq!(response["resultCode"], 200);
         client
     });
     until("the reset", || {

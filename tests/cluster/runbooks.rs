@@ -2,6 +2,7 @@
 //! `tests/packages/containers.py`.
 
 use nacre_testkit::testbed::Testbed;
+use nacre_testkit::tool::run_ok;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -51,10 +52,7 @@ fn execute_line(bed: &mut Testbed, node: usize, line: &str) {
             let mut shell = Command::new("sh");
             shell.args(["-euc", &format!("nacre() {{ \"$BINARY\" \"$@\"; }}; {script}")]);
             shell.env("BINARY", &bed[node].binary).env("DATA", &bed[node].data);
-            let output =
-                shell.env("BACKUPS", backup_directory(bed, node)).output().expect("run sh");
-            let error = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success(), "`{line}` failed on node {node}: {error}");
+            run_ok(shell.env("BACKUPS", backup_directory(bed, node)));
         }
     }
 }

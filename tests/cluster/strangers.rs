@@ -38,8 +38,7 @@ fn cluster_secret_is_rotated_without_downtime() {
             nodes.nodes.iter().all(|node| reloads(node.log_tail()) == step)
         });
     }
-    nodes.nodes[1].kill();
-    nodes.nodes[1].start_again();
+    nodes.nodes[1].kill_and_restart();
     until("the quorum is restored", || nodes.publish(1, "still", "here"));
     nodes.set_secret("short");
     let keeps_previous = |log: String| {

@@ -3,9 +3,10 @@
 
 use crate::crash::configs::{WriteResult, connect, publish_sized, until};
 use crate::crash::shim;
-use nacre_client::{Client, Profile, ServiceName, instance};
-use nacre_testkit::http;
+use nacre_client::{ServiceName, instance};
 use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::tool::run_ok;
+use nacre_testkit::{grpc, http};
 use serde_json::json;
 use std::fs;
 use std::path::PathBuf;
@@ -44,8 +45,7 @@ impl SkewedServer {
 
     /// Registers an instance, and returns the `lastRefTime` that a subscriber then receives.
     fn bump_revision(&self) -> i64 {
-        let client = Client::connect(self.server.grpc_address(), Profile::default());
-        let client = client.expect("connect");
+        let client = grpc::client(&self.server);
         let service = ServiceName::public("timed");
         client.register(&service, &instance("10.0.0.1", 1, &[])).expect("register");
         client.subscribe(&service, "").expect("subscribe").last_ref_time
@@ -138,8 +138,7 @@ fn a_corrected_clock_makes_valid_tokens_work_again() {
 fn revisions_track_the_clock_and_do_not_decrease_after_a_restore() {
     let Some(mut shifted) = SkewedServer::start(0) else { return };
     for _ in 0..2 {
-        shifted.server.kill();
-        shifted.server.start_again();
+        shifted.server.kill_and_restart();
     }
     assert!(shifted.bump_revision() < system_time_ms() + 10_000);
 
@@ -150,10 +149,8 @@ fn revisions_track_the_clock_and_do_not_decrease_after_a_restore() {
     shifted.set_shift(0);
     let (data, backup) = (shifted.server.home().join("data"), Directory::new("clock-backup"));
     let run = |command: &str| {
-        let mut tool = Command::new(binary());
-        tool.arg(command).arg(backup.path().join("backup")).arg("--data").arg(&data);
-        let output = tool.output().expect("run nacre");
-        assert!(output.status.success(), "{output:?}");
+        let path = backup.path().join("backup");
+        run_ok(Command::new(binary()).arg(command).arg(path).arg("--data").arg(&data));
     };
     run("backup");
     fs::remove_dir_all(&data).expect("lose the data directory");

@@ -47,8 +47,7 @@ fn assert_rejects_until_space_is_freed(reserve_bytes: u64, resume_bytes: u64) {
     until("writes come back", || published.publish_next(&client) == WriteResult::Done);
     until("the gauge", || metric(&server, "nacre_store_read_only") == 0.0);
     assert_still_serves(&server, &published);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_still_serves(&server, &published);
 }
 
@@ -72,8 +71,7 @@ fn server_restarts_and_serves_reads_on_a_full_disk() {
     assert_eq!(published.publish_until_rejected(&client, PUBLISHES_MAX), FULL);
     // Fill the disk to the last byte.
     let _ = fs::write(mount.data_dir().join("more"), vec![1; DISK_BYTES as usize]);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_still_serves(&server, &published);
     remove_ballast(&mount);
     let client = connect(server.grpc_address()).expect("connect");
@@ -98,8 +96,7 @@ fn instances_that_changed_on_a_full_disk_are_saved_when_there_is_space() {
     until("the partial snapshot is removed", || !mount.data_dir().join("instances.part").exists());
     remove_ballast(&mount);
     until("the next snapshot", || metric(&server, SNAPSHOTS) == 2.0);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
     assert_eq!(client.query(&ServiceName::public("s"), "", false).expect("query").hosts.len(), 500);
 }

@@ -203,9 +203,7 @@ impl KillTest {
             assert_eq!(query_stored_number(&client, key), *expected, "{key}, settled long ago");
         }
         self.server.kill();
-        let verified = self.server.run_command(&["verify"]);
-        let text = String::from_utf8_lossy(&verified.stdout);
-        assert!(verified.status.success(), "{text}");
+        self.server.run_command(&["verify"]).expect_ok();
         eprintln!("{kills} kills, {} new keys: {:?}", self.final_values.len(), self.stats);
         assert!(self.stats.acknowledged as u64 > kills, "too few acknowledged writes");
     }

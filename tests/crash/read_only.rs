@@ -15,9 +15,7 @@ fn read_only_file_system_rejects_writes_until_repair_and_restart() {
     let mut server = Server::start_in(mount.home_dir(), &settings, &[]);
     let client = connect(server.grpc_address()).expect("connect");
     let mut published = PublishedConfigs::default();
-    for _ in 0..20 {
-        assert_eq!(published.publish_next(&client), WriteResult::Done);
-    }
+    published.publish_ok(&client, 20);
     mount.trigger_fs_error();
     assert_eq!(published.publish_until_rejected(&client, 20), FAILED);
     until("the gauge", || metric(&server, "nacre_store_latched") == 1.0);

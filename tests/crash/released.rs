@@ -4,6 +4,7 @@
 use flate2::read::GzDecoder;
 use nacre_testkit::http::{get_text, send, send_ok};
 use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::tool::run_ok;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -23,12 +24,7 @@ fn unpack_store(version: &str) -> Directory {
 }
 
 fn run_nacre(home: &Directory, arguments: &[&str]) -> String {
-    let mut command = Command::new(binary());
-    let output = command.args(arguments).arg("--data").arg(home.path().join("data")).output();
-    let output = output.expect("run the tool");
-    let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    assert!(output.status.success(), "{arguments:?}: {text}");
-    text
+    run_ok(Command::new(binary()).args(arguments).arg("--data").arg(home.path().join("data")))
 }
 
 fn assert_response_contains(server: &Server, path: &str, expected: &[&str]) {

@@ -36,6 +36,13 @@ impl PublishedConfigs {
         outcome
     }
 
+    #[track_caller]
+    pub fn publish_ok(&mut self, client: &Client, writes: usize) {
+        for _ in 0..writes {
+            assert_eq!(self.publish_next(client), WriteResult::Done);
+        }
+    }
+
     pub fn publish_until_rejected(&mut self, client: &Client, max_writes: usize) -> String {
         for _ in 0..max_writes {
             if let WriteResult::Rejected(message) = self.publish_next(client) {

@@ -20,9 +20,7 @@ fn failed_fsync_rejects_writes_until_a_restart() {
     let mut server = Server::start_in(home, &[], &environment);
     let client = connect(server.grpc_address()).expect("connect");
     let mut published = PublishedConfigs::default();
-    for _ in 0..20 {
-        assert_eq!(published.publish_next(&client), WriteResult::Done);
-    }
+    published.publish_ok(&client, 20);
     fs::write(&fault, "").expect("break fsync");
     // The fsync of this write failed, so its result is unknown.
     assert!(matches!(published.publish_next(&client), WriteResult::Unknown(_)));
@@ -34,8 +32,7 @@ fn failed_fsync_rejects_writes_until_a_restart() {
     fs::remove_file(&fault).expect("repair fsync");
     assert_eq!(published.publish_next(&client), WriteResult::Rejected(FAILED.to_owned()));
     assert_eq!(metric(&server, "nacre_store_latched"), 1.0);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_still_serves(&server, &published);
     let client = connect(server.grpc_address()).expect("connect");
     assert_eq!(published.publish_next(&client), WriteResult::Done);
@@ -51,9 +48,7 @@ fn restart_does_not_trust_page_cache_after_failed_fsync() {
     let client = connect(server.grpc_address()).expect("connect");
     // Publish small configs, so that the next write goes to the disk blocks that will fail.
     let mut published = PublishedConfigs::with_size(1_000);
-    for _ in 0..5 {
-        assert_eq!(published.publish_next(&client), WriteResult::Done);
-    }
+    published.publish_ok(&client, 5);
     mount.fail_blocks_after("raft/log.wal");
     assert!(matches!(published.publish_next(&client), WriteResult::Unknown(_)));
     assert_eq!(published.publish_until_rejected(&client, 20), FAILED);
@@ -62,9 +57,7 @@ fn restart_does_not_trust_page_cache_after_failed_fsync() {
     server.start_again();
     published.assert_stored(&connect(server.grpc_address()).expect("connect"));
     let client = connect(server.grpc_address()).expect("connect");
-    for _ in 0..5 {
-        assert_eq!(published.publish_next(&client), WriteResult::Done);
-    }
+    published.publish_ok(&client, 5);
     let after = mount.simulate_power_cut();
     server.kill();
     let server = Server::start_in(after.home_dir(), &settings, &[]);

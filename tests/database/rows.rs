@@ -60,13 +60,13 @@ pub fn deletion_by_nacos_2_takes_effect_without_a_database_write(engine: &mut Da
     let mut node = start_node(engine, &[]);
     let names = ["deleted", "published", "restored"];
     names.iter().for_each(|name| publish_ok(&node, name, "ours"));
-    assert_eq!(status_exit_code(&node), Some(0));
+    assert_eq!(node.run_command(&["status"]).exit, 0);
     names.iter().for_each(|name| nacos::delete_config(engine, "", name));
     for name in names {
         wait_for_content(&node, name, None);
     }
     until("the rows are reported", || status(&node).contains("PROBLEMS (3)"));
-    assert_eq!(status_exit_code(&node), Some(1));
+    assert_eq!(node.run_command(&["status"]).exit, 1);
     assert_eq!(engine.sql("SELECT tenant_id FROM config_info"), ["public"; 3]);
     assert_eq!(engine.sql("SELECT COUNT(*) FROM his_config_info"), ["9"]);
     node.terminate();
@@ -81,7 +81,7 @@ pub fn deletion_by_nacos_2_takes_effect_without_a_database_write(engine: &mut Da
     assert_eq!(rows, ["again", "again", "ours", "ours"]);
     let kept = "SELECT content FROM his_config_info WHERE tenant_id = 'public' AND op_type = 'D'";
     assert_eq!(engine.sql(kept), ["ours"; 2]);
-    until("no problem is left", || status_exit_code(&node) == Some(0));
+    until("no problem is left", || node.run_command(&["status"]).exit == 0);
 }
 
 pub fn a_restored_row_survives_a_restart(engine: &mut DatabaseServer) {

@@ -1,14 +1,14 @@
 //! Startup with an unusable database.
 
 use crate::database::support::*;
+use nacre_testkit::certificates::as_strs;
 use nacre_testkit::database::DatabaseServer;
 use nacre_testkit::hosts_file::binary_with_hosts;
-use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::server::{Directory, Server, free_port, setting_args};
 
 /// Starts a node that must exit with an error, and returns the end of its log.
 pub fn failed_start_log(settings: &[String], more: &[&str]) -> String {
-    let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
+    let arguments = [as_strs(settings), setting_args(more)].concat();
     let mut node = Server::spawn_on(free_port(), &arguments);
     let status = node.wait_exit(WAIT).expect("the node exits");
     assert!(!status.success());
@@ -40,8 +40,7 @@ pub fn every_address_of_the_host_is_tried(engine: &mut DatabaseServer) {
     let Some(binary) = binary_with_hosts(directory.path(), entries) else { return };
     let settings: Vec<_> =
         engine.settings().iter().map(|it| it.replace("127.0.0.1", "database")).collect();
-    let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let mut node = Server::spawn_with_binary(binary, free_port(), &arguments);
+    let mut node = Server::spawn_with_binary(binary, free_port(), &as_strs(&settings));
     node.wait_ready();
     publish_ok(&node, "key", "value");
 }
@@ -59,8 +58,7 @@ pub fn failed_startup_logs_the_cause(engine: &mut DatabaseServer) {
     let log = failed_start_log(&settings, &["nacre.database.patience=1500"]);
     assert!(log.contains("connect to the database within 1 s"), "{log}");
     // The node waits for a database that starts later.
-    let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    let mut node = Server::spawn_on(free_port(), &arguments);
+    let mut node = Server::spawn_on(free_port(), &as_strs(&settings));
     until("the cause is logged", || node.log_tail().contains("the database is unavailable"));
     engine.start_again();
     node.wait_ready();

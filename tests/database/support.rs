@@ -1,28 +1,23 @@
 //! Shared helpers for calling a node's HTTP API.
 
+use nacre_testkit::certificates::as_strs;
 use nacre_testkit::database::DatabaseServer;
 pub use nacre_testkit::http::metric;
-use nacre_testkit::http::{Response, send_with};
-use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::http::{FORM, Response, send_with};
+use nacre_testkit::server::{Directory, Server, setting_args};
 pub use nacre_testkit::wait::{WAIT, until};
 use std::time::Duration;
 
 pub fn start_node(engine: &DatabaseServer, more: &[&str]) -> Server {
-    let settings = engine.settings();
-    let mut arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    arguments.extend(more.iter().flat_map(|setting| ["-D", setting]));
-    Server::start_with(&arguments)
+    Server::start_with(&[as_strs(&engine.settings()), setting_args(more)].concat())
 }
 
 pub fn start_node_with_env(engine: &DatabaseServer, variable: (&str, &str)) -> Server {
-    let settings = engine.settings();
-    let arguments: Vec<&str> = settings.iter().map(String::as_str).collect();
-    Server::start_in(Directory::new("node"), &arguments, &[variable])
+    Server::start_in(Directory::new("node"), &as_strs(&engine.settings()), &[variable])
 }
 
 pub fn call(node: &Server, method: &str, target: &str, form: &str) -> Response {
-    let lines = "content-type: application/x-www-form-urlencoded\r\n";
-    send_with(node, method, target, lines, form.as_bytes())
+    send_with(node, method, target, FORM, form.as_bytes())
 }
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
@@ -65,11 +60,7 @@ pub fn publish_with(node: &Server, header: &str, form: &str) -> Response {
 }
 
 pub fn status(node: &Server) -> String {
-    String::from_utf8_lossy(&node.run_command(&["status"]).stdout).into_owned()
-}
-
-pub fn status_exit_code(node: &Server) -> Option<i32> {
-    node.run_command(&["status"]).status.code()
+    node.run_command(&["status"]).stdout
 }
 
 /// Waits until the node has polled all database tables again. No config is changed.

@@ -2,29 +2,29 @@
 //!
 //! Each target runs for NACRE_FUZZ_SECONDS (default 2). NACRE_FUZZ_SEED replays a printed seed.
 
+use nacre_testkit::random::Random;
 use nacre_transport::grpc::{CallKind, Codec, Connection, Limits, Message};
 use nacre_transport::http2::hpack::decode::DecodeBuffers;
 use nacre_transport::http2::hpack::{self, Atoms, Head, Table, huffman};
 
-use super::oracle::SeededRng;
 use super::support::*;
 
 #[allow(clippy::disallowed_methods, reason = "a time budget needs a clock")]
-fn run_fuzz(target: &str, mut round: impl FnMut(&mut SeededRng)) {
+fn run_fuzz(target: &str, mut round: impl FnMut(&mut Random)) {
     let env_number =
         |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let budget = std::time::Duration::from_secs(env_number("NACRE_FUZZ_SECONDS").unwrap_or(2));
     let start = std::time::Instant::now();
     if let Some(seed) = env_number("NACRE_FUZZ_SEED") {
-        return round(&mut SeededRng(seed));
+        return round(&mut Random::new(seed));
     }
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap();
-    let mut seeds = SeededRng(since.as_nanos() as u64);
+    let mut seeds = Random::new(since.as_nanos() as u64);
     let mut rounds = 0u64;
     while start.elapsed() < budget {
-        let seed = seeds.next();
+        let seed = seeds.next_u64();
         let result = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-            round(&mut SeededRng(seed));
+            round(&mut Random::new(seed));
         }));
         if let Err(panic) = result {
             eprintln!("{target}: NACRE_FUZZ_SEED={seed}");
@@ -35,40 +35,40 @@ fn run_fuzz(target: &str, mut round: impl FnMut(&mut SeededRng)) {
     println!("{target}: {rounds} rounds");
 }
 
-fn random_bytes(random: &mut SeededRng, bound: usize) -> Vec<u8> {
-    (0..random.below(bound)).map(|_| random.next() as u8).collect()
+fn random_bytes(random: &mut Random, bound: usize) -> Vec<u8> {
+    (0..random.index(bound)).map(|_| random.next_u64() as u8).collect()
 }
 
 /// Generates a random HTTP/2 frame, which is valid in most cases.
-fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
-    let stream = match random.below(8) {
+fn random_frame(random: &mut Random, open: &mut u32) -> Vec<u8> {
+    let stream = match random.index(8) {
         0 => 0,
-        1 => random.below(12) as u32,
-        _ => (*open).saturating_sub(2 * random.below(4) as u32),
+        1 => random.index(12) as u32,
+        _ => (*open).saturating_sub(2 * random.index(4) as u32),
     };
-    match random.below(22) {
+    match random.index(22) {
         0..=3 => {
             *open += 2;
-            let path = ["/unary", "/bidi", "/nowhere", "/health"][random.below(4)];
+            let path = ["/unary", "/bidi", "/nowhere", "/health"][random.index(4)];
             let more = [("grpc-encoding", "gzip"), ("grpc-timeout", "1m"), ("content-length", "9")];
-            call_headers_with(*open, path, &more[..random.below(6).saturating_sub(2)])
+            call_headers_with(*open, path, &more[..random.index(6).saturating_sub(2)])
         }
         4..=9 => {
             let bytes = random_bytes(random, 40);
             let mut body = grpc_message(&bytes);
-            if random.below(6) == 0 && !body.is_empty() {
-                let at = random.below(body.len());
-                body[at] ^= 1 << random.below(8);
+            if random.index(6) == 0 && !body.is_empty() {
+                let at = random.index(body.len());
+                body[at] ^= 1 << random.index(8);
             }
-            body.truncate(random.below(body.len() * 3));
-            let flags = [0, 0, END_STREAM, PADDED][random.below(4)];
+            body.truncate(random.index(body.len() * 3));
+            let flags = [0, 0, END_STREAM, PADDED][random.index(4)];
             frame(DATA, flags, stream, &body)
         }
         10 => frame(DATA, END_STREAM, stream, &[]),
-        11 => window_update(stream, random.below(100_000) as u32),
-        12 => settings_frame(random.below(8) as u16, random.below(100_000) as u32),
+        11 => window_update(stream, random.index(100_000) as u32),
+        12 => settings_frame(random.index(8) as u16, random.index(100_000) as u32),
         13 => frame(SETTINGS, ACK, 0, &[]),
-        14 => frame(PING, random.below(2) as u8, 0, &[7; 8]),
+        14 => frame(PING, random.index(2) as u8, 0, &[7; 8]),
         15 => frame(RST_STREAM, 0, stream, &8u32.to_be_bytes()),
         16 => frame(PRIORITY, 0, stream, &[0, 0, 0, 1, 9]),
         17 => {
@@ -80,8 +80,13 @@ fn random_frame(random: &mut SeededRng, open: &mut u32) -> Vec<u8> {
             [first, frame(CONTINUATION, END_HEADERS, *open, &block)].concat()
         }
         18 => frame(0xf0, 0xff, stream, &random_bytes(random, 30)),
-        19 => frame(HEADERS, random.next() as u8, stream, &random_bytes(random, 60)),
-        20 => frame(random.below(10) as u8, random.next() as u8, stream, &random_bytes(random, 30)),
+        19 => frame(HEADERS, random.next_u64() as u8, stream, &random_bytes(random, 60)),
+        20 => frame(
+            random.index(10) as u8,
+            random.next_u64() as u8,
+            stream,
+            &random_bytes(random, 30),
+        ),
         _ => random_bytes(random, 30),
     }
 }
@@ -105,10 +110,10 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
         }
     }
     // Replies, timeouts and stream closures in random order must work in every state.
-    let mut random = SeededRng(reply_seed);
+    let mut random = Random::new(reply_seed);
     for (stream, method, text) in std::mem::take(&mut service.messages) {
         let (codec, out) = (&mut codec, &mut out);
-        match (method.kind, random.below(4)) {
+        match (method.kind, random.index(4)) {
             (CallKind::Unary, 0..=2) => {
                 connection.reply(stream, Message::from_slice(&text), codec, out)
             }
@@ -119,7 +124,7 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
             _ => connection.fail(stream, nacre_transport::grpc::Status::Aborted, "x", codec, out),
         };
     }
-    if end.is_none() && random.below(2) == 0 {
+    if end.is_none() && random.index(2) == 0 {
         let _ = connection.check_deadlines(70_000, &mut codec, &mut out, &mut service);
     }
     connection.reset_bidi_streams(&mut codec, &mut out);
@@ -131,19 +136,19 @@ fn feed_chunks(chunks: &[&[u8]], reply_seed: u64) -> (Vec<u8>, Vec<String>, Opti
     (out, service.events, end)
 }
 
-fn split_randomly<'a>(bytes: &'a [u8], random: &mut SeededRng) -> Vec<&'a [u8]> {
+fn split_randomly<'a>(bytes: &'a [u8], random: &mut Random) -> Vec<&'a [u8]> {
     let (mut rest, mut chunks) = (bytes, Vec::new());
-    let longest = 1 + random.below(60);
+    let longest = 1 + random.index(60);
     while !rest.is_empty() {
-        let (chunk, tail) = rest.split_at((1 + random.below(longest)).min(rest.len()));
+        let (chunk, tail) = rest.split_at((1 + random.index(longest)).min(rest.len()));
         chunks.push(chunk);
         rest = tail;
     }
     chunks
 }
 
-fn assert_independent_of_chunking(bytes: &[u8], random: &mut SeededRng) {
-    let reply_seed = random.next();
+fn assert_independent_of_chunking(bytes: &[u8], random: &mut Random) {
+    let reply_seed = random.next_u64();
     let whole = feed_chunks(&[bytes], reply_seed);
     let chunked = feed_chunks(&split_randomly(bytes, random), reply_seed);
     assert_eq!(
@@ -158,7 +163,7 @@ fn server_output_for_random_frames_is_independent_of_chunking() {
     run_fuzz("frames", |random| {
         let mut bytes = [PREFACE, &frame(SETTINGS, 0, 0, &[])].concat();
         let mut open = 1;
-        for _ in 0..1 + random.below(60) {
+        for _ in 0..1 + random.index(60) {
             bytes.extend(random_frame(random, &mut open));
         }
         assert_independent_of_chunking(&bytes, random);
@@ -181,13 +186,13 @@ fn server_output_for_corrupted_captures_is_independent_of_chunking() {
         })
         .collect();
     run_fuzz("damaged captures", |random| {
-        let mut bytes = clean[random.below(2)].clone();
-        for _ in 0..random.below(4) {
-            let at = 24 + random.below(bytes.len() - 24);
-            match random.below(3) {
-                0 => bytes[at] ^= 1 << random.below(8),
-                1 => drop(bytes.drain(at..(at + random.below(40)).min(bytes.len()))),
-                _ => bytes.insert(at, random.next() as u8),
+        let mut bytes = clean[random.index(2)].clone();
+        for _ in 0..random.index(4) {
+            let at = 24 + random.index(bytes.len() - 24);
+            match random.index(3) {
+                0 => bytes[at] ^= 1 << random.index(8),
+                1 => drop(bytes.drain(at..(at + random.index(40)).min(bytes.len()))),
+                _ => bytes.insert(at, random.next_u64() as u8),
             }
         }
         assert_independent_of_chunking(&bytes, random);
@@ -200,9 +205,9 @@ fn random_header_blocks_stay_within_limits() {
         let mut atoms = Atoms::new(1 << 20);
         let mut table = Table::default();
         let (mut strings, mut head) = (DecodeBuffers::default(), Head::default());
-        for _ in 0..random.below(20) {
+        for _ in 0..random.index(20) {
             let mut block = random_bytes(random, 100);
-            if random.below(2) == 0 {
+            if random.index(2) == 0 {
                 let value = random_bytes(random, 100);
                 hpack::encode::write_indexed_literal(&mut block, b"name", &value);
             }
@@ -245,7 +250,7 @@ fn grpc_messages_arrive_intact_with_any_http2_framing() {
     run_fuzz("grpc messages", |random| {
         let mut body = Vec::new();
         let mut expected = Vec::new();
-        for _ in 0..random.below(6) {
+        for _ in 0..random.index(6) {
             let bytes = random_bytes(random, 90);
             body.extend(grpc_message(&bytes));
             expected.push(bytes);
@@ -253,7 +258,7 @@ fn grpc_messages_arrive_intact_with_any_http2_framing() {
         let mut wire = TestConnection::new();
         wire.send(call_headers(1, "/bidi"));
         for chunk in split_randomly(&body, random) {
-            let pad = random.below(5) as u8;
+            let pad = random.index(5) as u8;
             let bytes = match pad {
                 0 => frame(DATA, 0, 1, chunk),
                 _ => frame(DATA, PADDED, 1, &[&[pad][..], chunk, &[0; 5][..pad.into()]].concat()),

@@ -7,7 +7,7 @@
 use super::support::RecordingService;
 use nacre_transport::grpc::{Codec, Connection, Message, Outcome};
 
-fn from_hex(hex: &str) -> Vec<u8> {
+pub fn from_hex(hex: &str) -> Vec<u8> {
     hex.as_bytes()
         .chunks(2)
         .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap())

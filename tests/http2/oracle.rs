@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use h2::client;
 use http::{HeaderName, HeaderValue, Request};
+use nacre_testkit::random::Random;
 use nacre_transport::grpc::{CallKind, Codec, Connection, Message};
 use nacre_transport::http2::hpack::{HeaderBlock, encode};
 use nacre_transport::http2::{self, Event};
@@ -10,34 +11,21 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 
 use super::support::{RecordingService, grpc_message, test_limits};
 
-pub struct SeededRng(pub u64);
-
-impl SeededRng {
-    pub fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        nacre_testkit::random::mix(self.0)
-    }
-
-    pub fn below(&mut self, bound: usize) -> usize {
-        (self.next() % bound as u64) as usize
-    }
-}
-
 type HeaderFields = Vec<(String, String)>;
 
 /// Random fields: some repeat and are indexed, some are new, some are long.
-fn random_fields(random: &mut SeededRng) -> HeaderFields {
-    (0..random.below(12))
+fn random_fields(random: &mut Random) -> HeaderFields {
+    (0..random.index(12))
         .map(|_| {
-            let name = format!("x-{}", random.below(6));
-            let length = match random.below(10) {
+            let name = format!("x-{}", random.index(6));
+            let length = match random.index(10) {
                 0 => 0,
                 1 => 300,
-                _ => 1 + random.below(20),
+                _ => 1 + random.index(20),
             };
-            let value: String = match random.below(3) {
-                0 => format!("steady-{}", random.below(4)),
-                _ => (0..length).map(|_| char::from(b'!' + random.below(94) as u8)).collect(),
+            let value: String = match random.index(3) {
+                0 => format!("steady-{}", random.index(4)),
+                _ => (0..length).map(|_| char::from(b'!' + random.index(94) as u8)).collect(),
             };
             (name, value)
         })
@@ -86,7 +74,7 @@ fn block_on(test: impl Future<Output = ()>) {
 fn headers_interoperate_with_h2_in_both_directions() {
     for seed in 0..20 {
         block_on(async move {
-            let mut random = SeededRng(seed);
+            let mut random = Random::new(seed);
             let sent: Vec<HeaderFields> = (0..100).map(|_| random_fields(&mut random)).collect();
             let responses: Vec<HeaderFields> =
                 (0..100).map(|_| random_fields(&mut random)).collect();
@@ -170,8 +158,8 @@ async fn serve_echo(mut io: DuplexStream) {
 }
 
 async fn assert_echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
-    let mut random = SeededRng(seed);
-    let body: Vec<u8> = (0..random.below(200_000)).map(|_| random.next() as u8).collect();
+    let mut random = Random::new(seed);
+    let body: Vec<u8> = (0..random.index(200_000)).map(|_| random.next_u64() as u8).collect();
     let request = Request::post("http://localhost/unary")
         .header("content-type", "application/grpc")
         .header("te", "trailers");
@@ -179,7 +167,7 @@ async fn assert_echo_call(mut send: client::SendRequest<Bytes>, seed: u64) {
     let (response, mut stream) = send.send_request(request.body(()).unwrap(), false).unwrap();
     let mut rest = Bytes::from(grpc_message(&body));
     while !rest.is_empty() {
-        stream.reserve_capacity(rest.len().min(1 + random.below(30_000)));
+        stream.reserve_capacity(rest.len().min(1 + random.index(30_000)));
         let capacity =
             std::future::poll_fn(|task| stream.poll_capacity(task)).await.unwrap().unwrap();
         stream.send_data(rest.split_to(capacity.min(rest.len())), false).unwrap();

@@ -1,5 +1,6 @@
 //! Tests how much memory an idle HTTP/2 connection uses.
 
+use super::golden::from_hex;
 use super::support::{END_HEADERS, HEADERS, RecordingService, final_data_frame, frame};
 use nacre_transport::grpc::{CallKind, Codec, Connection, Message};
 use nacre_transport::http2::hpack::encode;
@@ -9,10 +10,6 @@ use nacre_transport::http2::hpack::encode;
 const IDLE_BYTES_MAX: usize = 352;
 /// Maximum memory of a long-lived Go client's connection, with an HPACK table full of timeouts.
 const IDLE_FULL_TABLE_BYTES_MAX: usize = 800;
-
-fn from_hex(hex: &str) -> Vec<u8> {
-    (0..hex.len() / 2).map(|at| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).unwrap()).collect()
-}
 
 /// Replays the client frames of a packet capture, echoing each message as a response or a push.
 fn replay_client_frames(capture: &str, codec: &mut Codec) -> Connection {

@@ -1,8 +1,10 @@
 //! A real kube-apiserver with etcd, shared by all tests of the process.
 
 use nacre_testkit::http::{Client, Error};
+use nacre_testkit::prepared::prepare;
 use nacre_testkit::server::{Directory, free_port};
 use nacre_testkit::skip::skipped;
+use nacre_testkit::tool::run_ok;
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::path::PathBuf;
@@ -32,7 +34,7 @@ impl ApiServer {
     pub fn shared() -> Option<&'static Self> {
         static SHARED: OnceLock<Result<ApiServer, String>> = OnceLock::new();
         SHARED
-            .get_or_init(|| install_binaries().map(Self::start))
+            .get_or_init(|| prepare("kubernetes", &[]).map(|path| Self::start(path.trim().into())))
             .as_ref()
             .inspect_err(|reason| skipped(reason))
             .ok()
@@ -172,22 +174,11 @@ impl ApiServer {
     /// Compacts etcd's history, so that no watch of Services can resume.
     pub fn compact_etcd(&self) {
         let (_, list) = self.request("GET", "/api/v1/services?limit=1", None);
-        let output = Command::new(self.binaries.join("etcdctl"))
-            .arg(format!("--endpoints=127.0.0.1:{}", self.etcd_port))
-            .args(["--dial-timeout=90s", "--command-timeout=90s", "compact"])
-            .arg(list["metadata"]["resourceVersion"].as_str().expect("a revision"))
-            .output()
-            .expect("run etcdctl");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    }
-}
-
-fn install_binaries() -> Result<PathBuf, String> {
-    let output = Command::new(format!("{SCRIPTS}/prepare")).output().expect("run prepare");
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    match output.status.code() {
-        Some(0) => Ok(stdout.trim().into()),
-        Some(3) => Err(stdout.trim_start_matches("skipped: ").to_owned()),
-        _ => panic!("prepare: {stdout}{}", String::from_utf8_lossy(&output.stderr)),
+        run_ok(
+            Command::new(self.binaries.join("etcdctl"))
+                .arg(format!("--endpoints=127.0.0.1:{}", self.etcd_port))
+                .args(["--dial-timeout=90s", "--command-timeout=90s", "compact"])
+                .arg(list["metadata"]["resourceVersion"].as_str().expect("a revision")),
+        );
     }
 }

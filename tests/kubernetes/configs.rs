@@ -6,6 +6,7 @@ use crate::kubernetes::support::{
 };
 use nacre_testkit::http::{get_text, send};
 use nacre_testkit::server::{Server, binary};
+use nacre_testkit::tool::run_ok;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -108,9 +109,8 @@ impl SyncFixture {
     }
 }
 
-fn run_ok(command: &mut Command) {
-    let output = command.output().expect("run a command");
-    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+fn copy_directory(from: &Path, to: &Path) {
+    run_ok(Command::new("cp").arg("-a").args([from, to]));
 }
 
 fn wipe_data_dir(data: &Path) {
@@ -193,17 +193,18 @@ fn assert_restore_reverts_nothing(save: fn(&Path, &Path), restore: fn(&Path, &Pa
 #[test]
 fn restoring_a_backup_reverts_nothing_in_kubernetes() {
     assert_restore_reverts_nothing(
-        |data, to| run_ok(Command::new(binary()).arg("backup").arg(to).arg("--data").arg(data)),
+        |data, to| {
+            run_ok(Command::new(binary()).arg("backup").arg(to).arg("--data").arg(data));
+        },
         |from, data| {
-            run_ok(Command::new(binary()).arg("restore").arg(from).arg("--data").arg(data))
+            run_ok(Command::new(binary()).arg("restore").arg(from).arg("--data").arg(data));
         },
     );
 }
 
 #[test]
 fn restoring_a_disk_snapshot_reverts_nothing_in_kubernetes() {
-    let copy = |from: &Path, to: &Path| run_ok(Command::new("cp").arg("-a").args([from, to]));
-    assert_restore_reverts_nothing(copy, copy);
+    assert_restore_reverts_nothing(copy_directory, copy_directory);
 }
 
 #[test]
@@ -213,7 +214,7 @@ fn disk_rollback_loses_nothing_even_if_later_writes_hide_it() {
     sync.remove_config("recreated");
     sync.wait_synced("recreated", None);
     let copy = sync.node.home().join("copy");
-    sync.restart(|data, _| run_ok(Command::new("cp").arg("-a").args([data, &copy])));
+    sync.restart(|data, _| copy_directory(data, &copy));
     sync.patch_data(
         &json!({"edited": "new", "added": "new", "recreated": "same", "deleted": null}),
     );
@@ -242,7 +243,7 @@ fn disk_rollback_loses_nothing_even_if_later_writes_hide_it() {
 fn second_resource_for_a_config_map_inherits_its_unresolved_conflict() {
     let Some(mut sync) = SyncFixture::start("preferServer", &json!({"a": "old"})) else { return };
     let copy = sync.node.home().join("copy");
-    sync.restart(|data, _| run_ok(Command::new("cp").arg("-a").args([data, &copy])));
+    sync.restart(|data, _| copy_directory(data, &copy));
     for content in ["1", "2", "3", "new"] {
         sync.publish(APP, "a", content);
     }

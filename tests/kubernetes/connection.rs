@@ -71,8 +71,7 @@ fn imported_instances_are_kept_during_an_api_server_outage() {
     until("the outage is noticed", || counter_value(port, FAILURES) > 0);
     wait_for_alert(&node, "Kubernetes watches are failing");
     assert_eq!(healthy_addresses(port, "prod", "orders").len(), 2);
-    node.kill();
-    node.start_again();
+    node.kill_and_restart();
     assert_eq!(healthy_addresses(port, "prod", "orders").len(), 2, "listed right after restart");
     kube.set_endpoints("orders", &["192.0.2.2"]);
     relay.resume();

@@ -2,7 +2,7 @@
 
 use crate::kubernetes::support::{
     Namespace, SERVICES, SLICES, counter_value, healthy_addresses, instance_list, nacre_status,
-    request_ok, run_command, slice_manifest, until, wait_for_alert,
+    request_ok, slice_manifest, until, wait_for_alert,
 };
 use nacre_testkit::http::get_text;
 use nacre_testkit::nodes::Nodes;
@@ -180,7 +180,7 @@ fn mass_deletions_of_services_wait_for_confirmation() {
     kube.set_endpoints("s0", &["192.0.2.2"]);
     wait_for_instances(port, "s0", &["192.0.2.2"]);
     assert!(names.iter().all(|name| healthy_addresses(port, "prod", name).len() == 1));
-    let confirm = || run_command(&node, &["kubernetes", "confirm-deletions"]);
+    let confirm = || node.run_command(&["kubernetes", "confirm-deletions"]).into_result();
     assert_eq!(confirm().as_deref(), Ok("confirmed the deletion of 11 services\n"));
     names[1..].iter().for_each(|name| wait_for_instances(port, name, &[]));
     until("the alert is cleared", || nacre_status(&node).is_ok());

@@ -1,8 +1,8 @@
 //! Tests of exporting nacre services as Kubernetes Services.
 
 use crate::kubernetes::support::{
-    Namespace, SERVICES, SLICES, healthy_addresses, nacre_status, request_ok, run_command,
-    service_manifest, until, wait_for_alert,
+    Namespace, SERVICES, SLICES, healthy_addresses, nacre_status, request_ok, service_manifest,
+    until, wait_for_alert,
 };
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -166,7 +166,7 @@ fn node_with_wiped_data_deletes_no_kubernetes_service_without_confirmation() {
         wait_for_alert(&node, &format!("Service {}/{name} (deletion_paused)", kube.name));
     }
     assert_eq!((kube.list(SERVICES), kube.list(SLICES)), before);
-    run_command(&node, &["kubernetes", "confirm-deletions"]).expect("a confirmation");
+    node.run_command(&["kubernetes", "confirm-deletions"]).into_result().expect("a confirmation");
     until("they are deleted", || kube.list(SERVICES).is_empty() && kube.list(SLICES).is_empty());
     until("the alert is cleared", || nacre_status(&node).is_ok());
 }

@@ -2,7 +2,7 @@
 
 use crate::kubernetes::api_server::{ApiServer, NACRE_TOKEN};
 use nacre_testkit::http::{get_json, get_text, metric, send_ok};
-use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::server::{Directory, Server, setting_args};
 use serde_json::{Value, json};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -77,8 +77,7 @@ impl Namespace {
 
     pub fn start_node_with(&self, settings: &[&str], environment: &[(&str, &str)]) -> Server {
         let settings = self.settings(settings);
-        let arguments: Vec<&str> = settings.iter().flat_map(|setting| ["-D", setting]).collect();
-        Server::start_in(Directory::new("server"), &arguments, environment)
+        Server::start_in(Directory::new("server"), &setting_args(&settings), environment)
     }
 
     fn resource_path(&self, [version, _, plural]: ResourceKind) -> String {
@@ -136,15 +135,8 @@ impl Namespace {
     }
 }
 
-/// Runs a `nacre` command on the node. Returns its output, as an error unless it exits with 0.
-pub fn run_command(node: &Server, arguments: &[&str]) -> Result<String, String> {
-    let output = node.run_command(arguments);
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    if output.status.success() { Ok(text) } else { Err(text) }
-}
-
 pub fn nacre_status(node: &Server) -> Result<String, String> {
-    run_command(node, &["status"])
+    node.run_command(&["status"]).into_result()
 }
 
 #[track_caller]

@@ -9,11 +9,12 @@ mod steps;
 mod stores;
 
 use crate::kubernetes::support::{CONFIG_MAPS, CONFIGURATIONS, Namespace, request_ok, until};
+use nacre_testkit::process::Process;
 use nacre_testkit::random::Random;
 use nacre_testkit::server::{Server, binary};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use stores::Store;
 
 const DEFAULT_SEED: u64 = 1;
@@ -22,14 +23,6 @@ const DEFAULT_SEED: u64 = 1;
 const ROUNDS: usize = 6;
 
 const SHARED_IDS: [&str; 3] = ["a.txt", "b.txt", "c.txt"];
-
-struct Bridge(Child);
-
-impl Drop for Bridge {
-    fn drop(&mut self) {
-        self.0.kill().and_then(|()| self.0.wait()).expect("kill the bridge");
-    }
-}
 
 struct Scenario {
     node: Server,
@@ -96,7 +89,7 @@ impl Scenario {
     }
 
     /// Creates the shared configs in all stores, and checks that changes flow between them.
-    fn set_up_shared_configs(&mut self) -> Bridge {
+    fn set_up_shared_configs(&mut self) -> Process {
         assert!(self.try_apply_files(&self.repository), "the first apply");
         for id in SHARED_IDS {
             assert!(self.compare_and_swap(Store::Old, id, None, "start\n"));
@@ -111,7 +104,7 @@ impl Scenario {
         command.arg(&status).arg("--state").arg(self.node.home().join("bridge"));
         let bridge =
             command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
-        let bridge = Bridge(bridge.expect("start the bridge"));
+        let bridge = Process(bridge.expect("start the bridge"));
         until("the bridge has its baselines", || {
             let status = std::fs::read(&status).unwrap_or_default();
             serde_json::from_slice::<Value>(&status).is_ok_and(|it| it["without_baseline"] == 0)

@@ -6,6 +6,7 @@ use crate::moving::support::{
     publish, remove_config, request, run_command, until,
 };
 use nacre_testkit::server::{Server, binary};
+use nacre_testkit::tool::run_ok;
 use std::process::Command;
 
 fn has_content(server: &Server, data_id: &str, expected: &str) -> bool {
@@ -19,11 +20,6 @@ fn wait_for_sync(bridge: &Bridge, configs: u64) {
             && status["configs_differ"] == 0
             && status["without_baseline"] == 0
     });
-}
-
-fn run_ok(command: &mut Command) {
-    let (text, exit) = run_command(command);
-    assert_eq!(exit, 0, "{text}");
 }
 
 #[test]
@@ -415,8 +411,7 @@ fn bridge_logs_in_again_after_its_token_expires() {
     // This token is issued after the bridge's, so its expiry implies that the bridge's has expired.
     let response = request(&old, "POST", "/v1/auth/users/login").form(&login).send_ok().json();
     let token = [("accessToken", response["accessToken"].as_str().expect("a token"))];
-    old.kill();
-    old.start_again();
+    old.kill_and_restart();
     until("the token has expired", || get(&old, "/v3/admin/core/namespace/list", &token).is_none());
     let config = [("dataId", "a"), ("group", "G"), ("content", "late")];
     post(&old, "/v1/cs/configs", &[&config[..], &login].concat());

@@ -2,22 +2,17 @@
 
 use crate::moving::process::{self, Bridge, Proxy};
 use crate::moving::support::{WAIT, get, get_data, run_command, until};
-use nacre_client::{self as client, Client, Profile, ServiceName};
+use nacre_client::{self as client, Client, ServiceName};
 use nacre_testkit::agent::send_signal;
+use nacre_testkit::grpc;
 use nacre_testkit::server::{Server, free_port};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-fn connect(server: &Server) -> Client {
-    let mut client = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
-    client.set_call_timeout(WAIT);
-    client
-}
-
 fn register_grpc_client(server: &Server, service: &str, port: u16) -> Client {
-    let client = connect(server);
+    let client = grpc::client(server);
     let instance = client::instance("10.0.0.1", port, &[("zone", "a")]);
     client.register(&ServiceName::public(service), &instance).expect("register");
     client
@@ -140,7 +135,7 @@ fn restarting_bridge_or_old_server_removes_no_instance_on_the_new() {
         until("the new server's instance is mirrored again", || {
             ports(&empty, "held").is_some_and(|ports| ports.contains(&2))
         });
-        let again = connect(&empty);
+        let again = grpc::client(&empty);
         let instance = client::instance("10.0.0.1", 1, &[("zone", "a"), ("is", "again")]);
         again.register(&ServiceName::public("held"), &instance).expect("register");
         until("the new registration is mirrored", || {

@@ -132,8 +132,7 @@ fn bridge_keeps_instances_disabled_across_bridge_and_server_restarts() {
     let (old, mut new) = (Server::start(), Server::start());
     let mut bridge = start_bridge_with_disabled_clients(&old, &new);
     bridge.kill();
-    new.kill();
-    new.start_again();
+    new.kill_and_restart();
     move_disabled_clients(&old, &new);
     bridge.start_again();
     wait_for_resolved_holds(&old, &new);

@@ -2,9 +2,10 @@
 
 use nacre_testkit::http::{self, Request};
 use nacre_testkit::server::{Server, binary};
+use nacre_testkit::tool;
 pub use nacre_testkit::wait::{WAIT, until};
 use serde_json::Value;
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 
 pub fn request(server: &Server, method: &str, path: &str) -> Request {
     http::request(server, method, &format!("/nacos{path}"))
@@ -70,19 +71,13 @@ pub fn import(source: &str, target: &Server, more: &[&str]) -> (String, i32) {
 
 /// Runs a command. Returns its stdout and stderr combined, and its exit code.
 pub fn run_command(command: &mut Command) -> (String, i32) {
-    let Output { status, stdout, stderr } = command.output().expect("run a command");
-    let text = [stdout, stderr].map(|text| String::from_utf8_lossy(&text).into_owned()).concat();
-    (text, status.code().expect("an exit code"))
+    let output = tool::run(command);
+    (output.text, output.exit)
 }
 
 /// Creates a node's administrator. Returns the path of a file with the password.
 pub fn create_administrator(server: &Server) -> String {
-    let printed = Command::new(binary())
-        .args(["user", "admin", "--generate", "--data"])
-        .arg(server.home().join("data"))
-        .output()
-        .expect("make the administrator");
-    let printed = String::from_utf8_lossy(&printed.stdout).into_owned();
+    let printed = server.run_command(&["user", "admin", "--generate"]).stdout;
     let password = printed.lines().find_map(|line| line.strip_prefix("password: "));
     let file = server.home().join("theirs");
     std::fs::write(&file, password.expect("a password")).expect("write it");

@@ -122,8 +122,7 @@ fn sdks_use_the_ai_registry_across_cluster_nodes() {
     // Only Java is tested across a restart, because Python re-registers only every 30 s.
     let before =
         java.each_ref().map(|clients| clients.publisher_connection(cluster).expect("a publisher"));
-    nodes.nodes[PROVIDER_NODE].kill();
-    nodes.nodes[PROVIDER_NODE].start_again();
+    nodes.nodes[PROVIDER_NODE].kill_and_restart();
     for (mut clients, before) in java.into_iter().zip(before) {
         until("a new connection registers the endpoint", || {
             clients.publisher_connection(cluster).is_some_and(|publisher| publisher != before)

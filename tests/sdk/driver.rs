@@ -86,6 +86,12 @@ fn health_flags(value: &Value) -> Vec<bool> {
     hosts.map(|host| host["healthy"].as_bool().unwrap_or_default()).collect()
 }
 
+pub fn start_with_two_clients(sdk: &str) -> (Server, SdkDriver, SdkDriver) {
+    let server = Server::start();
+    let [first, second] = [(); 2].map(|()| SdkDriver::connect(sdk, &server));
+    (server, first, second)
+}
+
 pub fn is_rust_sdk(sdk: &str) -> bool {
     sdk.contains("rust")
 }

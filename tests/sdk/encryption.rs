@@ -8,6 +8,7 @@ use crate::sdk::driver::{GROUP, SdkDriver, driver_dir};
 use nacre_testkit::http::send;
 use nacre_testkit::prepared::can_run_sdk_driver;
 use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::tool::run_ok;
 
 const SDK: &str = "java-3.1.1";
 const DATA_ID: &str = "cipher-aes-app.yaml";
@@ -22,15 +23,14 @@ fn build_plugin() -> Directory {
     let name = "com.alibaba.nacos.plugin.encryption.spi.EncryptionPluginService";
     fs::write(services.join(name), "Aes\n").expect("register the plugin");
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let compiled = Command::new("javac")
-        .args(["--release", "11", "-Xlint:all,-processing", "-cp"])
-        .arg(driver_dir(SDK).join("lib/*"))
-        .arg("-d")
-        .arg(directory.path())
-        .arg(root.join("tests/sdk/plugin/Aes.java"))
-        .output()
-        .expect("run javac");
-    assert!(compiled.status.success(), "{}", String::from_utf8_lossy(&compiled.stderr));
+    run_ok(
+        Command::new("javac")
+            .args(["--release", "11", "-Xlint:all,-processing", "-cp"])
+            .arg(driver_dir(SDK).join("lib/*"))
+            .arg("-d")
+            .arg(directory.path())
+            .arg(root.join("tests/sdk/plugin/Aes.java")),
+    );
     directory
 }
 

@@ -3,7 +3,8 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use nacre_client::{Client, Profile, ServiceName, instance};
+use nacre_client::{ServiceName, instance};
+use nacre_testkit::grpc;
 use serde_json::json;
 
 use nacre_testkit::server::{Directory, Server};
@@ -14,17 +15,15 @@ const TIMEOUT_SECONDS: &str = "120";
 pub fn assert_every_method_works(sdk: &str) {
     let server = Server::start();
     let service = ServiceName::public("judged");
-    let naming = Client::connect(server.grpc_address(), Profile::default()).expect("connect");
+    let naming = grpc::client(&server);
     naming.subscribe(&service, "").expect("subscribe");
     naming.register(&service, &instance("192.0.2.1", 80, &[])).expect("register");
-    let config = Client::connect(server.grpc_address(), Profile::for_module("config"));
-    let config = config.expect("connect");
+    let config = grpc::config_client(&server);
     let listen = json!({
         "listen": true,
         "configListenContexts": [{"tenant": "", "group": "JUDGED", "dataId": "judged", "md5": ""}],
     });
-    let listen = listen.to_string();
-    config.call_raw("ConfigBatchListenRequest", listen.as_bytes(), &[]).expect("listen");
+    grpc::call_json(&config, "ConfigBatchListenRequest", &listen, &[]);
 
     let home = Directory::new(sdk);
     let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/sdk").join(sdk).join("run");

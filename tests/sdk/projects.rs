@@ -4,7 +4,8 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use nacre_client::{Client, Profile, ServiceName, sorted_addrs};
+use nacre_client::{ServiceName, sorted_addrs};
+use nacre_testkit::grpc;
 use serde_json::json;
 
 use nacre_testkit::prepared::{can_run_sdk_driver, run};
@@ -69,23 +70,18 @@ impl Drop for Program {
     }
 }
 
-fn connect(server: &Server) -> Client {
-    Client::connect(server.grpc_address(), Profile::default()).expect("connect")
-}
-
 /// Publishes the properties of Seata's server and clients. `more` holds extra lines.
 fn publish_seata_config(server: &Server, more: &str) {
     let content = format!("service.vgroupMapping.judge_group=default\n{more}\n");
     let body = json!({"dataId": "seata.properties", "group": "SEATA_GROUP", "content": content});
-    let response =
-        connect(server).call_raw("ConfigPublishRequest", body.to_string().as_bytes(), &[]);
-    assert_eq!(response.and_then(|it| it.parse_status()).expect("publish").result_code, 200);
+    let response = grpc::call_json(&grpc::client(server), "ConfigPublishRequest", &body, &[]);
+    assert_eq!(response["resultCode"], 200);
 }
 
 fn seata_servers(server: &Server) -> Vec<String> {
     let service =
         ServiceName { group: "SEATA_GROUP".into(), ..ServiceName::public("seata-server") };
-    sorted_addrs(&connect(server).query(&service, "", true).expect("query"))
+    sorted_addrs(&grpc::client(server).query(&service, "", true).expect("query"))
 }
 
 fn start_seata_server(server: &Server, port: u16) -> Program {

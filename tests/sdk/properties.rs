@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use crate::sdk::driver::{Instance, Instances, SdkDriver, instance_set};
+use crate::sdk::driver::{Instance, Instances, SdkDriver, instance_set, start_with_two_clients};
 use nacre_testkit::server::Server;
 
 /// Attempts in [`queries_right_after_subscribe`], whose bug showed in one of every two or three.
@@ -17,9 +17,7 @@ const CALL_US_P50_MAX: u64 = 1_000;
 
 /// A second client sees each registration and deregistration immediately.
 pub fn registration_is_visible(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (_server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
 
     provider.register("orders", &first);
@@ -48,9 +46,7 @@ pub fn registration_is_visible(sdk: &str) {
 }
 
 pub fn registers_a_batch_and_replaces_it(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (_server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let kept = Instance::new(2, "two");
     let first = instance_set(&[&Instance::new(1, "one"), &kept]);
     let second = instance_set(&[&kept, &Instance::new(3, "three"), &Instance::new(4, "four")]);
@@ -63,9 +59,7 @@ pub fn registers_a_batch_and_replaces_it(sdk: &str) {
 
 /// A listener gets the new list when any instance, even the only one, is added, changed or removed.
 pub fn is_notified_of_add_change_and_removal(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (_server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let (before, after) = (Instance::new(1, "before"), Instance::new(1, "after"));
     let own = Instance::new(9, "the subscriber's own");
 
@@ -122,9 +116,7 @@ pub fn gets_no_push_after_unsubscribe(sdk: &str) {
 }
 
 pub fn is_removed_on_disconnect(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (_server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let instance = Instance::new(1, "mortal");
 
     consumer.subscribe("orders");

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use nacre_client::{Client, Profile};
+use nacre_testkit::grpc;
 use serde_json::{Value, json};
 
 use crate::sdk::driver::{GROUP, SdkDriver, is_rust_sdk};
@@ -151,8 +152,7 @@ pub fn fuzzy_watch_reports_changes(sdk: &str) {
     writer.remove_config("watched-before");
     watcher.wait_fuzzy_change("watched-before", "DELETE_CONFIG");
 
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     writer.publish_with_retry("watched-after", "here");
     watcher.wait_fuzzy_change("watched-after", "ADD_CONFIG");
     writer.remove_config("watched-later");
@@ -235,8 +235,7 @@ fn connect_from_other_ip(server: &Server) -> RawConfigClient {
 
 impl RawConfigClient {
     fn call(&self, kind: &str, body: &Value) -> Value {
-        let response = self.0.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response");
-        response.json().expect("a JSON response")
+        grpc::call_json(&self.0, kind, body, &[])
     }
 
     fn get(&self, data_id: &str) -> Option<String> {

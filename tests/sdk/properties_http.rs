@@ -4,10 +4,12 @@
 
 use std::time::{Duration, Instant};
 
-use nacre_client::{Client, Profile};
+use nacre_testkit::grpc;
 use serde_json::{Value, json};
 
-use crate::sdk::driver::{GROUP, Instance, Instances, SdkDriver, instance_set};
+use crate::sdk::driver::{
+    GROUP, Instance, Instances, SdkDriver, instance_set, start_with_two_clients,
+};
 use nacre_testkit::http::metric;
 use nacre_testkit::server::Server;
 use nacre_testkit::wait::until;
@@ -21,9 +23,7 @@ const TOLERANCE: Duration = Duration::from_secs(14);
 
 /// Another client finds a registered instance immediately, and no longer finds a deregistered one.
 pub fn registers_and_is_found(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (_server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let (first, second) = (Instance::new(1, "first"), Instance::new(2, "second"));
 
     provider.register("orders", &first);
@@ -36,9 +36,7 @@ pub fn registers_and_is_found(sdk: &str) {
 }
 
 pub fn is_notified_of_add_change_and_removal(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (_server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let (before, after) = (Instance::new(1, "before"), Instance::new(1, "after"));
     let lasting = Instance::new(9, "lasting");
 
@@ -55,9 +53,7 @@ pub fn is_notified_of_add_change_and_removal(sdk: &str) {
 
 /// The SDK requests and acknowledges UDP pushes, so changes arrive between its 10 s polls.
 pub fn is_notified_by_udp_push(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let first = Instance::new(1, "first");
 
     consumer.subscribe("orders");
@@ -83,9 +79,7 @@ pub fn stays_healthy_with_heartbeats(sdk: &str) {
 
 /// A dead client's instance becomes unhealthy and is then removed, after Nacos' timeouts.
 pub fn expires_without_heartbeats(sdk: &str) {
-    let server = Server::start();
-    let mut provider = SdkDriver::connect(sdk, &server);
-    let mut consumer = SdkDriver::connect(sdk, &server);
+    let (_server, mut provider, mut consumer) = start_with_two_clients(sdk);
     let (instance, lasting) = (Instance::new(1, "mortal"), Instance::new(2, "lasting"));
 
     consumer.register("orders", &lasting);
@@ -124,8 +118,7 @@ pub fn config_operations_work(sdk: &str) {
     let server = Server::start();
     let mut writer = SdkDriver::connect_config(sdk, &server);
     let mut listener = SdkDriver::connect_config(sdk, &server);
-    let other = Client::connect(server.grpc_address(), Profile::for_module("config"));
-    let other = other.expect("connect");
+    let other = grpc::config_client(&server);
 
     assert_eq!(writer.get("lived"), None);
     writer.publish("lived", "one \u{e9}\n");
@@ -139,10 +132,7 @@ pub fn config_operations_work(sdk: &str) {
 
     wait_for_long_poll(&server);
     let mut body = json!({"dataId": "lived", "group": GROUP, "tenant": ""});
-    let call = |kind: &str, body: &Value| {
-        let response = other.call_raw(kind, body.to_string().as_bytes(), &[]).expect("a response");
-        response.json().expect("a JSON response")
-    };
+    let call = |kind: &str, body: &Value| grpc::call_json(&other, kind, body, &[]);
     assert_eq!(call("ConfigQueryRequest", &body)["content"], "two");
     body["content"] = "three".into();
     assert_eq!(call("ConfigPublishRequest", &body)["resultCode"], 200);
@@ -166,8 +156,7 @@ pub fn reregisters_after_restart(sdk: &str) {
     let instance = Instance::new(1, "survivor");
 
     survivor.register("orders", &instance);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     // Query with a new client, so that the result cannot come from a cache.
     let mut new_client = SdkDriver::connect(sdk, &server);
     new_client.query_until("orders", &instance_set(&[&instance]));

@@ -21,8 +21,7 @@ pub fn persistent_instances_outlive_their_client_and_a_server_crash(sdk: &str) {
     drop(provider);
     consumer.register_persistent("orders", &second).expect("register");
     consumer.wait_push("orders", &instance_set(&[&first, &second]));
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let mut witness = SdkDriver::connect(sdk, &server);
     witness.query_until("orders", &instance_set(&[&first, &second]));
     let emptied = consumer.take_pushes("orders").iter().any(Instances::is_empty);
@@ -63,8 +62,7 @@ pub fn tcp_checks_mark_instances_unhealthy_and_healthy_again(sdk: &str) {
     driver.subscribe("orders");
     driver.register_persistent("orders", &instance).expect("the first of its service");
     driver.wait_health("orders", false);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let mut witness = SdkDriver::connect(sdk, &server);
     assert_eq!(witness.query("orders"), instance_set(&[&instance]), "unhealthy, but listed");
     assert_eq!(witness.select("orders"), Instances::new());

@@ -44,8 +44,7 @@ pub fn works_over_tls(sdk: &str) {
     provider.register("orders", &first);
     consumer.subscribe("orders");
     consumer.wait_push("orders", &instance_set(&[&first]));
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     consumer.query_until("orders", &instance_set(&[&first]));
     // Retry: the consumer's list may be cached, so it does not prove that the provider reconnected.
     let deadline = Instant::now() + RECONNECT_TIMEOUT;

@@ -1,7 +1,7 @@
 //! Clients behind nginx and Envoy, with the configurations in `tuning/proxies`.
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
-use nacre_testkit::prepared::{can_run_sdk_driver, has_tool, run};
+use nacre_testkit::prepared::{can_run_sdk_driver, has_tool, run, tool_command};
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server, free_port};
 use serde_json::json;
@@ -102,7 +102,7 @@ fn clients_work_behind_envoy() {
     let server = Server::start();
     let address = |host: &str, port| format!("address: {host}, port_value: {port}");
     check_clients(&Proxy::start("envoy.yaml", address, &server, |file, _| {
-        let mut envoy = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/envoy"));
+        let mut envoy = tool_command("envoy");
         envoy.args(["--config-path", file, "--concurrency", "1", "--use-dynamic-base-id"]);
         envoy.args(["--log-level", "error"]);
         envoy

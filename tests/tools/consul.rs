@@ -4,12 +4,12 @@ use crate::tools::has_tool;
 use crate::tools::prometheus::Prometheus;
 use nacre_testkit::http::mock::MockServer;
 use nacre_testkit::http::{self, request};
+use nacre_testkit::prepared::tool_command;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Server, free_port};
 use nacre_testkit::wait::until;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
-use std::process::Command;
 
 const TOKEN: &str = "nacos:first-secret";
 
@@ -58,8 +58,7 @@ fn traefik_routes_by_tags_when_it_polls_and_when_it_watches() {
             "exposedbydefault=false",
             mode,
         ];
-        let mut traefik =
-            Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/traefik"));
+        let mut traefik = tool_command("traefik");
         traefik.arg(format!("--entrypoints.web.address=127.0.0.1:{port}"));
         traefik.arg("--providers.providersthrottleduration=100ms").current_dir(server.home());
         traefik.args(provider.map(|option| format!("--providers.consulcatalog.{option}")));

@@ -3,6 +3,7 @@
 use crate::tools::has_tool;
 use nacre_testkit::http::mock::StatusServer;
 use nacre_testkit::http::{get_text, send_ok};
+use nacre_testkit::prepared::tool_command;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Server, binary, free_port};
 use nacre_testkit::wait::until;
@@ -18,7 +19,7 @@ struct DaprComponent {
 
 impl DaprComponent {
     fn start(kind: &str, argument: &str) -> Result<Self, String> {
-        let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/dapr"));
+        let mut command = tool_command("dapr");
         command.args([kind, argument]).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = Process(command.spawn().expect("run the component"));
         let output = BufReader::new(process.0.stdout.take().expect("a pipe"));

@@ -3,12 +3,13 @@
 use crate::tools::has_tool;
 use nacre_testkit::http::get_text;
 use nacre_testkit::http::mock::MockServer;
+use nacre_testkit::prepared::tool_command;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::tool::run_ok;
 use nacre_testkit::wait::WAIT;
 use serde_json::{Value, json};
 use std::fs;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -46,8 +47,7 @@ impl Envoy {
         let home = Directory::new("envoy");
         let admin = home.path().join("admin");
         let log = fs::File::create(home.path().join("log")).expect("a log");
-        let program = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("target/tools/envoy");
-        let child = Command::new(program)
+        let child = tool_command("envoy")
             .args(["--config-yaml", &bootstrap(server.grpc_address().port(), api).to_string()])
             .args(["--concurrency", "1", "--use-dynamic-base-id", "--log-level", "warn"])
             .arg("--admin-address-path")
@@ -194,9 +194,7 @@ impl TrafficGenerator {
 pub fn send_instance_request(server: &Server, method: &str, port: u16, more: &str) {
     let query = format!("serviceName=orders&ip=127.0.0.1&port={port}&ephemeral=false{more}");
     let target = format!("http://{}/nacos/v1/ns/instance?{query}", server.address());
-    let curl = Command::new("curl").args(["-sS", "--fail", "-X", method, &target]).output();
-    let output = curl.expect("run curl");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    run_ok(Command::new("curl").args(["-sS", "--fail", "-X", method, &target]));
 }
 
 /// Checks that no request through Envoy fails while instances with different weights and zones are

@@ -1,12 +1,14 @@
 //! Login through a real OpenID provider: `oidc-provider`, certified by the OpenID Foundation.
 
 use crate::tools::{has_tool, run};
-use nacre_client::{Client, Profile};
+use nacre_client::Client;
+use nacre_testkit::grpc;
+use nacre_testkit::prepared::tool_command;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::io::{BufRead, BufReader, Write};
-use std::process::{ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Stdio};
 
 /// The client secret of the test provider (`oidc/provider.mjs`). Some characters need escaping.
 const SECRET: &str = "secret of the tests: + & %";
@@ -26,8 +28,7 @@ impl OidcProvider {
         if !has_tool("oidc") {
             return None;
         }
-        let program = concat!(env!("CARGO_MANIFEST_DIR"), "/target/tools/oidc");
-        let mut child = Command::new(program)
+        let mut child = tool_command("oidc")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null())
@@ -74,10 +75,8 @@ impl OidcProvider {
 
 /// Queries a config with this token and returns the response's message.
 fn query(client: &Client, token: &str, namespace: &str) -> String {
-    let body = json!({ "dataId": "d", "group": "G", "tenant": namespace }).to_string();
-    let headers = [("accessToken", token)];
-    let response = client.call_raw("ConfigQueryRequest", body.as_bytes(), &headers);
-    let response: Value = response.expect("a response").json().expect("JSON");
+    let body = json!({ "dataId": "d", "group": "G", "tenant": namespace });
+    let response = grpc::call_json(client, "ConfigQueryRequest", &body, &[("accessToken", token)]);
     response["message"].as_str().unwrap_or_default().to_owned()
 }
 
@@ -90,8 +89,7 @@ const INVALID: &str = "Code: 401, Message: token invalid!.";
 fn provider_tokens_authorize_api_calls_until_expiry_or_key_rotation() {
     let Some(mut provider) = OidcProvider::start() else { return };
     let server = provider.start_server(&["nacre.auth.oidc.clock-skew=0".to_owned()]);
-    let client = Client::connect(server.grpc_address(), Profile::for_module("config"));
-    let client = client.expect("connect");
+    let client = grpc::config_client(&server);
     let row = "role=reader&resource=dev:*:*&action=r";
     let permit = |token: &str| {
         let path = format!("/nacos/v3/auth/permission?{row}");

@@ -1,6 +1,7 @@
 //! Tests against Prometheus: `promtool` checks the metrics, and a real server scrapes them,
 //! discovers the registered instances, and has data for every query of the dashboard and alerts.
 
+use nacre_testkit::grpc;
 use nacre_testkit::process::Process;
 use std::fs;
 use std::io::Write;
@@ -53,8 +54,7 @@ fn trigger_all_metrics(server: &Server) -> Client {
     let service = ServiceName::public("seen");
     client.subscribe(&service, "").expect("subscribe");
     client.register(&service, &instance("192.0.2.1", 80, &[])).expect("register");
-    let config = Client::connect(server.grpc_address(), Profile::for_module("config"));
-    let config = config.expect("connect");
+    let config = grpc::config_client(server);
     let publish = json!({"dataId": "d", "group": "G", "tenant": "", "content": "x"}).to_string();
     config.call_raw("ConfigPublishRequest", publish.as_bytes(), &[]).expect("publish");
     config.call_raw("ConfigQueryRequest", publish.as_bytes(), &[]).expect("query");

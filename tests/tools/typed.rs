@@ -2,11 +2,13 @@
 
 use crate::tools::{TOOL_SECONDS_MAX, has_tool, run};
 use nacre_testkit::http::get_text;
+use nacre_testkit::paths::repository;
+use nacre_testkit::prepared::tool_command;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Directory, Server};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{ChildStdout, Command, Stdio};
 
 const NAMING: &str = "nacre.naming.v1.NamingService";
@@ -42,8 +44,7 @@ type ResponseReader = serde_json::de::IoRead<BufReader<ChildStdout>>;
 
 impl GrpcurlStream {
     fn open(server: &Server, service: &str, method: &str, request: &Value) -> Self {
-        let program = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("target/tools/grpcurl");
-        let mut child = Command::new(program)
+        let mut child = tool_command("grpcurl")
             .args(["-plaintext", "-max-time", TOOL_SECONDS_MAX, "-emit-defaults"])
             .args(["-d", &request.to_string(), &server.grpc_address().to_string()])
             .arg(format!("{service}/{method}"))
@@ -131,8 +132,7 @@ fn typed_clients_register_query_and_are_notified() {
 
 /// Runs Python in the directory of its generated modules.
 fn python(dir: &Path, arguments: &[&str]) -> Command {
-    let program = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("target/tools/grpcio");
-    let mut command = Command::new(program);
+    let mut command = tool_command("grpcio");
     command.current_dir(dir).env("PYTHONPATH", dir).args(arguments);
     command
 }
@@ -193,9 +193,8 @@ fn python_payload_example_survives_a_restart() {
 #[test]
 fn node_example_survives_a_server_restart() {
     if has_tool("grpcjs") {
-        let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-        let mut client = Command::new(root.join("target/tools/grpcjs"));
-        client.arg(root.join("proto/examples/node/client.js"));
+        let mut client = tool_command("grpcjs");
+        client.arg(repository().join("proto/examples/node/client.js"));
         check_survives_restart(client);
     }
 }
@@ -203,8 +202,7 @@ fn node_example_survives_a_server_restart() {
 /// Checks restart recovery of the example client that the `prepare` script has compiled.
 fn check_compiled_example(tool: &str) {
     if has_tool(tool) {
-        let root = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-        check_survives_restart(Command::new(root.join("target/tools").join(tool)));
+        check_survives_restart(tool_command(tool));
     }
 }
 
@@ -321,13 +319,7 @@ fn typed_calls_require_authentication() {
     assert!(error.contains("Unauthenticated"), "{error}");
     let error = grpcurl(&server, EVENTS, "WatchEvents", &json!({})).expect_err("nobody");
     assert!(error.contains("Unauthenticated"), "{error}");
-    let data = server.home().join("data");
-    let output = Command::new(nacre_testkit::server::binary())
-        .args(["user", "admin", "--generate", "--data"])
-        .arg(data)
-        .output()
-        .expect("run nacre user");
-    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stdout = server.run_command(&["user", "admin", "--generate"]).stdout;
     let password = stdout.split_whitespace().last().expect("a password");
     let header = format!("password: {password}");
     let login = ["-H", "username: nacos", "-H", &header];

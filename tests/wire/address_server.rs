@@ -44,8 +44,7 @@ fn server_list_is_created_read_and_deleted() {
         (&host["metadata"]["app"], &host["metadata"]["tenant"]),
         (&"shop".into(), &"public".into())
     );
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_eq!(request(&server, "GET", list), reply(200, all), "after a crash");
     let delete_target = |ips: &str| format!("{NODES_PATH}?product=shop&cluster=east&ips={ips}");
     let deleted = "product=shop, cluster=east delete success.";

@@ -3,7 +3,6 @@
 use crate::wire::instances_file::{listed_addresses, register_and_save};
 use crate::wire::scheduled_backups as scheduled;
 use crate::wire::support::*;
-use crate::wire::tool::*;
 use nacre_client::instance;
 use nacre_proto::services::Message;
 use nacre_proto::services::key_management::{
@@ -13,6 +12,7 @@ use nacre_proto::services::key_management::{
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::Server;
+use nacre_testkit::tool::*;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

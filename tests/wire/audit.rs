@@ -1,19 +1,19 @@
 //! Tests of the audit log (`audit.md`).
 
-use crate::wire::auth::{AuthServer, FORBIDDEN, grpc};
+use crate::wire::auth::{AuthServer, FORBIDDEN};
 use crate::wire::config_files::{ADMIN, create_namespace, import, publish_ok};
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, run_tool, run_tool_with};
 use nacre_api::http_api::consul;
 use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
 use nacre_client::Profile;
-use nacre_client::raw::{RawPeer, header_block_with};
 use nacre_proto::standard::Message;
 use nacre_proto::typed::config::{Key, PublishConfigRequest};
 use nacre_proto::typed::naming::{Instance, RegisterInstanceRequest, Service};
+use nacre_testkit::grpc::{call_json, call_raw_typed};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{send, send_ok, send_with};
 use nacre_testkit::server::Server;
+use nacre_testkit::tool::{data_dir, run_tool, run_tool_with};
 use serde_json::{Value, json};
 
 const CONFIGS: &str = "/nacos/v1/cs/configs?dataId=audited&group=G";
@@ -216,14 +216,14 @@ fn sdk_writes_are_recorded_and_have_an_author() {
         ("PersistentInstanceRequest", &instance, "instance.register", "dev:G:naming/s"),
     ] {
         let client = client(&auth.server);
-        grpc(&client, kind, body, &[("accessToken", &writer)]);
+        call_json(&client, kind, body, &[("accessToken", &writer)]);
         records.check_one(&json!({"user": "writer", "operation": operation, "object": object}));
-        grpc(&client, kind, body, &[("accessToken", &reader)]);
+        call_json(&client, kind, body, &[("accessToken", &reader)]);
         records.check_one(&json!({"user": "reader", "what": kind, "reason": FORBIDDEN}));
-        grpc(&client, kind, body, &[("username", "reader"), ("password", "hidden")]);
+        call_json(&client, kind, body, &[("username", "reader"), ("password", "hidden")]);
         records.check_one(&json!({"user": "", "object": object, "result": "denied"}));
     }
-    grpc(&client(&auth.server), "InstanceRequest", &instance, &[("accessToken", &reader)]);
+    call_json(&client(&auth.server), "InstanceRequest", &instance, &[("accessToken", &reader)]);
     records.check_one(&json!({"what": "InstanceRequest", "result": "denied"}));
     let path = "/nacos/v3/admin/cs/history/list?namespaceId=dev&groupName=G&dataId=d";
     let history = auth.send("GET", path, "", &auth.admin_token).json();
@@ -232,16 +232,7 @@ fn sdk_writes_are_recorded_and_have_an_author() {
 }
 
 fn call_typed_api(server: &Server, path: &str, message: &[u8], token: &str) {
-    const DATA: u8 = 0;
-    const HEADERS: u8 = 1;
-    const END_STREAM: u8 = 1;
-    const END_HEADERS: u8 = 4;
-    let mut peer = RawPeer::handshake(server.grpc_address(), WAIT).expect("connect");
-    let headers = header_block_with(path, &[("accesstoken", token)]);
-    let framed = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
-    peer.send_frame(HEADERS, END_HEADERS, 1, &headers).expect("send the headers");
-    peer.send_frame(DATA, END_STREAM, 1, &framed).expect("send the message");
-    peer.read_response(1, WAIT).expect("a response");
+    call_raw_typed(server, path, message, &[("accesstoken", token)]);
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! Authentication and permissions over gRPC and HTTP (`auth.md` 15), on the real server.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, run_tool_with};
-use nacre_client::{Client, Profile};
+use nacre_client::Profile;
+use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{self, Response, send_with};
 use nacre_testkit::server::{Directory, Server};
-use serde_json::{Value, json};
+use nacre_testkit::tool::{data_dir, run_tool_with};
+use serde_json::json;
 
 pub const UNKNOWN_USER: &str =
     "Code: 401, Message: User not found! Please check user exist or password is right!.";
@@ -80,11 +81,6 @@ pub fn log_in(server: &Server, user: &str, password: &str) -> String {
     token
 }
 
-pub fn grpc(client: &Client, kind: &str, body: &Value, headers: &[(&str, &str)]) -> Value {
-    let response = client.call_raw(kind, body.to_string().as_bytes(), headers).expect("a response");
-    response.json().expect("a JSON response")
-}
-
 #[test]
 fn grpc_and_http_enforce_permissions() {
     let auth = AuthServer::start();
@@ -99,17 +95,18 @@ fn grpc_and_http_enforce_permissions() {
         (vec![("accessToken", "forged")], "Code: 401, Message: token invalid!."),
         (vec![("accessToken", &*dev)], FORBIDDEN),
     ] {
-        let rejected = grpc(&client, "ConfigPublishRequest", &publish, &headers);
+        let rejected = call_json(&client, "ConfigPublishRequest", &publish, &headers);
         let expected =
             json!({"resultCode": 500, "errorCode": 403, "message": text, "success": false});
         assert_eq!(rejected, expected, "{headers:?}");
     }
-    let published = grpc(&client, "ConfigPublishRequest", &publish, &[("accessToken", admin)]);
+    let published = call_json(&client, "ConfigPublishRequest", &publish, &[("accessToken", admin)]);
     assert_eq!(published["resultCode"], 200, "{published}");
-    let queried = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
+    let queried = call_json(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
     assert_eq!(queried["content"], "x", "{queried}");
     let other = json!({"dataId": "d", "group": "G", "tenant": "prod"});
-    let cross_namespace = grpc(&client, "ConfigQueryRequest", &other, &[("accessToken", &dev)]);
+    let cross_namespace =
+        call_json(&client, "ConfigQueryRequest", &other, &[("accessToken", &dev)]);
     assert_eq!(cross_namespace["message"], FORBIDDEN);
     // HTTP enforces the same permissions.
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
@@ -132,14 +129,14 @@ fn username_and_password_in_a_request_authenticate_it_without_a_token() {
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
     let valid = [("username", "dev"), ("password", "dev-pw")];
     for _ in 0..2 {
-        let response = grpc(&client, "ServiceQueryRequest", &body, &valid);
+        let response = call_json(&client, "ServiceQueryRequest", &body, &valid);
         assert_eq!(response["resultCode"], 200, "{response}");
     }
     for wrong in [
         [("username", "dev"), ("password", "nacos")],
         [("username", "nobody"), ("password", "dev-pw")],
     ] {
-        let response = grpc(&client, "ServiceQueryRequest", &body, &wrong);
+        let response = call_json(&client, "ServiceQueryRequest", &body, &wrong);
         assert_eq!(
             (&response["errorCode"], &response["message"]),
             (&403.into(), &UNKNOWN_USER.into())
@@ -176,8 +173,7 @@ fn user_changes_apply_immediately_and_survive_a_restart() {
     let own =
         send(&auth.server, "PUT", "/nacos/v3/auth/user", "username=bob&newPassword=new", &bob);
     assert_eq!(own.status, 200, "{}", own.text());
-    auth.server.kill();
-    auth.server.start_again();
+    auth.server.kill_and_restart();
     let bob = log_in(&auth.server, "bob", "new");
     let list = "/nacos/v1/ns/instance/list?serviceName=s&namespaceId=dev";
     assert_eq!(send(&auth.server, "GET", list, "", &bob).status, 200);

@@ -1,15 +1,16 @@
 //! Regression tests for attacks that worked against other registries, and for the checklist in
 //! `auth.md` 15. See `tests/wire/README.md`.
 
-use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, grpc, post, send};
+use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, post, send};
 use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, Mac};
 use nacre_client::{Client, Profile};
+use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::http::{self, Response};
-use nacre_testkit::server::Server;
+use nacre_testkit::http::{self, FORM, Response};
+use nacre_testkit::server::{Server, setting_args};
 use serde_json::json;
 use sha2::Sha256;
 
@@ -66,7 +67,7 @@ fn forged_tokens_are_rejected() {
         assert!(response.text().contains("Code: 401"), "{token}: {}", response.text());
         let bearer = format!("Bearer {token}");
         for header in [("accessToken", &**token), ("Authorization", &*bearer)] {
-            let response = grpc(&client, "ConfigQueryRequest", &body, &[header]);
+            let response = call_json(&client, "ConfigQueryRequest", &body, &[header]);
             assert_eq!(response["errorCode"], 403, "{token}: {response}");
         }
     }
@@ -125,8 +126,7 @@ const LOGIN: &str = "/nacos/v1/auth/users/login";
 fn credentials_are_accepted_in_query_body_and_headers() {
     let auth = AuthServer::start();
     let login = |method: &str, target: &str, lines: &str, body: &str| {
-        let form = "content-type: application/x-www-form-urlencoded\r\n";
-        let lines = format!("{form}{lines}");
+        let lines = format!("{FORM}{lines}");
         RawConnection::connect(&auth.server).request_with(method, target, &lines, body.as_bytes())
     };
     let (user, password) = ("username=nacos", "password=first-secret");
@@ -174,13 +174,13 @@ fn access_key_signatures_are_ignored() {
     ];
     let client = client(&auth.server);
     let body = json!({"namespace": "dev", "groupName": "G", "serviceName": "s"});
-    let without_token = grpc(&client, "ServiceQueryRequest", &body, &spas);
+    let without_token = call_json(&client, "ServiceQueryRequest", &body, &spas);
     assert_eq!(
         (&without_token["errorCode"], &without_token["message"]),
         (&403.into(), &UNKNOWN_USER.into())
     );
     let with_token = [&spas[..], &[("accessToken", &auth.admin_token)]].concat();
-    assert_eq!(grpc(&client, "ServiceQueryRequest", &body, &with_token)["resultCode"], 200);
+    assert_eq!(call_json(&client, "ServiceQueryRequest", &body, &with_token)["resultCode"], 200);
     let lines: String = spas.map(|(name, value)| format!("{name}: {value}\r\n")).concat();
     let get = |lines: &str| {
         RawConnection::connect(&auth.server).request_with("GET", LIST_PATH, lines, b"")
@@ -198,8 +198,7 @@ fn authentication_is_enabled_separately_for_each_api_scope() {
     let scopes = [client, admin, console];
     for enabled in scopes {
         let set = scopes.map(|(_, key)| format!("{key}={}", key == enabled.1));
-        let arguments: Vec<&str> = set.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
-        let server = Server::start_with(&arguments);
+        let server = Server::start_with(&setting_args(&set));
         for (path, key) in scopes {
             let response = http::send(&server, "GET", path);
             assert_eq!(is_denied(&response), key == enabled.1, "{path}: {}", response.text());
@@ -312,10 +311,9 @@ fn scanner_requests_do_not_reach_the_raft_log() {
     }
     let client = client_as(&server, Profile::for_module("config"));
     let publish = json!({"tenant": "", "group": "G", "dataId": "d", "content": "x"});
-    assert_eq!(grpc(&client, "ConfigPublishRequest", &publish, &[])["errorCode"], 403);
+    assert_eq!(call_json(&client, "ConfigPublishRequest", &publish, &[])["errorCode"], 403);
     assert_eq!(stable_metric(&server, "nacre_store_commands_total"), before);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
 }
 
 const SECRET: &str = "the-secret-of-prod";
@@ -343,7 +341,7 @@ impl IsolationFixture {
             "instance": {"ip": "192.0.2.1", "port": 1, "ephemeral": true},
         });
         let admin = [("accessToken", &*fixture.auth.admin_token)];
-        let response = grpc(&fixture.naming, "InstanceRequest", &register, &admin);
+        let response = call_json(&fixture.naming, "InstanceRequest", &register, &admin);
         assert_eq!(response["resultCode"], 200, "{response}");
         fixture
     }
@@ -351,7 +349,7 @@ impl IsolationFixture {
     fn publish(&self, tenant: &str, content: &str) {
         let body = json!({"tenant": tenant, "group": "G", "dataId": "d", "content": content});
         let admin = [("accessToken", &*self.auth.admin_token)];
-        let response = grpc(&self.config, "ConfigPublishRequest", &body, &admin);
+        let response = call_json(&self.config, "ConfigPublishRequest", &body, &admin);
         assert_eq!(response["resultCode"], 200, "{response}");
     }
 
@@ -375,7 +373,7 @@ impl IsolationFixture {
             (&self.naming, "SubscribeServiceRequest"),
             (&self.naming, "NamingFuzzyWatchRequest"),
         ] {
-            let response = grpc(client, kind, &body, &[("accessToken", &self.dev)]);
+            let response = call_json(client, kind, &body, &[("accessToken", &self.dev)]);
             // A batch listen is not denied as a whole: part of it is in the user's own namespace.
             let own = kind == "ConfigBatchListenRequest";
             assert!(own || response["errorCode"] == 403, "{kind} {namespace:?}: {response}");
@@ -437,6 +435,6 @@ fn user_cannot_read_another_namespace_however_it_is_spelled() {
     let listen = json!({"listen": true, "configListenContexts": [
         {"tenant": "prod", "group": "G", "dataId": "d", "md5": "x"}]});
     let dev = [("accessToken", &*fixture.dev)];
-    let rejected = grpc(&fixture.config, "ConfigBatchListenRequest", &listen, &dev);
+    let rejected = call_json(&fixture.config, "ConfigBatchListenRequest", &listen, &dev);
     assert_eq!((&rejected["errorCode"], &rejected["message"]), (&403.into(), &FORBIDDEN.into()));
 }

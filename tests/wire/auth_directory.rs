@@ -1,10 +1,11 @@
 //! Tests of LDAP authentication (`auth.md` 9) against a real, local OpenLDAP server (`slapd`).
 
 use crate::wire::auth::{AuthServer, FORBIDDEN, UNKNOWN_USER, log_in, post};
-use crate::wire::auth_outages::{setting_args, start_hung_service, start_with_failpoint};
+use crate::wire::auth_outages::{start_hung_service, start_with_failpoint};
 use crate::wire::support::*;
 use nacre_testkit::process::Process;
-use nacre_testkit::server::{Directory, free_port};
+use nacre_testkit::server::{Directory, free_port, setting_args};
+use nacre_testkit::tool::run_ok;
 use std::fs;
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
@@ -113,10 +114,7 @@ impl Slapd {
         fs::write(&conf, settings).expect("write its settings");
         let ldif = home.path().join("people.ldif");
         fs::write(&ldif, entries).expect("write the entries");
-        let mut add = Command::new("slapadd");
-        let added = add.arg("-q").arg("-f").arg(&conf).arg("-l").arg(&ldif).output();
-        let added = added.expect("run slapadd");
-        assert!(added.status.success(), "{}", String::from_utf8_lossy(&added.stderr));
+        run_ok(Command::new("slapadd").arg("-q").arg("-f").arg(&conf).arg("-l").arg(&ldif));
         let port = free_port();
         let mut slapd = Self { child: spawn_slapd(&conf, scheme, port), port, scheme, home };
         slapd.wait_until_listening();
@@ -162,8 +160,7 @@ pub fn ldap_settings(url: &str) -> Vec<String> {
 
 fn start_server(slapd: &Slapd) -> AuthServer {
     let settings = ldap_settings(&format!("ldap://127.0.0.1:{}", slapd.port));
-    let arguments: Vec<&str> = settings.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
-    AuthServer::start_with(&arguments)
+    AuthServer::start_with(&setting_args(&settings))
 }
 
 #[test]

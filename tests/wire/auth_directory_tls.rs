@@ -5,7 +5,8 @@ use crate::wire::auth_directory::{LOGIN, Slapd, ldap_settings};
 use crate::wire::auth_outages::start_hung_service;
 use crate::wire::support::*;
 use nacre_testkit::http::Response;
-use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::server::{Directory, Server, setting_args};
+use nacre_testkit::tool::run_ok;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -71,9 +72,7 @@ impl TestCa {
     }
 
     fn run_openssl(&self, arguments: &[&str]) {
-        let output = Command::new("openssl").args(arguments).current_dir(self.0.path()).output();
-        let output = output.expect("run openssl");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        run_ok(Command::new("openssl").args(arguments).current_dir(self.0.path()));
     }
 
     fn slapd_settings(&self) -> String {
@@ -99,8 +98,7 @@ fn start_server_with(url: &str, ca: Option<&TestCa>, more: &[String]) -> Server 
         let path = ca.path("ca.pem");
         settings.push(format!("nacre.auth.ldap.ca-file={}", path.display()));
     }
-    let arguments: Vec<&str> = settings.iter().flat_map(|pair| ["-D", pair.as_str()]).collect();
-    Server::start_with(&arguments)
+    Server::start_with(&setting_args(&settings))
 }
 
 fn login(server: &Server, password: &str) -> Response {

@@ -6,11 +6,11 @@ use crate::wire::support::*;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use nacre_testkit::http::{Response, send_with};
-use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::tool::{ToolOutput, run_tool};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 
 const KEY_SETTING: &str = "nacos.core.auth.plugin.nacos.token.secret.key";
 const LIST: &str = "/nacos/v1/ns/instance/list?serviceName=s";
@@ -104,12 +104,10 @@ fn weak_or_published_keys_prevent_startup() {
         "not Base64!",
         "AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA",
     ] {
-        let mut command = Command::new(binary());
-        command.args(["--host", "127.0.0.1", "--port", "1", "--data"]).arg(home.path());
-        let output =
-            command.arg("-D").arg(format!("{KEY_SETTING}={key}")).output().expect("run it");
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(!output.status.success(), "{key}: {stderr}");
+        let arguments =
+            ["--host", "127.0.0.1", "--port", "1", "-D", &format!("{KEY_SETTING}={key}")];
+        let ToolOutput { exit, stderr, .. } = run_tool(home.path(), &arguments);
+        assert_ne!(exit, 0, "{key}: {stderr}");
         assert!(stderr.contains(KEY_SETTING) && !stderr.contains(key), "{key}: {stderr}");
     }
 }

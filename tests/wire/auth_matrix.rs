@@ -3,12 +3,13 @@
 //! Only the list of routes and their declared permissions come from the server, so that none can be
 //! forgotten. What each permission allows is restated here from `auth.md` 3.
 
-use crate::wire::auth::{AuthServer, grpc};
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_api::http_api::all_routes;
 use nacre_api::http_api::route::{Action, CompatibilityLabel, Route};
 use nacre_client::Profile;
 use nacre_proto::request::Kind;
+use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
 use serde_json::{Value, json};
@@ -108,7 +109,7 @@ fn every_grpc_request_checks_its_permission() {
         let (_, client) = clients.iter().find(|entry| entry.0 == module).expect("a module");
         for (caller, token) in &tokens {
             checked += 1;
-            let response = grpc(client, name, &body, &[("accessToken", token)]);
+            let response = call_json(client, name, &body, &[("accessToken", token)]);
             let is_denied = response["errorCode"] == 403;
             assert_eq!(
                 !is_denied,
@@ -122,7 +123,7 @@ fn every_grpc_request_checks_its_permission() {
     }
     assert!(checked >= 55, "{checked}");
     // The health check is the clients' keep-alive, so it deliberately needs no login.
-    let health = grpc(&clients[0].1, "HealthCheckRequest", &json!({}), &[]);
+    let health = call_json(&clients[0].1, "HealthCheckRequest", &json!({}), &[]);
     assert_eq!(health["resultCode"], 200, "{health}");
 }
 

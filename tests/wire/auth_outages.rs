@@ -4,7 +4,8 @@ use crate::wire::auth::{AuthServer, log_in, post, send};
 use crate::wire::auth_directory::{LOGIN, ldap_settings};
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::server::{Directory, Server, free_port};
+use nacre_testkit::server::{Directory, Server, free_port, setting_args};
+use nacre_testkit::wait::until_some;
 use std::net::{TcpListener, TcpStream};
 
 /// Listens on a port that accepts connections but never responds.
@@ -16,16 +17,7 @@ pub fn start_hung_service() -> (TcpListener, u16) {
 }
 
 fn wait_for_connection(listener: &TcpListener) -> TcpStream {
-    let mut accepted = None;
-    until("the node connects", || {
-        accepted = listener.accept().ok();
-        accepted.is_some()
-    });
-    accepted.expect("a connection").0
-}
-
-pub fn setting_args(settings: &[String]) -> Vec<&str> {
-    settings.iter().flat_map(|setting| ["-D", setting]).collect()
+    until_some("the node connects", || listener.accept().ok()).0
 }
 
 fn oidc_settings(port: u16) -> Vec<String> {

@@ -1,9 +1,9 @@
 //! Revocation, isolation between groups and well-known passwords on the built-in store.
 
-use crate::wire::tool::{data_dir, run_tool_with};
 use nacre_testkit::auth_checks::revocation::{self, is_token_accepted, is_token_revoked};
 use nacre_testkit::auth_checks::{AuthNode, legacy_token, matrix};
 use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::tool::{data_dir, run_tool_with};
 
 #[test]
 fn password_reset_and_user_deletion_revoke_tokens() {

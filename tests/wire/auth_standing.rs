@@ -1,10 +1,11 @@
 //! Tests that a permission change, once acknowledged, also affects existing subscriptions,
 //! listeners, fuzzy watches and UDP pollers. Tests open several connections to cover both cores.
 
-use crate::wire::auth::{AuthServer, grpc};
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_client::{Client, Profile, Push};
-use nacre_testkit::http::send_with;
+use nacre_testkit::grpc::call_json;
+use nacre_testkit::http::{FORM, send_with};
 use serde_json::{Value, json};
 use std::net::UdpSocket;
 use std::time::{Duration, Instant};
@@ -23,20 +24,20 @@ fn register(writer: &Client, token: &str, service: &str, port: u16) {
     let mut body = service_body(service);
     body["type"] = "registerInstance".into();
     body["instance"] = json!({"ip": "192.0.2.1", "port": port, "ephemeral": true});
-    let response = grpc(writer, "InstanceRequest", &body, &[("accessToken", token)]);
+    let response = call_json(writer, "InstanceRequest", &body, &[("accessToken", token)]);
     assert_eq!(response["resultCode"], 200, "{response}");
 }
 
 fn publish(writer: &Client, token: &str, data_id: &str, content: &str) {
     let body = json!({"tenant": "dev", "group": "G", "dataId": data_id, "content": content});
-    let response = grpc(writer, "ConfigPublishRequest", &body, &[("accessToken", token)]);
+    let response = call_json(writer, "ConfigPublishRequest", &body, &[("accessToken", token)]);
     assert_eq!(response["resultCode"], 200, "{response}");
 }
 
 fn listen_to_config(client: &Client, token: &str, data_id: &str, md5: &str) -> Value {
     let context = json!({"tenant": "dev", "group": "G", "dataId": data_id, "md5": md5});
     let body = json!({"listen": true, "configListenContexts": [context]});
-    grpc(client, "ConfigBatchListenRequest", &body, &[("accessToken", token)])
+    call_json(client, "ConfigBatchListenRequest", &body, &[("accessToken", token)])
 }
 
 fn pushed_port(push: &Push) -> Option<i64> {
@@ -51,8 +52,10 @@ fn wait_for_pushed_port(client: &Client, port: i64) {
         .unwrap_or_else(|error| panic!("port {port}: {error}"));
 }
 
-fn wait_for_push(client: &Client, kind: &'static str) {
-    client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
+fn expect_push_on_all(clients: &[Client], kind: &'static str) {
+    for client in clients {
+        expect_push(client, kind);
+    }
 }
 
 fn assert_no_push(clients: &[Client], kinds: &[&str]) {
@@ -103,8 +106,12 @@ fn subscribers_are_notified_only_while_permitted() {
     let readers = connect_clients(&fixture.auth, "naming");
     register(&writer, &fixture.writer, "s", 1);
     let subscribe = |client: &Client, token: &str| {
-        let response =
-            grpc(client, "SubscribeServiceRequest", &service_body("s"), &[("accessToken", token)]);
+        let response = call_json(
+            client,
+            "SubscribeServiceRequest",
+            &service_body("s"),
+            &[("accessToken", token)],
+        );
         assert_eq!(response["resultCode"], 200, "{response}");
         wait_for_pushed_port(client, 1);
     };
@@ -115,7 +122,7 @@ fn subscribers_are_notified_only_while_permitted() {
     register(&writer, &fixture.writer, "s", 2);
     wait_for_pushed_port(&permitted, 2);
     assert_no_push(&readers, &[SERVICE_PUSH]);
-    let rejected = grpc(
+    let rejected = call_json(
         &readers[0],
         "SubscribeServiceRequest",
         &service_body("s"),
@@ -154,8 +161,8 @@ fn listeners_are_notified_only_while_permitted() {
         assert_eq!(listen_to_config(client, token, "d", "")["resultCode"], 200);
     }
     publish(&writer, &fixture.writer, "d", "one");
-    readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));
-    wait_for_push(&permitted, CONFIG_PUSH);
+    expect_push_on_all(&readers, CONFIG_PUSH);
+    expect_push(&permitted, CONFIG_PUSH);
     // Listen again, because the server otherwise repeats the notification.
     for (client, token) in all_readers().chain([(&permitted, &fixture.writer)]) {
         assert_eq!(listen_to_config(client, token, "d", "")["resultCode"], 200);
@@ -164,14 +171,14 @@ fn listeners_are_notified_only_while_permitted() {
     fixture.set_read_permission(false);
     readers.iter().chain([&permitted]).for_each(|client| _ = client.drain_pushes());
     publish(&writer, &fixture.writer, "d", "two");
-    wait_for_push(&permitted, CONFIG_PUSH);
+    expect_push(&permitted, CONFIG_PUSH);
     assert_no_push(&readers, &[CONFIG_PUSH]);
     assert_eq!(listen_to_config(&readers[0], &fixture.reader, "d", "")["errorCode"], 403);
 
     fixture.set_read_permission(true);
-    readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));
+    expect_push_on_all(&readers, CONFIG_PUSH);
     publish(&writer, &fixture.writer, "d", "three");
-    readers.iter().for_each(|reader| wait_for_push(reader, CONFIG_PUSH));
+    expect_push_on_all(&readers, CONFIG_PUSH);
 }
 
 /// After a revocation, a pending long poll returns no changes, and the next poll is denied.
@@ -184,8 +191,7 @@ fn long_polls_are_notified_only_while_permitted() {
     let body = format!("Listening-Configs=d%02G%02{md5}%02dev%01");
     let server = &fixture.auth.server;
     let poll = |token: &str| {
-        let form = "content-type: application/x-www-form-urlencoded\r\n";
-        let lines = format!("{form}long-pulling-timeout: 30000\r\naccessToken: {token}\r\n");
+        let lines = format!("{FORM}long-pulling-timeout: 30000\r\naccessToken: {token}\r\n");
         let target = "/nacos/v1/cs/configs/listener";
         send_with(server, "POST", target, &lines, body.as_bytes())
     };
@@ -222,9 +228,9 @@ fn fuzzy_watches_end_when_permission_is_revoked() {
         let permitted = client_as(&fixture.auth.server, Profile::for_module(module));
         let readers = connect_clients(&fixture.auth, module);
         let begin = |client: &Client, token: &str| {
-            let response = grpc(client, kind, &watch, &[("accessToken", token)]);
+            let response = call_json(client, kind, &watch, &[("accessToken", token)]);
             assert_eq!(response["resultCode"], 200, "{response}");
-            wait_for_push(client, sync);
+            expect_push(client, sync);
         };
         let create = |name: &str| match module {
             "naming" => register(&writer, &fixture.writer, name, 1),
@@ -233,22 +239,22 @@ fn fuzzy_watches_end_when_permission_is_revoked() {
         readers.iter().for_each(|reader| begin(reader, &fixture.reader));
         begin(&permitted, &fixture.writer);
         create("first");
-        readers.iter().for_each(|reader| wait_for_push(reader, change));
-        wait_for_push(&permitted, change);
+        expect_push_on_all(&readers, change);
+        expect_push(&permitted, change);
 
         fixture.set_read_permission(false);
         create("second");
-        wait_for_push(&permitted, change);
+        expect_push(&permitted, change);
         assert_no_push(&readers, &[sync, change]);
 
         // Restoring the permission does not resume the watch: the client must start it again.
         fixture.set_read_permission(true);
         create("third");
-        wait_for_push(&permitted, change);
+        expect_push(&permitted, change);
         assert_no_push(&readers, &[sync, change]);
         readers.iter().for_each(|reader| begin(reader, &fixture.reader));
         create("fourth");
-        readers.iter().for_each(|reader| wait_for_push(reader, change));
+        expect_push_on_all(&readers, change);
     }
 }
 

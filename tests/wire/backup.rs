@@ -1,22 +1,16 @@
 //! A backup is a consistent snapshot of a running node. Restoring it creates a new node.
 
+use crate::wire::config::query_content;
 use crate::wire::support::*;
-use crate::wire::tool::*;
-use nacre_client::Client;
 use nacre_testkit::server::{Directory, Server};
-use serde_json::{Value, json};
+use nacre_testkit::tool::*;
+use serde_json::Value;
 use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 /// Concurrent writers. Each publishes numbered configs and records its last number in a config.
 const WRITERS: usize = 3;
-
-fn query_content(client: &Client, data_id: &str) -> Option<String> {
-    let body = json!({"dataId": data_id, "group": "G", "tenant": ""});
-    let response = call(client, "ConfigQueryRequest", &body).json().expect("JSON");
-    response["content"].as_str().map(str::to_owned)
-}
 
 fn content_for(writer: usize, number: usize) -> String {
     format!("{writer}-{number}-{}", "x".repeat(500))
@@ -93,8 +87,7 @@ fn backup_under_load_is_a_consistent_snapshot() {
     let (node, cluster) = ids(&server);
     assert!(ids(&other).0 != node && ids(&other).1 != cluster);
     publish_config(&client, "new", "of the new node");
-    other.kill();
-    other.start_again();
+    other.kill_and_restart();
     assert_eq!(query_content(&config_client(&other), "new").as_deref(), Some("of the new node"));
 }
 

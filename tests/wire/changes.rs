@@ -267,8 +267,7 @@ fn an_api_token_has_its_role_until_it_expires_or_is_revoked() {
     let session = node.send("POST", "/v3/auth/user/login", &token).json();
     assert!(session["tokenTtl"].as_u64().unwrap() <= 600, "{session}");
     let session = session["accessToken"].as_str().unwrap();
-    node.server.kill();
-    node.server.start_again();
+    node.server.kill_and_restart();
     let publish = |token: &str| node.send("POST", &format!("{CONFIG}&content=1"), token).status;
     assert_eq!([&token, session].map(publish), [200; 2]);
     assert_eq!(node.send("GET", &CONFIG.replace("=g&", "=other&"), &token).status, 403);

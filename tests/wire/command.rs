@@ -1,24 +1,23 @@
 //! Settings that abort startup. For help, exit codes, files and signals, see `tests/command.rs`.
 
 use nacre_testkit::server::{Directory, Server, binary};
-use std::process::{Command, Output};
+use nacre_testkit::tool::{ToolOutput, data_dir, run, run_tool};
+use std::process::Command;
 
 /// Exit codes as `nacre --help` lists them.
 const EXIT_USAGE: i32 = 2;
 const EXIT_SETTING: i32 = 3;
 const EXIT_DATA: i32 = 5;
 
-fn run_nacre(arguments: &[&str]) -> Output {
+fn run_nacre(arguments: &[&str]) -> ToolOutput {
     let home = Directory::new("command");
     let mut command = Command::new(binary());
-    command.env_clear().arg("--data").arg(home.path().join("data")).args(arguments);
-    command.output().expect("run the command")
+    run(command.env_clear().arg("--data").arg(home.path().join("data")).args(arguments))
 }
 
 fn assert_fails(arguments: &[&str], exit: i32, parts: &[&str]) {
-    let output = run_nacre(arguments);
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(exit), "{arguments:?}: {stderr}");
+    let ToolOutput { exit: actual, stderr, .. } = run_nacre(arguments);
+    assert_eq!(actual, exit, "{arguments:?}: {stderr}");
     for part in parts {
         assert!(stderr.contains(part), "{arguments:?} should say {part:?}: {stderr}");
     }
@@ -71,8 +70,7 @@ fn invalid_signing_key_aborts_startup_and_is_not_printed() {
     ] {
         let define = format!("{KEY}={value}");
         assert_fails(&["-D", &define], EXIT_SETTING, &[KEY, reason]);
-        let stderr = run_nacre(&["-D", &define]).stderr;
-        assert!(!String::from_utf8_lossy(&stderr).contains(value), "{value}");
+        assert!(!run_nacre(&["-D", &define]).stderr.contains(value), "{value}");
     }
 }
 
@@ -86,15 +84,7 @@ fn unknown_flags_are_a_usage_error() {
 #[test]
 fn second_process_on_one_data_directory_is_rejected() {
     let server = Server::start();
-    let data = server.home().join("data");
-    let output = Command::new(binary())
-        .env_clear()
-        .arg("--data")
-        .arg(&data)
-        .args(["--port", "64000"])
-        .output()
-        .expect("run the command");
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(EXIT_DATA), "{stderr}");
+    let ToolOutput { exit, stderr, .. } = run_tool(&data_dir(&server), &["--port", "64000"]);
+    assert_eq!(exit, EXIT_DATA, "{stderr}");
     assert!(stderr.contains(&server.pid().to_string()), "expected the lock holder's PID: {stderr}");
 }

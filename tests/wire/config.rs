@@ -26,11 +26,11 @@ fn publish(client: &Client, data_id: &str, content: &str, extra_fields: Value) -
     call_json(client, "ConfigPublishRequest", body)
 }
 
-fn query_config(client: &Client, data_id: &str) -> Value {
+pub fn query_config(client: &Client, data_id: &str) -> Value {
     call_json(client, "ConfigQueryRequest", json!({"dataId": data_id, "group": "G", "tenant": ""}))
 }
 
-fn query_content(client: &Client, data_id: &str) -> Option<String> {
+pub fn query_content(client: &Client, data_id: &str) -> Option<String> {
     let response = query_config(client, data_id);
     match response["errorCode"].as_i64() {
         Some(0) => Some(response["content"].as_str().expect("content").to_owned()),
@@ -51,13 +51,13 @@ fn listen(client: &Client, data_id: &str, tenant: Value, md5: &str) -> Value {
 }
 
 fn next_notification(client: &Client) -> (Push, Value) {
-    let push = client.wait_push(WAIT, NOTIFY, |push| push.kind == NOTIFY).expect("a notification");
+    let push = expect_push(client, NOTIFY);
     let body = serde_json::from_slice(&push.body).expect("pushes are JSON");
     (push, body)
 }
 
 fn next_push_body(client: &Client, kind: &'static str) -> Value {
-    let push = client.wait_push(WAIT, kind, |push| push.kind == kind).expect(kind);
+    let push = expect_push(client, kind);
     serde_json::from_slice(&push.body).expect("pushes are JSON")
 }
 
@@ -333,8 +333,7 @@ fn acknowledged_configs_survive_kill_9() {
         for number in 0..40 {
             publish_config(&writer, &format!("kept-{number}"), &format!("{round} of {number}"));
         }
-        server.kill();
-        server.start_again();
+        server.kill_and_restart();
     }
 }
 

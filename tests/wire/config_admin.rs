@@ -1,6 +1,6 @@
 //! Tests of the HTTP config admin API (`http-api.md` 2, 4, 5, 7; `config.md` 11, 12, 15, 19).
 
-use crate::wire::config_files::publish_ok;
+use crate::wire::config_files::{CONFIGS, publish_ok};
 use crate::wire::config_http::{LONG_POLL, send_poll};
 use crate::wire::support::*;
 use nacre_client::{AckMode, Client, Profile};
@@ -8,7 +8,6 @@ use nacre_testkit::http::{Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
-const CONFIGS: &str = "/nacos/v1/cs/configs";
 const ADMIN: &str = "/nacos/v3/admin/cs";
 
 fn get_json(server: &Server, path: &str) -> Value {
@@ -37,9 +36,7 @@ fn client_metrics_are_requested_and_merged() {
         client.set_ack_mode(AckMode::Manual);
     }
     let respond = |client: &Client, metrics: Value| {
-        let push = client
-            .wait_push(WAIT, METRIC_REQUEST, |push| push.kind == METRIC_REQUEST)
-            .expect("a metrics request");
+        let push = expect_push(client, METRIC_REQUEST);
         let request: Value = serde_json::from_slice(&push.body).expect("pushes are JSON");
         let response = json!({
             "resultCode": 200, "errorCode": 0, "success": true,

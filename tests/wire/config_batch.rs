@@ -17,7 +17,7 @@ const LIMIT_METRIC: &str = r#"nacre_limit_reached_total{limit="config_batch"}"#;
 fn md5(content: &str) -> String {
     match content {
         "" => String::new(),
-        _ => String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned(),
+        _ => Md5::digest(content).to_hex(),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Tests of the comments that can be attached to a config publish.
 
-use crate::wire::tool::{data_dir, run_tool, scratch_dir};
 use nacre_shards::config::entry::url_encode;
 use nacre_testkit::http::{send, send_ok};
 use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::tool::{data_dir, run_tool, scratch_dir};
 use serde_json::{Value, json};
 
 const CONFIG: &str = "/nacos/v3/admin/cs/config?groupName=g&dataId=d";
@@ -39,8 +39,7 @@ fn publish_comments_survive_history_trimming_restart_and_restore() {
     send_ok(&server, "POST", "/nacos/v1/cs/configs?group=g&dataId=d&content=4&comment=v1");
     let backup = directory.path().join("backup");
     run_tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let home = Directory::new("comments-restored");
     run_tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
     for server in [server, Server::start_in(home, &[], &[])] {

@@ -2,7 +2,7 @@
 
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::http::{FORM, Response, send, send_ok, send_with};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
@@ -114,11 +114,10 @@ fn large_export_is_streamed_and_can_be_imported() {
     })
     .take(6_000)
     .collect();
-    let form = "content-type: application/x-www-form-urlencoded\r\n";
     let mut http = RawConnection::connect(&server);
     for number in 0..60 {
         let config = format!("dataId=long-{number}&group=G&tenant=files-long&content={content}");
-        assert_eq!(http.request_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
+        assert_eq!(http.request_with("POST", CONFIGS, FORM, config.as_bytes()).status, 200);
     }
     let export = format!("{ADMIN}/export?namespaceId=files-long");
     let before = server.anonymous_rss_bytes();
@@ -156,11 +155,10 @@ fn slow_export_readers_do_not_block_searches() {
         char::from(LETTERS[(state >> 58) as usize])
     };
     let content: String = (0..1_000_000).map(|_| letter()).collect();
-    let form = "content-type: application/x-www-form-urlencoded\r\n";
     let mut http = RawConnection::connect(&server);
     for number in 0..7 {
         let config = format!("dataId=slow-{number}&group=G&tenant=files-slow&content={content}");
-        assert_eq!(http.request_with("POST", CONFIGS, form, config.as_bytes()).status, 200);
+        assert_eq!(http.request_with("POST", CONFIGS, FORM, config.as_bytes()).status, 200);
     }
     let export = format!("{ADMIN}/export?namespaceId=files-slow");
     let mut readers: Vec<RawConnection> = (0..4).map(|_| RawConnection::connect(&server)).collect();

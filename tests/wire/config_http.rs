@@ -1,5 +1,6 @@
 //! Publishing, reading, polling and removing configs over HTTP (`http-api.md`, `config.md`).
 
+use crate::wire::config_files::CONFIGS;
 use crate::wire::support::*;
 use nacre_client::Profile;
 use nacre_testkit::http::raw::RawConnection;
@@ -8,12 +9,11 @@ use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
-const CONFIGS: &str = "/nacos/v1/cs/configs";
 const FORM: &str = "content-type: application/x-www-form-urlencoded;charset=GBK\r\n";
 const POLL: &str = "/nacos/v1/cs/configs/listener";
 const SAMPLE_MD5: &str = "c32ab5951a0460cb3dd1724bdc4f00f2";
 
-fn url_path(data_id: &str, more: &str) -> String {
+pub fn url_path(data_id: &str, more: &str) -> String {
     format!("{CONFIGS}?dataId={data_id}&group=G{more}")
 }
 
@@ -263,7 +263,7 @@ fn http_and_grpc_share_the_same_configs() {
     call(&client, "ConfigBatchListenRequest", &body);
     publish_ok(&server, "http_both", "over HTTP");
     let kind = "ConfigChangeNotifyRequest";
-    client.wait_push(WAIT, kind, |push| push.kind == kind).expect("a notification");
+    expect_push(&client, kind);
     let query = json!({"dataId": "http_both", "group": "G", "tenant": "public"});
     let found = call(&client, "ConfigQueryRequest", &query).json().expect("JSON");
     assert_eq!(found["content"], "over HTTP");

@@ -8,7 +8,7 @@ use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::{self, Response, send_ok, send_with};
 use nacre_testkit::nodes::Nodes;
 use nacre_testkit::port::Port;
-use nacre_testkit::server::Server;
+use nacre_testkit::server::{Server, setting_args};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::TcpStream;
@@ -19,8 +19,7 @@ const REGISTER: &str = "/v1/agent/service/register";
 const ROW_LIMIT_SERIES: &str = r#"nacre_limit_reached_total{limit="rows_of_a_list"}"#;
 
 pub fn start_with_consul(settings: &[&str]) -> Server {
-    let settings = settings.iter().flat_map(|setting| ["-D", setting]);
-    Server::start_with(&ENABLED.into_iter().chain(settings).collect::<Vec<_>>())
+    Server::start_with(&[&ENABLED[..], &setting_args(settings)].concat())
 }
 
 /// Disables health checks, so instances start and stay healthy.

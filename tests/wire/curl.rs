@@ -4,6 +4,7 @@
 use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::tool::run_ok;
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -26,10 +27,7 @@ type StatusAndBody = (u16, String);
 fn run_curl(server: &Server, example: &str, extra_args: &str) -> StatusAndBody {
     let example = example.replace("127.0.0.1:8848", &server.address());
     let command = format!("{example} -sS --max-time 60 -w '\\n%{{http_code}}' {extra_args}");
-    let output = Command::new("sh").args(["-c", &command]).output().expect("run a shell");
-    let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
-    let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{example}: {stderr}{stdout}");
+    let stdout = run_ok(Command::new("sh").args(["-c", &command]));
     let (body, status) = stdout.rsplit_once('\n').expect("a status");
     (status.parse().expect("a number"), body.to_owned())
 }

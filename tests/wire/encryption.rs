@@ -1,9 +1,11 @@
 //! Encrypted configs with dataIds `cipher-aes-…` (`wire/plugins.md` 3 and 15): the store and gRPC
 //! use ciphertext, HTTP uses plaintext. See `tests/sdk/encryption.rs` for tests with a Java client.
 
+use crate::wire::config::query_config;
 use crate::wire::config_files::{
     ADMIN, CONFIGS, code_and_data, create_namespace, import, publish_ok,
 };
+use crate::wire::config_http::url_path;
 use crate::wire::support::*;
 use nacre_client::Client;
 use nacre_testkit::http::raw::RawConnection;
@@ -15,20 +17,11 @@ use serde_json::{Value, json};
 const KEY: &str = "MDAxMTIyMzM0NDU1NjY3Nzg4OTlhYWJiY2NkZGVlZmY=";
 const CIPHERTEXT: &str = "f8ef547c499454872ed0d4f0818b850c";
 
-fn query_over_grpc(client: &Client, data_id: &str) -> Value {
-    let body = json!({"dataId": data_id, "group": "G", "tenant": ""});
-    call(client, "ConfigQueryRequest", &body).json().expect("JSON")
-}
-
 fn publish_over_grpc(client: &Client, data_id: &str, content: &str, key: &str) {
     let body = json!({"dataId": data_id, "group": "G", "tenant": "", "content": content,
                       "additionMap": {"encryptedDataKey": key}});
     let response = call(client, "ConfigPublishRequest", &body).json().expect("JSON");
     assert_eq!(response["resultCode"], 200, "{response}");
-}
-
-fn v1_path(data_id: &str, more: &str) -> String {
-    format!("{CONFIGS}?dataId={data_id}&group=G{more}")
 }
 
 fn is_hex(text: &Value) -> bool {
@@ -42,13 +35,13 @@ fn http_readers_get_the_plaintext_of_client_encrypted_configs() {
     let client = config_client(&server);
     let id = "cipher-aes-read";
     publish_over_grpc(&client, id, CIPHERTEXT, KEY);
-    let config = query_over_grpc(&client, id);
+    let config = query_config(&client, id);
     assert_eq!(
         (&config["content"], &config["encryptedDataKey"]),
         (&json!(CIPHERTEXT), &json!(KEY))
     );
 
-    let plain = send_ok(&server, "GET", &v1_path(id, ""));
+    let plain = send_ok(&server, "GET", &url_path(id, ""));
     assert_eq!((plain.text(), plain.header("encrypted-data-key")), ("nacos", Some(KEY)));
     let in_data = |response: &Response| response.json()["data"].clone();
     let v2 = format!("/nacos/v2/cs/config?dataId={id}&group=G");
@@ -82,15 +75,15 @@ fn http_writes_are_stored_encrypted() {
     let server = shared_server();
     let client = config_client(&server);
     let id = "cipher-aes-written";
-    send_ok(&server, "POST", &v1_path(id, "&content=secret"));
-    let first = query_over_grpc(&client, id);
+    send_ok(&server, "POST", &url_path(id, "&content=secret"));
+    let first = query_config(&client, id);
     assert!(is_hex(&first["content"]) && first["encryptedDataKey"] != "", "{first}");
-    assert_eq!(send_ok(&server, "GET", &v1_path(id, "")).text(), "secret");
+    assert_eq!(send_ok(&server, "GET", &url_path(id, "")).text(), "secret");
     // Publishing the same content again changes nothing. Different content gets a new key.
-    send_ok(&server, "POST", &v1_path(id, "&content=secret"));
-    assert_eq!(query_over_grpc(&client, id)["md5"], first["md5"]);
-    send_ok(&server, "POST", &v1_path(id, "&content=other"));
-    let second = query_over_grpc(&client, id);
+    send_ok(&server, "POST", &url_path(id, "&content=secret"));
+    assert_eq!(query_config(&client, id)["md5"], first["md5"]);
+    send_ok(&server, "POST", &url_path(id, "&content=other"));
+    let second = query_config(&client, id);
     assert_ne!(second["encryptedDataKey"], first["encryptedDataKey"]);
 
     // HTTP clients send the MD5 of the plaintext, which the server must accept as up to date.
@@ -102,9 +95,12 @@ fn http_writes_are_stored_encrypted() {
     let poll = "/nacos/v1/cs/configs/listener";
     assert_eq!(http.request_with("POST", poll, form, body.as_bytes()).text(), "");
     let cas = format!("casMd5: {md5_of_other}\r\n");
-    let response = http.request_with("POST", &v1_path(id, "&content=third"), &cas, b"");
+    let response = http.request_with("POST", &url_path(id, "&content=third"), &cas, b"");
     assert_eq!(response.text(), "true", "CAS accepts the MD5 of the plaintext");
-    assert_eq!(http.request_with("POST", &v1_path(id, "&content=lost"), &cas, b"").text(), "false");
+    assert_eq!(
+        http.request_with("POST", &url_path(id, "&content=lost"), &cas, b"").text(),
+        "false"
+    );
 }
 
 #[test]
@@ -113,15 +109,15 @@ fn plaintext_configs_and_other_prefixes_bypass_the_cipher() {
     let client = config_client(&server);
     publish_over_grpc(&client, "cipher-aes-plain", "was never encrypted", "");
     assert_eq!(
-        send_ok(&server, "GET", &v1_path("cipher-aes-plain", "")).text(),
+        send_ok(&server, "GET", &url_path("cipher-aes-plain", "")).text(),
         "was never encrypted"
     );
     for id in ["cipher-kms-aes-128-x", "my-cipher-aes-x"] {
-        send_ok(&server, "POST", &v1_path(id, "&content=plain"));
-        let found = query_over_grpc(&client, id);
+        send_ok(&server, "POST", &url_path(id, "&content=plain"));
+        let found = query_config(&client, id);
         assert_eq!((&found["content"], &found["encryptedDataKey"]), (&json!("plain"), &json!("")));
     }
-    let blank = send(&server, "POST", &v1_path("cipher-aes-blank", "&content=+"));
+    let blank = send(&server, "POST", &url_path("cipher-aes-blank", "&content=+"));
     assert_ne!(blank.status, 200, "a blank content is refused, not encrypted");
 }
 
@@ -140,7 +136,7 @@ fn import_encrypts_and_export_decrypts_cipher_configs() {
         let body = json!({"dataId": "cipher-aes-moved", "group": "G", "tenant": tenant});
         let found = call(&client, "ConfigQueryRequest", &body).json().expect("JSON");
         assert!(is_hex(&found["content"]), "{found}");
-        let path = v1_path("cipher-aes-moved", &format!("&tenant={tenant}"));
+        let path = url_path("cipher-aes-moved", &format!("&tenant={tenant}"));
         assert_eq!(send_ok(&server, "GET", &path).text(), "secret");
         found["encryptedDataKey"].clone()
     });
@@ -151,10 +147,10 @@ fn import_encrypts_and_export_decrypts_cipher_configs() {
 fn encryption_of_writes_can_be_disabled() {
     let server = Server::start_with(&["-D", "nacre.config.encryption=false"]);
     let client = config_client(&server);
-    send_ok(&server, "POST", &v1_path("cipher-aes-off", "&content=plain"));
-    assert_eq!(query_over_grpc(&client, "cipher-aes-off")["content"], "plain");
+    send_ok(&server, "POST", &url_path("cipher-aes-off", "&content=plain"));
+    assert_eq!(query_config(&client, "cipher-aes-off")["content"], "plain");
     publish_over_grpc(&client, "cipher-aes-off", CIPHERTEXT, KEY);
-    assert_eq!(send_ok(&server, "GET", &v1_path("cipher-aes-off", "")).text(), "nacos");
+    assert_eq!(send_ok(&server, "GET", &url_path("cipher-aes-off", "")).text(), "nacos");
 }
 
 #[test]
@@ -166,7 +162,7 @@ fn clones_and_imports_keep_the_data_key_of_encrypted_configs() {
     let detail = send_ok(&server, "GET", &format!("{ADMIN}?dataId={id}&groupName=G")).json();
     assert_eq!(detail["data"]["isCiphertext"], true);
     let state = |data_id| {
-        let found = query_over_grpc(&client, data_id);
+        let found = query_config(&client, data_id);
         json!([found["content"], found["encryptedDataKey"]])
     };
 

@@ -1,11 +1,11 @@
 //! `nacre events`: streams every change with its cause.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, run_tool};
 use nacre_client::instance;
 use nacre_testkit::http::send_ok;
 use nacre_testkit::process::Process;
 use nacre_testkit::server::{Server, binary};
+use nacre_testkit::tool::{data_dir, run_tool};
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Lines};
 use std::process::{ChildStdout, Command, Stdio};

@@ -1,11 +1,12 @@
 //! Authorization by an external policy service (Envoy's `ext_authz`), including its failures.
 
-use crate::wire::auth::{AuthServer, grpc, send};
+use crate::wire::auth::{AuthServer, send};
 use crate::wire::support::*;
 use nacre_client::{Client, Profile};
 use nacre_proto::services::Message;
 use nacre_proto::services::authorization::{CHECK, CheckRequest, CheckResponse};
 use nacre_proto::xds::Status;
+use nacre_testkit::grpc::call_json;
 use nacre_testkit::grpc_server::{GrpcServer, Reply};
 use nacre_testkit::http;
 use nacre_testkit::server::{Server, free_port};
@@ -61,7 +62,8 @@ fn publish_test_configs(client: &Client, token: &str) {
         [("open", "shop"), ("closed", "shop"), ("open", "free"), ("closed", "free")]
     {
         let publish = json!({"dataId": name, "group": "G", "tenant": tenant, "content": "x"});
-        let response = grpc(client, "ConfigPublishRequest", &publish, &[("accessToken", token)]);
+        let response =
+            call_json(client, "ConfigPublishRequest", &publish, &[("accessToken", token)]);
         assert_eq!(response["resultCode"], 200, "{response}");
     }
 }
@@ -80,7 +82,7 @@ fn authorization_policy_applies_to_its_namespace_on_every_api() {
     publish_test_configs(&client, &boss);
     let query = |name: &str, tenant: &str, token: &str| {
         let query = json!({"dataId": name, "group": "G", "tenant": tenant});
-        grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", token)])
+        call_json(&client, "ConfigQueryRequest", &query, &[("accessToken", token)])
     };
     assert_eq!(query("open", "shop", &dev)["content"], "x");
     let rejected = query("closed", "shop", &dev);
@@ -90,7 +92,7 @@ fn authorization_policy_applies_to_its_namespace_on_every_api() {
         {"dataId": "closed", "group": "G", "tenant": "shop", "md5": ""},
         {"dataId": "open", "group": "G", "tenant": "shop", "md5": ""},
     ]});
-    let changed = grpc(&client, "ConfigBatchListenRequest", &listen, &[("accessToken", &dev)]);
+    let changed = call_json(&client, "ConfigBatchListenRequest", &listen, &[("accessToken", &dev)]);
     let changed = changed["changedConfigs"].as_array().expect("a list").clone();
     assert_eq!(changed.len(), 1, "{changed:?}");
     assert_eq!(changed[0]["dataId"], "open");
@@ -230,7 +232,7 @@ fn policy_of_the_source_namespace_applies_to_linked_reads() {
     crate::wire::sharing::export_and_link(&auth.server, &auth.admin_token, ["shop", "team"], "*");
     for (name, status) in [("open", 200), ("closed", 403)] {
         let query = json!({"dataId": name, "group": "G", "tenant": "team"});
-        let response = grpc(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
+        let response = call_json(&client, "ConfigQueryRequest", &query, &[("accessToken", &dev)]);
         assert_eq!(response["content"] == "x", status == 200, "{response}");
         for path in [
             "cs/configs?group=G&tenant=team&dataId",
@@ -256,7 +258,7 @@ fn existing_subscription_is_reauthorized_when_a_link_is_added() {
     let subscribe = |client: &Client, name: &str| {
         let body =
             json!({"namespace": "team", "groupName": "G", "serviceName": name, "subscribe": true});
-        grpc(client, "SubscribeServiceRequest", &body, &[("accessToken", &dev)])["errorCode"]
+        call_json(client, "SubscribeServiceRequest", &body, &[("accessToken", &dev)])["errorCode"]
             .clone()
     };
     register("closed", "10.0.0.1");

@@ -1,7 +1,8 @@
 //! Fuzzy watches of service names (`naming.md` 8, 17, 18).
 
+use crate::wire::memory::service_in;
 use crate::wire::support::*;
-use nacre_client::{AckMode, Client, Push, ServiceName, instance};
+use nacre_client::{AckMode, Client, Push, instance};
 use nacre_proto::client::NamedMessage;
 use nacre_proto::client::push::{NamingFuzzyWatchChangeNotifyRequest, NamingFuzzyWatchSyncRequest};
 use nacre_testkit::server::Server;
@@ -13,12 +14,6 @@ const CHANGE: &str = NamingFuzzyWatchChangeNotifyRequest::NAME;
 /// Minimum delays before an initial sync's first batch and its finish message (`naming.md` 18).
 const SYNC_DELAY: Duration = Duration::from_millis(1_000);
 const FINISH_DELAY: Duration = Duration::from_millis(500);
-
-/// Each test has its own namespace, so that patterns do not match the services of other tests.
-fn service_in(namespace: &str, name: &str) -> ServiceName {
-    let (namespace, group) = (namespace.to_owned(), "DEFAULT_GROUP".to_owned());
-    ServiceName { namespace, group, name: name.to_owned() }
-}
 
 /// Waits until the directory core lists `count` services. That core is notified of a new service
 /// only after the registration is acknowledged.
@@ -32,12 +27,12 @@ fn register_instance(client: &Client, namespace: &str, name: &str) {
 }
 
 fn next_sync(client: &Client) -> NamingFuzzyWatchSyncRequest {
-    client.wait_push(WAIT, SYNC, |push| push.kind == SYNC).unwrap().parse().unwrap()
+    expect_push(client, SYNC).parse().unwrap()
 }
 
 /// The next change, as `changedType serviceKey`.
 fn next_change(client: &Client) -> String {
-    let push = client.wait_push(WAIT, CHANGE, |push| push.kind == CHANGE).unwrap();
+    let push = expect_push(client, CHANGE);
     let change: NamingFuzzyWatchChangeNotifyRequest = push.parse().unwrap();
     assert_eq!(change.sync_type, "FUZZY_WATCH_RESOURCE_CHANGED");
     format!("{} {}", change.changed_type, change.service_key)

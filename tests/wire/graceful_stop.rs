@@ -17,7 +17,7 @@ fn shutdown_sends_connect_reset_and_exits_with_0() {
     server.send_sigterm();
     for client in &clients {
         let reset = "ConnectResetRequest";
-        let push = client.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
+        let push = expect_push(client, reset);
         let body: ConnectResetRequest = push.parse().unwrap();
         assert!(body.server_ip.is_none(), "a standalone node has no redirect target");
     }
@@ -60,7 +60,7 @@ fn disconnects_during_shutdown_do_not_change_instance_lists() {
     let reset = "ConnectResetRequest";
     server.send_sigterm();
     for publisher in publishers {
-        publisher.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
+        expect_push(&publisher, reset);
         publisher.kill();
     }
     let mut got_reset = false;
@@ -82,7 +82,7 @@ fn shutdown_serves_open_connections_and_refuses_new_ones() {
     client.set_ack_mode(AckMode::Manual);
     server.send_sigterm();
     let reset = "ConnectResetRequest";
-    client.wait_push(WAIT, reset, |push| push.kind == reset).unwrap();
+    expect_push(&client, reset);
     // The client has been notified but is still connected, so its calls are served.
     let result = client.query(&service("stopping-query"), "", false);
     assert!(result.is_ok() || client.is_closed(), "{result:?}");

@@ -1,11 +1,11 @@
 //! Named gray releases with label rules (`config.md` 8).
 
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, run_tool, scratch_dir};
 use nacre_client::{Client, Profile};
 use nacre_shards::config::entry::url_encode;
-use nacre_testkit::http::{Response, send, send_ok, send_with};
+use nacre_testkit::http::{FORM, Response, send, send_ok, send_with};
 use nacre_testkit::server::{Directory, Server};
+use nacre_testkit::tool::{data_dir, run_tool, scratch_dir};
 use serde_json::{Value, json};
 
 const GRAY: &str = "/nacos/v3/admin/cs/config/gray?groupName=g";
@@ -40,11 +40,6 @@ fn listen_reports_change(client: &Client, data_id: &str, md5: &Value) -> bool {
         != json!([])
 }
 
-fn wait_for_change_notification(client: &Client) {
-    let kind = "ConfigChangeNotifyRequest";
-    client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
-}
-
 #[test]
 fn gray_release_reaches_listeners_with_matching_labels() {
     let (server, id) = (shared_server(), "gray-listeners");
@@ -56,7 +51,7 @@ fn gray_release_reaches_listeners_with_matching_labels() {
     assert!(!listen_reports_change(&north, id, &formal));
 
     assert_eq!(publish_gray(&server, id, "north", "zone=north", 0).json()["data"], true);
-    wait_for_change_notification(&north);
+    expect_push(&north, "ConfigChangeNotifyRequest");
     assert!(
         listen_reports_change(&north, id, &formal) && !listen_reports_change(&south, id, &formal)
     );
@@ -73,13 +68,13 @@ fn gray_release_reaches_listeners_with_matching_labels() {
     // Changing only the gray rule moves the gray content from one client to the other.
     assert_eq!(publish_gray(&server, id, "north", "zone=south", 0).status, 200);
     assert_eq!(up_to_date(), 0, "each client has the content of the other");
-    wait_for_change_notification(&south);
+    expect_push(&south, "ConfigChangeNotifyRequest");
     assert_eq!(query(&south, id)["content"], "north");
     assert_eq!(query(&north, id)["content"], "formal");
     assert_eq!(up_to_date(), 2);
 
     send_ok(&server, "DELETE", &format!("{GRAY}&dataId={id}&grayName=north"));
-    wait_for_change_notification(&south);
+    expect_push(&south, "ConfigChangeNotifyRequest");
     assert_eq!(query(&south, id)["content"], "formal");
     let history = format!("/nacos/v3/admin/cs/history/list?groupName=g&dataId={id}");
     let history = send_ok(&server, "GET", &history).json();
@@ -141,8 +136,7 @@ fn invalid_gray_requests_return_nacos_error_codes() {
         ("grayName=n&grayVersion=1.0.0&grayRuleExp=a%3Db&grayMatchRuleExp=a", 20_011, "key=value"),
     ] {
         let target = format!("{GRAY}&dataId=gray-invalid&content=x");
-        let lines = "content-type: application/x-www-form-urlencoded\r\n";
-        let response = send_with(&server, "POST", &target, lines, form.as_bytes());
+        let response = send_with(&server, "POST", &target, FORM, form.as_bytes());
         assert_eq!((response.status, &response.json()["code"]), (400, &json!(code)), "{text}");
         assert!(response.text().contains(text), "{response:?}");
     }
@@ -186,8 +180,7 @@ fn gray_release_survives_a_restart_and_a_restore() {
     let directory = scratch_dir("gray");
     let backup = directory.path().join("backup");
     run_tool(&data_dir(&server), &["backup", backup.to_str().unwrap()]).expect_ok();
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let home = Directory::new("gray-restored");
     run_tool(&home.path().join("data"), &["restore", backup.to_str().unwrap()]).expect_ok();
     for server in [server, Server::start_in(home, &[], &[])] {

@@ -8,12 +8,11 @@ use crate::wire::config_files::{
 use crate::wire::jobs::zip;
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::http::{Response, send, send_ok};
+use nacre_testkit::http::{FORM, Response, send, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
 
 const CONSOLE: &str = "/v3/console/cs/config";
-const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
 const MULTIPART: &str = "content-type: multipart/form-data; boundary=edge\r\n";
 
 /// AppleDouble: the attributes that macOS stores in a second file.

@@ -1,16 +1,16 @@
 //! Config change hooks (`wire/plugins.md` 8, 15): webhook, allowed import types, format check.
 
-use crate::wire::config_files::{
-    ADMIN, CONFIGS, code_and_data, create_namespace, import, publish_ok,
-};
+use crate::wire::config_files::{ADMIN, code_and_data, create_namespace, import, publish_ok};
+use crate::wire::config_http::url_path;
 use crate::wire::support::*;
 use nacre_client::Client;
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::mock::MockRequest;
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::http::{FORM, send, send_ok};
 use nacre_testkit::port::Port;
 use nacre_testkit::server::{Server, free_port};
+use nacre_testkit::tool::run_tool;
 use serde_json::{Value, json};
 use std::io::Write;
 use std::net::TcpStream;
@@ -63,10 +63,6 @@ impl WebhookEvent {
     }
 }
 
-fn config_url(data_id: &str, more: &str) -> String {
-    format!("{CONFIGS}?dataId={data_id}&group=G{more}")
-}
-
 /// Returns an event's `action`, `rs` (whether the write succeeded) and `dataId`.
 fn event_summary(event: &Value) -> (&str, bool, &str) {
     let text = |key: &str| event[key].as_str().expect("a text");
@@ -83,7 +79,7 @@ fn ai_records_and_private_resources_trigger_no_webhook() {
     ] {
         send_ok(&server, method, &format!("/nacos/v3/admin/ai/prompt/{operation}&promptKey=p"));
     }
-    send_ok(&server, "POST", &config_url("a", "&content=1"));
+    send_ok(&server, "POST", &url_path("a", "&content=1"));
     assert_eq!(event_summary(&receiver.ack_next()), ("publishOrUpdateByHttp", true, "a"));
 }
 
@@ -92,7 +88,7 @@ fn every_config_change_sends_a_webhook_event_with_nacos_fields() {
     let limit = "nacos.core.config.plugin.webhook.contentMaxCapacity=8";
     let (receiver, server) = WebhookReceiver::with_server(&["-D", limit]);
     let more = "&content=%22%0A%7B%C3%A9%7D+and+more&type=yaml&desc=d&appName=shop&config_tags=a,b";
-    send_ok(&server, "POST", &config_url("a", more));
+    send_ok(&server, "POST", &url_path("a", more));
     let event = receiver.accept_event();
     assert_eq!((&*event.request.method, &*event.request.target), ("POST", "/hook?token=t"));
     assert_eq!(event.header("content-type"), "application/json;charset=UTF-8");
@@ -107,15 +103,15 @@ fn every_config_change_sends_a_webhook_event_with_nacos_fields() {
     assert_eq!(event.body, expected);
     assert_eq!(event.body["modifyTime"].as_str().map(str::len), Some("2026-11-21 12:44:16".len()));
     // The write is visible even though the webhook receiver has not responded yet.
-    assert_eq!(send(&server, "GET", &config_url("a", "")).status, 200);
+    assert_eq!(send(&server, "GET", &url_path("a", "")).status, 200);
     event.respond(204);
 
     let mut http = RawConnection::connect(&server);
-    http.request_with("POST", &config_url("a", "&content=x"), "casMd5: 0\r\n", b"");
+    http.request_with("POST", &url_path("a", "&content=x"), "casMd5: 0\r\n", b"");
     let rejected = receiver.ack_next();
     assert_eq!(event_summary(&rejected), ("publishOrUpdateByHttp", false, "a"));
     assert_eq!(rejected["errorMsg"], "Cas publish fail, server md5 may have changed.");
-    send_ok(&server, "DELETE", &config_url("a", ""));
+    send_ok(&server, "DELETE", &url_path("a", ""));
     assert_eq!(event_summary(&receiver.ack_next()), ("removeSingleByHttp", true, "a"));
 
     let client: Client = config_client(&server);
@@ -125,7 +121,7 @@ fn every_config_change_sends_a_webhook_event_with_nacos_fields() {
     call(&client, "ConfigRemoveRequest", &name);
     assert_eq!(event_summary(&receiver.ack_next()), ("removeSingleByRpc", true, "b"));
 
-    send_ok(&server, "POST", &config_url("c", "&content=x"));
+    send_ok(&server, "POST", &url_path("c", "&content=x"));
     receiver.ack_next();
     let file = send_ok(&server, "GET", &format!("{ADMIN}/export?namespaceId=public"));
     let path = format!("{ADMIN}/import?namespaceId=public&policy=OVERWRITE");
@@ -143,7 +139,7 @@ fn every_config_change_sends_a_webhook_event_with_nacos_fields() {
 fn missed_webhook_events_are_delivered_later_in_order() {
     let (mut receiver, mut server) = WebhookReceiver::with_server(&[]);
     let publish = |server: &Server, number: usize| {
-        send_ok(server, "POST", &config_url("kept", &format!("&content=v{number}")));
+        send_ok(server, "POST", &url_path("kept", &format!("&content=v{number}")));
     };
     publish(&server, 0);
     let first = receiver.accept_event();
@@ -171,7 +167,7 @@ fn missed_webhook_events_are_delivered_later_in_order() {
 fn rejected_webhook_event_does_not_block_later_events() {
     let (receiver, server) = WebhookReceiver::with_server(&[]);
     for (data_id, status) in [("a", 400), ("b", 302), ("c", 200)] {
-        send_ok(&server, "POST", &config_url(data_id, "&content=x"));
+        send_ok(&server, "POST", &url_path(data_id, "&content=x"));
         let event = receiver.accept_event();
         assert_eq!(event_summary(&event.body).2, data_id);
         event.respond(status);
@@ -188,7 +184,7 @@ fn webhook_skips_1xx_responses_and_reads_the_final_status() {
         (2.0, "HTTP/1.1 103 Early Hints\r\nLink: </a>\r\n\r\n"),
         (3.0, "HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\n\r\n"),
     ] {
-        send_ok(&server, "POST", &config_url("a", &format!("&content={count}")));
+        send_ok(&server, "POST", &url_path("a", &format!("&content={count}")));
         let event = receiver.accept_event();
         (&event.request.stream).write_all(interim.as_bytes()).expect("the server reads");
         event.respond(204);
@@ -213,7 +209,7 @@ fn webhook_uses_url_host_and_path_and_ignores_proxy_variables() {
         let environment = [("ALL_PROXY", &*proxy), ("NO_PROXY", ""), ("no_proxy", "")];
         let server =
             Server::start_in(nacre_testkit::server::Directory::new("url"), &on, &environment);
-        send_ok(&server, "POST", &config_url("a", "&content=x"));
+        send_ok(&server, "POST", &url_path("a", "&content=x"));
         let event = receiver.accept_event();
         assert_eq!((&*event.request.method, &*event.request.target), ("POST", expected));
         let host = host.replace("7f00:1", "127.0.0.1");
@@ -229,7 +225,7 @@ fn webhook_event_is_resent_after_a_panic() {
     let url = format!("nacos.core.config.plugin.webhook.url={url}");
     let on = ["-D", "nacos.core.config.plugin.webhook.enabled=true", "-D", &url];
     let server = crate::wire::jobs::server_with_failpoint("webhook", &on);
-    send_ok(&server, "POST", &config_url("a", "&content=x"));
+    send_ok(&server, "POST", &url_path("a", "&content=x"));
     assert_eq!(event_summary(&receiver.ack_next()).2, "a");
     assert!(server.log().contains("NACRE_FAILPOINT_PANIC=webhook"));
 }
@@ -238,7 +234,7 @@ fn webhook_event_is_resent_after_a_panic() {
 fn endless_webhook_response_does_not_block_the_next_event() {
     let (receiver, server) = WebhookReceiver::with_server(&[]);
     for data_id in ["a", "b"] {
-        send_ok(&server, "POST", &config_url(data_id, "&content=x"));
+        send_ok(&server, "POST", &url_path(data_id, "&content=x"));
     }
     let first = receiver.accept_event();
     first.respond(200);
@@ -251,7 +247,7 @@ fn webhook_cloud_events_are_signed() {
     let secret = format!("nacre.webhook.secret={SECRET}");
     let (receiver, server) =
         WebhookReceiver::with_server(&["-D", "nacre.webhook.format=cloudevents", "-D", &secret]);
-    send_ok(&server, "POST", &config_url("signed", "&content=x"));
+    send_ok(&server, "POST", &url_path("signed", "&content=x"));
     let event = receiver.accept_event();
     let content_type = event.header("content-type");
     assert_eq!(content_type, "application/cloudevents+json;charset=UTF-8");
@@ -283,7 +279,7 @@ fn https_webhook_receiver_needs_a_trusted_certificate() {
         let ca_file = format!("nacre.webhook.ca-file={}", certificates.path("authority"));
         let on = "nacos.core.config.plugin.webhook.enabled=true";
         let server = Server::start_with(&["-D", on, "-D", &url, "-D", &ca_file]);
-        send_ok(&server, "POST", &config_url("sealed", "&content=x"));
+        send_ok(&server, "POST", &url_path("sealed", "&content=x"));
         let series = |outcome| format!("nacre_webhook_events_total{{outcome=\"{outcome}\"}}");
         until_metric(&server, &series(outcome), 1.0);
         if outcome == outcomes[1] {
@@ -310,19 +306,19 @@ fn config_import_skips_file_types_that_are_not_allowlisted() {
     let skipped = &result["unrecognizedData"][0];
     assert_eq!(skipped["itemName"], "G/b.txt");
     assert_eq!(skipped["reason"], "importing configs of type text is not allowed");
-    assert_eq!(send(&server, "GET", &config_url("b.txt", "&tenant=to")).status, 404);
+    assert_eq!(send(&server, "GET", &url_path("b.txt", "&tenant=to")).status, 404);
 }
 
 #[test]
 fn format_check_rejects_content_that_does_not_match_its_type() {
     let on = "nacos.core.config.plugin.fileformatcheck.enabled=true";
     let server = Server::start_with(&["-D", on]);
-    send_ok(&server, "POST", &config_url("x.json", "&type=json&content=%7B%7D"));
+    send_ok(&server, "POST", &url_path("x.json", "&type=json&content=%7B%7D"));
     let client = config_client(&server);
     let listened = json!({"listen": true, "configListenContexts":
         [{"dataId": "x.json", "group": "G", "tenant": "", "md5": "99914b932bd37a50b983c5e7c90ae93b"}]});
     call(&client, "ConfigBatchListenRequest", &listened);
-    let rejected = send(&server, "POST", &config_url("x.json", "&type=json&content=%7B"));
+    let rejected = send(&server, "POST", &url_path("x.json", "&type=json&content=%7B"));
     assert_eq!(rejected.status, 400);
     let text =
         "content of publish content is not consistent with type: EOF while parsing an object";
@@ -330,7 +326,7 @@ fn format_check_rejects_content_that_does_not_match_its_type() {
     let v3 = format!("{ADMIN}?dataId=x.json&groupName=G&type=xml&content=%7B");
     assert_eq!(send(&server, "POST", &v3).status, 400);
     assert_eq!(
-        send_ok(&server, "GET", &config_url("x.json", "")).text(),
+        send_ok(&server, "GET", &url_path("x.json", "")).text(),
         "{}",
         "the store is untouched"
     );
@@ -343,10 +339,9 @@ fn format_check_rejects_content_that_does_not_match_its_type() {
     assert_eq!(summary(&call(&client, "ConfigPublishRequest", &sent)).1, 200);
     // The format of long content is validated on a worker thread instead of the core's thread.
     let long = "x".repeat(100_000);
-    let form = "content-type: application/x-www-form-urlencoded\r\n";
     let body = format!("type=yaml&content={long}");
     let mut http = RawConnection::connect(&server);
-    let rejected = http.request_with("POST", &config_url("long", ""), form, body.as_bytes());
+    let rejected = http.request_with("POST", &url_path("long", ""), FORM, body.as_bytes());
     assert_eq!(rejected.status, 400, "{}", rejected.text());
 }
 
@@ -362,14 +357,9 @@ fn invalid_webhook_settings_fail_startup() {
         let secret = format!("nacre.webhook.secret={secret}");
         let on = "nacos.core.config.plugin.webhook.enabled=true";
         let data = nacre_testkit::server::Directory::new("webhook");
-        let output = std::process::Command::new(nacre_testkit::server::binary())
-            .args(["--data"])
-            .arg(data.path())
-            .args(["-D", &url, "-D", on, "-D", &secret])
-            .output()
-            .expect("run the server");
-        let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
-        assert_eq!(output.status.code(), Some(3), "{stderr}");
+        let output = run_tool(data.path(), &["-D", &url, "-D", on, "-D", &secret]);
+        let stderr = output.stderr;
+        assert_eq!(output.exit, 3, "{stderr}");
         assert!(stderr.contains(expected), "{stderr}");
         assert!(
             !stderr.contains("/token") && !stderr.contains("c2hvcnQ"),

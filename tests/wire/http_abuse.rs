@@ -2,7 +2,7 @@
 
 use crate::wire::support::*;
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::http::{send, send_ok};
+use nacre_testkit::http::{FORM, send, send_ok};
 use nacre_testkit::server::Server;
 use serde_json::json;
 
@@ -104,9 +104,8 @@ fn invalid_values_are_rejected_with_nacos_messages() {
 fn oversized_bodies_and_malformed_forms_are_rejected() {
     let server = shared_server();
     let path = "/nacos/v1/ns/instance?serviceName=s&ip=1&port=1";
-    let form = "content-type: application/x-www-form-urlencoded\r\n";
     let large = vec![b'a'; 10 * 1024 * 1024 + 1];
-    let response = RawConnection::connect(&server).request_with("POST", path, form, &large);
+    let response = RawConnection::connect(&server).request_with("POST", path, FORM, &large);
     assert_eq!(response.status, 413, "{response:?}");
     for (kind, body) in [
         ("application/x-www-form-urlencoded", &b"weight=%"[..]),

@@ -25,8 +25,7 @@ fn updated_metadata_overrides_registered_metadata() {
     let expected = json!({"a": "1", "b": "2", "c": "2"});
     let updated = first_host(&server, "laid");
     assert_eq!((&updated["metadata"], &updated["weight"]), (&expected, &json!(3.0)));
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_eq!(first_host(&server, "laid")["metadata"], expected);
     send_ok(&server, "POST", &format!("{V1}/instance?{address}&metadata=a=9"));
     assert_eq!(first_host(&server, "laid")["metadata"], json!({"a": "9", "b": "2", "c": "2"}));
@@ -100,8 +99,7 @@ fn services_survive_a_restart() {
     let path = format!("{V3}/service?serviceName=kept");
     send_ok(&server, "POST", &format!("{path}&protectThreshold=0.5&metadata=a=b"));
     assert_eq!(send(&server, "POST", &path).json()["code"], 21_007);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let detail = send_ok(&server, "GET", &path).json()["data"].clone();
     assert_eq!((&detail["protectThreshold"], &detail["ephemeral"]), (&json!(0.5), &json!(false)));
     assert_eq!(detail["metadata"], json!({"a": "b"}));

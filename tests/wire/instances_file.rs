@@ -5,17 +5,12 @@ use nacre_client::{Client, instance, sorted_addrs};
 use nacre_testkit::http::send_ok;
 use nacre_testkit::server::Server;
 use std::fs;
-use std::path::PathBuf;
 
 const WRITTEN_BYTES: &str = "nacre_instances_file_written_bytes_total";
 const SNAPSHOTS: &str = "nacre_instances_file_snapshots_total";
 
-fn instances_path(server: &Server) -> PathBuf {
-    server.home().join("data/instances")
-}
-
 fn read_instances_file(server: &Server) -> Vec<u8> {
-    fs::read(instances_path(server)).unwrap_or_default()
+    fs::read(server.instances_file()).unwrap_or_default()
 }
 
 /// Registers an instance and waits until it is in the file. Earlier changes to the same service
@@ -45,8 +40,7 @@ fn change_in_a_large_service_appends_only_that_publication_to_the_file() {
     let after = read_instances_file(&server);
     assert!(after.starts_with(&before));
     assert!(after.len() - before.len() < 2 * 200, "{} bytes", after.len() - before.len());
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let listed = listed_addresses(&server, "large");
     assert_eq!((listed.len(), listed.contains(&"127.0.1.3:80".to_owned())), (2_001, true));
 }
@@ -72,9 +66,9 @@ fn instances_file_saves_removals_and_a_corrupt_tail_loses_only_one_record() {
     for (bytes, expected) in
         [(torn, "127.0.1.2:80"), (flipped, "127.0.1.2:80"), (zeros, "127.0.1.3:80")]
     {
-        fs::write(instances_path(&server), bytes).expect("damage the file");
+        fs::write(server.instances_file(), bytes).expect("damage the file");
         // Simulate the partial file left by a kill during a snapshot.
-        fs::write(instances_path(&server).with_extension("part"), b"nacre inst")
+        fs::write(server.instances_file().with_extension("part"), b"nacre inst")
             .expect("a partial file");
         server.start_again();
         assert_eq!(listed_addresses(&server, "s"), [expected]);
@@ -99,7 +93,6 @@ fn instances_file_is_compacted_when_appended_changes_outgrow_the_snapshot() {
     assert!(read_instances_file(&server).len() < 250_000, "{}", read_instances_file(&server).len());
     register_and_save(&server, &provider, "s", "127.0.1.3");
     assert_eq!(metric(&server, SNAPSHOTS), 2.0);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_eq!(listed_addresses(&server, "s"), ["127.0.1.3:80"]);
 }

@@ -6,7 +6,7 @@ mod watchers;
 
 use crate::wire::support::*;
 use nacre_client::{Client, Push, ServiceName, instance};
-use nacre_testkit::server::Server;
+use nacre_testkit::server::{Server, setting_args};
 use serde_json::json;
 
 const PUSHES_SENT: &str = r#"nacre_pushes_total{outcome="sent"}"#;
@@ -15,8 +15,7 @@ const PUSHES_FAILED: &str = r#"nacre_pushes_total{outcome="failed"}"#;
 
 /// Starts a node with one shard, so that all clients share the same limits.
 fn single_shard_server(settings: &[&str]) -> Server {
-    let settings = settings.iter().flat_map(|setting| ["-D", setting]);
-    Server::start_with(&["--cores", "0"].into_iter().chain(settings).collect::<Vec<_>>())
+    Server::start_with(&[vec!["--cores", "0"], setting_args(settings)].concat())
 }
 
 /// Registers a list of 2 MB, twice the flow-control window of a client.

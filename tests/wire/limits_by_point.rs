@@ -179,8 +179,7 @@ fn rate_limit_rules_are_read_and_changed_over_http() {
         (&json!("ConfigQuery"), &json!(0), &json!("HOURS"), &json!(1))
     );
     assert_eq!(state["connections"]["countLimit"], 50);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_eq!(send(&server, "GET", get).status, 503, "the rule survives a restart");
     assert_eq!(change(&server, "DELETE", "?pointName=ConfigQuery"), (200, all.clone()));
     assert_eq!(change(&server, "DELETE", "/connections"), (200, all));

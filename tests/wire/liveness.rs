@@ -18,7 +18,7 @@ fn short_idle_server() -> Server {
 
 fn wait_for_detection(client: &Client) -> Instant {
     let kind = "ClientDetectionRequest";
-    let push = client.wait_push(WAIT, kind, |push| push.kind == kind).unwrap();
+    let push = expect_push(client, kind);
     assert!(push.request_id.is_some());
     push.at
 }

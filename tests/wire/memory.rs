@@ -1,11 +1,11 @@
 //! Tests of the memory budget, with the server under a kernel-enforced memory limit.
 
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, run_tool};
 use nacre_client::{Client, ClientError, ServiceName, instance};
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::http::{Response, send_ok, send_with};
+use nacre_testkit::http::{FORM, Response, send_ok, send_with};
 use nacre_testkit::server::{DATA_LIMIT, Directory, Server};
+use nacre_testkit::tool::{data_dir, run_tool};
 use serde_json::json;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -14,7 +14,6 @@ pub const MB: usize = 1_000_000;
 /// Each shard uses part of the memory limit, and the tests' sizes assume two shards.
 pub const TWO_SHARDS: &str = "nacre.shards=2";
 const EXHAUSTED: &str = "memory budget is exhausted";
-const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
 
 pub fn memory_limited_server() -> Server {
     memory_limited_server_with(&[])
@@ -116,8 +115,7 @@ fn a_tenant_that_fills_the_node_is_rejected_while_others_are_served() {
     assert!(metric(&server, r#"nacre_memory_rejected_total{kind="state"}"#) >= 2.0);
     run_tool(&data_dir(&server), &["status"]).assert_exit(1, EXHAUSTED);
 
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let last = config_path("large", &format!("c{}", stored - 1));
     assert_eq!(send_ok(&server, "GET", &last).body.len(), MB);
     for number in 0..40 {
@@ -158,8 +156,7 @@ fn large_configs_are_deleted_concurrently_and_the_node_restarts() {
         assert!(codes.iter().all(|code| [0, 503].contains(code)), "{codes:?}");
         codes.iter().all(|code| *code == 0)
     });
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let largest = "x".repeat(10 * MB);
     until("a config of the maximum size fits", || {
         publish(&server, "large", "largest", &largest).status == 200

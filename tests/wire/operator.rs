@@ -2,10 +2,10 @@
 
 use crate::wire::config_http::{LONG_POLL, send_poll};
 use crate::wire::support::*;
-use crate::wire::tool::*;
 use nacre_client::{AckMode, instance};
 use nacre_testkit::http::{send_ok, send_with};
 use nacre_testkit::server::Server;
+use nacre_testkit::tool::*;
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};

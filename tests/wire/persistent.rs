@@ -40,8 +40,7 @@ fn persistent_instances_survive_a_disconnect_and_a_restart() {
     subscriber.query(&name, "", false).unwrap();
     assert!(subscriber.wait_for_push(QUIET, |info| info.hosts.is_empty()).is_err());
     assert_eq!(call_persistent(&subscriber, &name, "registerInstance", "10.0.0.2"), success());
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let client = client(&server);
     let found = client.subscribe(&name, "").unwrap();
     assert_eq!(sorted_addrs(&found), ["10.0.0.1:80", "10.0.0.2:80"], "right after startup");

@@ -148,8 +148,7 @@ fn console_has_its_own_port() {
     assert_eq!(get_http_status(main, "/nacos/v3/console/server/state"), 200);
     assert_eq!(get_http_status(main, "/v3/console/server/state"), 200);
     // The port can be bound again after a kill and after a stop.
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_eq!(get_http_status(port, "/v3/console/server/state"), 200);
     assert!(server.terminate().success());
 }

@@ -98,8 +98,7 @@ fn the_storage_quota_covers_every_kind_of_content_and_survives_a_restart() {
         assert_http_over_quota(&response, "nacre.quota.stored-bytes");
     }
     assert_eq!(publish(&server, "b", "new", &content.repeat(2)).status, 200);
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     assert_http_over_quota(&publish(&server, "a", "new", &text), "nacre.quota.stored-bytes");
     assert_eq!(publish(&server, "a", "full", &content.replace('x', "z")).status, 200);
     send_ok(&server, "DELETE", &format!("{config}&dataId=full"));

@@ -5,7 +5,6 @@ use nacre_client::{instance, sorted_addrs};
 use nacre_proto::client::push::NotifySubscriberRequest;
 use nacre_testkit::server::Server;
 use std::fs;
-use std::path::PathBuf;
 
 #[test]
 fn shutdown_does_not_push_an_empty_list() {
@@ -54,11 +53,7 @@ fn killed_server_pushes_nothing_and_restarts_on_its_data() {
 
 /// Deletes the saved instances, which would otherwise be listed for a while after the restart.
 fn delete_instances_file(server: &Server) {
-    fs::remove_file(instances_file(server)).expect("remove the file of the last run");
-}
-
-fn instances_file(server: &Server) -> PathBuf {
-    server.home().join("data/instances")
+    fs::remove_file(server.instances_file()).expect("remove the file of the last run");
 }
 
 /// Subscribers that reconnect before their providers get the last known instance list, even if the
@@ -72,7 +67,7 @@ fn instances_survive_two_quick_restarts() {
         provider.register(service, &instance("10.0.0.1", 1, &[])).unwrap();
         let name = service.name.as_bytes();
         until("the instance is saved", || {
-            let saved = fs::read(instances_file(&server)).unwrap_or_default();
+            let saved = fs::read(server.instances_file()).unwrap_or_default();
             saved.windows(name.len()).any(|part| part == name)
         });
         server.kill();

@@ -1,9 +1,9 @@
 //! Scheduled backups of a running node, and the runbooks of `docs/backup.md`.
 
 use crate::wire::support::*;
-use crate::wire::tool::*;
 use nacre_testkit::http::{send, send_ok};
-use nacre_testkit::server::{Server, binary};
+use nacre_testkit::server::{Server, binary, setting_args};
+use nacre_testkit::tool::*;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -20,8 +20,7 @@ pub fn start_with_backups(directory: &Path, interval_s: u32, more: &[&str]) -> S
         format!("nacre.backup.interval-seconds={interval_s}"),
         format!("nacre.backup.keep={KEEP_COUNT}"),
     ];
-    let arguments = settings.iter().flat_map(|setting| ["-D", setting]).chain(more.iter().copied());
-    Server::start_with(&arguments.collect::<Vec<_>>())
+    Server::start_with(&[&setting_args(&settings), more].concat())
 }
 
 /// Waits for `count` further backups. The first of them may have begun before this call.
@@ -82,8 +81,7 @@ fn restarts_neither_repeat_nor_postpone_a_backup() {
     until_metric(&server, SUCCESS_METRIC, 1.0);
     let (first, created_s) = (list_backups(backups.path()), metric(&server, LAST_SUCCESS));
     for _ in 0..2 {
-        server.kill();
-        server.start_again();
+        server.kill_and_restart();
         until_metric(&server, LAST_SUCCESS, created_s);
     }
     server.terminate();
@@ -168,10 +166,7 @@ fn runbook_blocks(heading: &str) -> Vec<&'static str> {
 /// Runs a shell block from `docs/backup.md` with these environment variables. Returns its output.
 fn run_shell_block(block: &str, variables: &[(&str, &Path)]) -> String {
     let script = format!("nacre() {{ '{}' \"$@\"; }}\n{block}", binary().display());
-    let mut shell = Command::new("sh");
-    let output = shell.args(["-euc", &script]).envs(variables.iter().copied()).output().unwrap();
-    assert!(output.status.success(), "{block}{output:?}");
-    String::from_utf8(output.stdout).expect("text")
+    run_ok(Command::new("sh").args(["-euc", &script]).envs(variables.iter().copied()))
 }
 
 #[test]

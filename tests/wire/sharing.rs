@@ -1,11 +1,12 @@
 //! Exports and links between namespaces. Requests are generated from the route table, so a new
 //! route that returns linked data fails the test until it is listed in [`CLIENT_READS`].
 
-use crate::wire::auth::{AuthServer, grpc};
+use crate::wire::auth::AuthServer;
 use crate::wire::support::*;
 use nacre_client::messages::GrpcStream;
 use nacre_client::{Client, Profile, ServiceName, instance};
 use nacre_proto::xds::discovery::{DiscoveryRequest, DiscoveryResponse};
+use nacre_testkit::grpc::call_json;
 use nacre_testkit::http::{self, Response};
 use nacre_testkit::server::Server;
 use serde_json::{Value, json};
@@ -100,7 +101,8 @@ impl SharingFixture {
             body["instance"] = json!({"ip": "127.0.0.1", "port": 1, "metadata": {"m": marker}});
             body["content"] = marker.into();
             for kind in ["InstanceRequest", "ConfigPublishRequest"] {
-                let response = grpc(&provider, kind, &body, &[("accessToken", &auth.admin_token)]);
+                let response =
+                    call_json(&provider, kind, &body, &[("accessToken", &auth.admin_token)]);
                 assert_eq!(response["resultCode"], 200, "{response}");
             }
         }
@@ -132,7 +134,7 @@ impl SharingFixture {
             }
         }
         for kind in CLIENT_READS.iter().filter(|kind| kind.ends_with("Request")) {
-            let response = grpc(
+            let response = call_json(
                 &self.consumer,
                 kind,
                 &grpc_body("dev", name),
@@ -165,7 +167,12 @@ fn writes_to_a_linked_name_never_change_the_source_namespace() {
     let SharingFixture { auth, provider, token, .. } = &SharingFixture::start();
     let source = || {
         let read = |kind| {
-            grpc(provider, kind, &grpc_body("base", "lent"), &[("accessToken", &auth.admin_token)])
+            call_json(
+                provider,
+                kind,
+                &grpc_body("base", "lent"),
+                &[("accessToken", &auth.admin_token)],
+            )
         };
         ["ConfigQueryRequest", "ServiceQueryRequest"].map(read)
     };
@@ -244,7 +251,7 @@ fn rollout_in_the_source_namespace_reaches_linked_listeners() {
     http::send_ok(&server, "POST", "/nacos/v1/cs/configs?dataId=c&group=DEFAULT_GROUP&content=old");
     let (listener, mut context) =
         (client_as(&server, Profile::for_module("config")), grpc_body("dev", "c"));
-    let read = || grpc(&listener, "ConfigQueryRequest", &grpc_body("dev", "c"), &[]);
+    let read = || call_json(&listener, "ConfigQueryRequest", &grpc_body("dev", "c"), &[]);
     context["md5"] = read()["md5"].take();
     call(
         &listener,

@@ -2,10 +2,10 @@
 
 use crate::wire::memory::{MB, memory_limited_server, publish};
 use crate::wire::support::*;
-use crate::wire::tool::{data_dir, run_tool};
 use nacre_client::{ServiceName, instance};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::server::Server;
+use nacre_testkit::tool::{data_dir, run_tool};
 use std::io::Write;
 use std::net::TcpStream;
 use std::process::Command;

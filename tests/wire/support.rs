@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+pub use nacre_testkit::grpc::{client, client_as, config_client, expect_push};
 pub use nacre_testkit::wait::{WAIT, until};
 
 /// How long a test waits to confirm that no push arrives: six times the push latency under load.
@@ -37,21 +38,6 @@ pub fn shared_server() -> Arc<Server> {
         *shared = Arc::downgrade(&server);
         server
     })
-}
-
-/// A connected Java naming client, with a long timeout for busy machines.
-pub fn client(server: &Server) -> Client {
-    client_as(server, Profile::default())
-}
-
-pub fn config_client(server: &Server) -> Client {
-    client_as(server, Profile::for_module("config"))
-}
-
-pub fn client_as(server: &Server, profile: Profile) -> Client {
-    let mut client = Client::connect(server.grpc_address(), profile).expect("connect");
-    client.set_call_timeout(WAIT);
-    client
 }
 
 /// Connects without the bidirectional stream and its setup, so only unary calls are possible.

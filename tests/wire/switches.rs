@@ -27,8 +27,7 @@ fn replicated_switches_survive_a_kill_but_node_local_ones_do_not() {
     let current = get_switches(&server);
     assert_eq!((&current["checkTimes"], &current["distroEnabled"]), (&json!(5), &json!(false)));
     assert_eq!(current["tcpHealthParams"], json!({"max": 4000, "min": 600, "factor": 0.5}));
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let current = get_switches(&server);
     assert_eq!((&current["checkTimes"], &current["distroEnabled"]), (&json!(5), &json!(true)));
     assert_eq!(current["tcpHealthParams"]["min"], 600);

@@ -9,7 +9,8 @@ use nacre_loadgen::scenario::{Target, production};
 use nacre_loadgen::tls::TlsConfig;
 use nacre_testkit::certificates::{Certificates, as_strs};
 use nacre_testkit::http::{get_text, send};
-use nacre_testkit::server::{Directory, Server, binary, free_port};
+use nacre_testkit::server::{Directory, Server, binary, free_port, setting_args};
+use nacre_testkit::tool::{self, ToolOutput, run_tool};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -87,22 +88,13 @@ fn invalid_tls_settings_fail_startup() {
         (&["server.ssl.key-store=classpath:a.p12"], "classpath: resources"),
     ] {
         let home = Directory::new("refused");
-        let mut command = Command::new(binary());
-        command.arg("--data").arg(home.path());
-        for setting in settings {
-            command.args(["-D", setting]);
-        }
-        let output = command.output().expect("run the server");
-        let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(
-            output.status.code() == Some(3) && stderr.contains(reason),
-            "{settings:?}: {stderr}"
-        );
+        let ToolOutput { exit, stderr, .. } = run_tool(home.path(), &setting_args(settings));
+        assert!(exit == 3 && stderr.contains(reason), "{settings:?}: {stderr}");
     }
     let existing = certificates.path("server");
     let directory = existing.rsplit_once('/').expect("a folder").0;
-    let output = Command::new(binary()).args(["tls", directory]).output().expect("run nacre tls");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("not empty"));
+    let output = tool::run(Command::new(binary()).args(["tls", directory]));
+    assert!(output.stderr.contains("not empty"));
 }
 
 #[test]

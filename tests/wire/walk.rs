@@ -4,7 +4,7 @@
 use crate::wire::auth::AuthServer;
 use nacre_testkit::http::Response;
 use nacre_testkit::http::raw::RawConnection;
-use nacre_testkit::server::Server;
+use nacre_testkit::server::{Server, setting_args};
 use std::collections::BTreeMap;
 
 /// One Nacos route (method, path and distinguishing query) from the list in `section_14.txt`.
@@ -89,8 +89,7 @@ fn every_nacos_route_has_a_handler() {
 fn disabling_api_compatibility_makes_legacy_routes_return_410() {
     let off = ["client", "admin", "console"]
         .map(|api| format!("nacos.core.api.compatibility.{api}.enabled=false"));
-    let arguments: Vec<&str> = off.iter().flat_map(|setting| ["-D", setting.as_str()]).collect();
-    let server = Server::start_with(&arguments);
+    let server = Server::start_with(&setting_args(&off));
     let mut http = RawConnection::connect(&server);
     let rows = spec_routes();
     for row in &rows {

@@ -244,8 +244,7 @@ fn delta_stream_resends_and_removes_nothing_after_a_server_restart() {
         (resource.name.clone(), resource.version.clone()),
         (cluster_name("late", 80), "1".to_owned()),
     ];
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let mut stream: XdsStream<DeltaDiscoveryResponse> = XdsStream::open(&server, DELTA);
     stream.send(&delta_request(versions.into()));
     let again = stream.recv();
@@ -266,8 +265,7 @@ fn a_reconnecting_proxy_keeps_the_names_of_its_clusters() {
     let first = sotw.recv();
     assert_eq!(cluster_names(&first), [name.as_str()]);
     register(&server, "orders", 8080, "");
-    server.kill();
-    server.start_again();
+    server.kill_and_restart();
     let mut sotw: XdsStream<DiscoveryResponse> = XdsStream::open(&server, SOTW);
     sotw.send(&DiscoveryRequest { version_info: first.version_info, ..request(CLUSTERS, &[]) });
     sotw.subscribe(ENDPOINTS, &[&name]);
@@ -378,9 +376,7 @@ fn assert_user_api_entry(content: &[u8]) {
     assert_eq!(endpoint.labels["version"], "v1");
 }
 
-#[test]
-fn stream_requires_a_login_and_shows_only_readable_services() {
-    let auth = AuthServer::start();
+fn register_in_dev_and_prod(auth: &AuthServer) {
     assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin_token).text(), "ok");
     for namespace in ["dev", "prod"] {
         let instance = format!("namespaceId={namespace}&serviceName=orders&ip=127.0.0.1&port=80");
@@ -390,6 +386,12 @@ fn stream_requires_a_login_and_shows_only_readable_services() {
             &format!("{instance}&ephemeral=false"),
         );
     }
+}
+
+#[test]
+fn stream_requires_a_login_and_shows_only_readable_services() {
+    let auth = AuthServer::start();
+    register_in_dev_and_prod(&auth);
     let dev = auth.create_user("dev", "dev:*:*", "r");
     let mut anonymous: XdsStream<DiscoveryResponse> = XdsStream::open(&auth.server, SOTW);
     anonymous.subscribe(CLUSTERS, &[]);
@@ -426,15 +428,7 @@ fn allowed_networks_read_allowed_namespaces_anonymously() {
         stream
     };
     let auth = start("127.0.0.0/8");
-    assert_eq!(auth.send("PUT", DISABLE_CHECKS, "", &auth.admin_token).text(), "ok");
-    for namespace in ["dev", "prod"] {
-        let instance = format!("namespaceId={namespace}&serviceName=orders&ip=127.0.0.1&port=80");
-        auth.admin_ok(
-            "POST",
-            "/nacos/v3/client/ns/instance",
-            &format!("{instance}&ephemeral=false"),
-        );
-    }
+    register_in_dev_and_prod(&auth);
     create_private_mcp_endpoint(&auth);
     let name = |namespace: &str| format!("outbound|80||orders.DEFAULT-GROUP.{namespace}.nacos");
     let mut anonymous = subscribe(&auth, &[]);

@@ -7,6 +7,7 @@ use nacre_proto::typed::lock::{
     AcquireLockRequest, AcquireLockResponse, GetLockRequest, GetLockResponse, Key, LockType,
     ReleaseLockRequest, ReleaseLockResponse, RenewLockRequest, RenewLockResponse,
 };
+use nacre_testkit::grpc;
 use nacre_testkit::wait::{WAIT, until};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -131,9 +132,7 @@ pub struct NacosClient {
 impl NacosClient {
     /// An empty `owner` simulates a client older than 3.3.
     pub fn connect(node: &TypedClient, owner: &str) -> Self {
-        let mut client =
-            Client::connect(node.address, Profile::for_module("lock")).expect("connect");
-        client.set_call_timeout(WAIT);
+        let client = grpc::connect_as(node.address, Profile::for_module("lock"));
         Self { client, owner: owner.into(), token: node.token.clone() }
     }
 

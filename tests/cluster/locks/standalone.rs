@@ -2,13 +2,18 @@
 
 use super::client::{LONG_MS, NacosClient, TypedClient};
 use nacre_testkit::http::metric;
-use nacre_testkit::server::{Directory, Server, binary};
+use nacre_testkit::server::{Directory, Server};
 use nacre_testkit::testbed::{assert_throughout, wait_for, wait_until};
+use nacre_testkit::tool::{ToolOutput, data_dir, run_tool};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use std::path::Path;
-use std::process::Command;
 use std::time::{Duration, Instant};
+
+fn unblock_locks(server: &Server) -> String {
+    let output = server.run_command(&["cluster", "unblock-locks"]);
+    assert_eq!(output.exit, 0, "{}", output.text);
+    output.stdout
+}
 
 fn typed_client(server: &Server) -> TypedClient {
     TypedClient::new(server.grpc_address(), "")
@@ -122,28 +127,21 @@ fn client_that_disconnects_during_a_server_stall_keeps_its_lock() {
     });
 }
 
-fn run_backup_command(command: &str, backup: &Path, data: &Path) {
-    let output = Command::new(binary()).arg(command).arg(backup).arg("--data").arg(data).output();
-    let output = output.expect("run nacre");
-    assert!(output.status.success(), "{output:?}");
-}
-
 #[test]
 fn fencing_tokens_increase_after_a_crash_and_a_restore_waits_out_leases() {
     const LEASE_MS: u32 = 2_000;
     let mut server = Server::start();
     let first = typed_client(&server).acquire("k", "a", LEASE_MS, 0).expect("a free lock");
     let backups = Directory::new("lock-backup");
-    let backup = backups.path().join("backup");
-    run_backup_command("backup", &backup, &server.home().join("data"));
-    server.kill();
-    server.start_again();
+    let backup = backups.path().join("backup").display().to_string();
+    run_tool(&data_dir(&server), &["backup", &backup]).expect_ok();
+    server.kill_and_restart();
     let second = typed_client(&server).acquire("k", "b", LEASE_MS, LONG_MS).expect("a grant");
     assert!(second > first);
     server.kill();
 
     let home = Directory::new("lock-restore");
-    run_backup_command("restore", &backup, &home.path().join("data"));
+    run_tool(&home.path().join("data"), &["restore", &backup]).expect_ok();
     let started = Instant::now();
     let restored = Server::start_in(home, &[], &[]);
     // The node must refuse even this new lock, since it could have been granted after the backup.
@@ -155,19 +153,13 @@ fn fencing_tokens_increase_after_a_crash_and_a_restore_waits_out_leases() {
     assert!(third.expect("a free lock") > second);
 }
 
-/// Runs an administration command. Returns its exit code and output.
-fn run_admin_command(server: &Server, arguments: &[&str]) -> (Option<i32>, String) {
-    let output = server.run_command(arguments);
-    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
-}
-
 /// Takes and releases a lock with `lease_ms`, runs `nacre cluster recover` and restarts the node.
 fn start_recovered_server(lease_ms: u32) -> Server {
     let mut server = Server::start();
     typed_client(&server).acquire("k", "a", lease_ms, 0).expect("a free lock");
     typed_client(&server).release("k", "a", 0);
     server.kill();
-    assert_eq!(run_admin_command(&server, &["cluster", "recover"]).0, Some(0));
+    server.run_command(&["cluster", "recover"]).expect_ok();
     server.add_arguments(&["-Dnacre.log=warn,nacre::locks=info"]);
     server.start_again();
     server
@@ -179,18 +171,16 @@ fn locks_blocked_by_recovery_raise_an_alert_until_an_operator_unblocks_them() {
     let mut server = start_recovered_server(LONG_MS);
     let error = typed_client(&server).try_acquire("other", "b", 1).unwrap_err();
     assert!(error.starts_with("14 ") && error.contains(UNBLOCK), "{error}");
-    let (code, status) = run_admin_command(&server, &["status"]);
-    assert_eq!(code, Some(1), "{status}");
+    let ToolOutput { exit, stdout: status, .. } = server.run_command(&["status"]);
+    assert_eq!(exit, 1, "{status}");
     assert!(status.contains("ALERT locks-blocked") && status.contains(UNBLOCK), "{status}");
     assert!(metric(&server, "nacre_locks_blocked_seconds") > Some(1_000.0));
 
-    let unblock = |server: &Server| run_admin_command(server, &["cluster", "unblock-locks"]);
-    assert_eq!(unblock(&server), (Some(0), "locks are available again\n".into()));
+    assert_eq!(unblock_locks(&server), "locks are available again\n");
     assert_eq!(metric(&server, "nacre_locks_blocked_seconds"), Some(0.0));
-    server.kill();
-    server.start_again();
-    assert_eq!(run_admin_command(&server, &["status"]).0, Some(0));
-    assert_eq!(unblock(&server), (Some(0), "locks are not blocked\n".into()));
+    server.kill_and_restart();
+    server.run_command(&["status"]).expect_ok();
+    assert_eq!(unblock_locks(&server), "locks are not blocked\n");
     assert!(typed_client(&server).try_acquire("other", "b", 1).expect("a response").is_some());
 }
 
@@ -198,10 +188,6 @@ fn locks_blocked_by_recovery_raise_an_alert_until_an_operator_unblocks_them() {
 fn restart_after_the_recovery_wait_does_not_block_locks_again() {
     let mut server = start_recovered_server(1_000);
     wait_until("the waiting period ends", || server.log().contains("wait has ended"));
-    server.kill();
-    server.start_again();
-    assert_eq!(
-        run_admin_command(&server, &["cluster", "unblock-locks"]).1,
-        "locks are not blocked\n"
-    );
+    server.kill_and_restart();
+    assert_eq!(unblock_locks(&server), "locks are not blocked\n");
 }

@@ -2,11 +2,10 @@
 
 use super::Scenario;
 use crate::kubernetes::support::CONFIG_MAPS;
-use nacre_client::{Client, Profile};
 use nacre_shards::config::md5::Md5;
+use nacre_testkit::grpc;
 use nacre_testkit::http::{self, Request};
 use nacre_testkit::server::Server;
-use nacre_testkit::wait::WAIT;
 use serde_json::{Value, json};
 
 /// The group that is synced with the ConfigMap `app`.
@@ -24,7 +23,7 @@ impl Store {
 }
 
 pub fn md5(content: &str) -> String {
-    String::from_utf8_lossy(&Md5::digest(content).hex_bytes()).into_owned()
+    Md5::digest(content).to_hex()
 }
 
 pub fn console_request(
@@ -39,16 +38,10 @@ pub fn console_request(
 
 /// Sends a request as an SDK does. Returns false for a failed compare-and-swap.
 fn sdk_call(server: &Server, kind: &str, id: &str, mut request: Value) -> bool {
-    let mut client =
-        Client::connect(server.grpc_address(), Profile::for_module("config")).expect("connect");
-    client.set_call_timeout(WAIT);
+    let client = grpc::config_client(server);
     (request["tenant"], request["group"]) = (json!("prod"), json!(GROUP));
     request["dataId"] = json!(id);
-    let response = client
-        .call_raw(kind, request.to_string().as_bytes(), &[])
-        .expect("a response")
-        .json()
-        .expect("JSON");
+    let response = grpc::call_json(&client, kind, &request, &[]);
     let is_conflict = response["message"].as_str().is_some_and(|text| text.contains("Cas publish"));
     assert!(response["resultCode"] == 200 || is_conflict, "{response}");
     !is_conflict

@@ -2,7 +2,7 @@
 
 use crate::http::request;
 use crate::server::{Directory, binary, free_port};
-use crate::wait::{POLL_INTERVAL, WAIT, until};
+use crate::wait::{POLL_INTERVAL, WAIT, until, until_some};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::{self, File};
@@ -160,12 +160,8 @@ impl Agent {
 
     /// Sends a GET to the status port, retrying until the port is open, and returns the body.
     pub fn get(&self, path: &str) -> String {
-        let mut response = None;
-        until("the status port responds", || {
-            response = request(self.status_port, "GET", path).try_send().ok();
-            response.is_some()
-        });
-        response.expect("a response").text().to_owned()
+        let send = || request(self.status_port, "GET", path).try_send().ok();
+        until_some("the status port responds", send).text().to_owned()
     }
 
     pub fn status(&self) -> Value {

@@ -3,6 +3,7 @@
 pub mod matrix;
 pub mod revocation;
 
+use crate::grpc::{call_json, client_as};
 use crate::http::{Response, send_with};
 use crate::server::Server;
 use crate::wait::WAIT;
@@ -66,10 +67,7 @@ impl AuthNode {
     }
 
     pub fn connect_client(&self, module: &str) -> Client {
-        let address = self.server.grpc_address();
-        let mut client = Client::connect(address, Profile::for_module(module)).expect("connect");
-        client.set_call_timeout(WAIT);
-        client
+        client_as(&self.server, Profile::for_module(module))
     }
 
     /// Calls a typed API method in namespace `dev`. Each new API method needs its request here.
@@ -139,8 +137,7 @@ fn send(call: &mut GrpcStream<()>, request: &impl Message) {
 }
 
 pub fn call(client: &Client, kind: &str, body: &Value, token: &str) -> Value {
-    let response = client.call_raw(kind, body.to_string().as_bytes(), &[("accessToken", token)]);
-    response.expect("a response").json().expect("JSON")
+    call_json(client, kind, body, &[("accessToken", token)])
 }
 
 /// Creates a token without a credential claim, as issued by Nacos and earlier nacre releases.

@@ -1,6 +1,7 @@
 //! Certificates made by `nacre tls`, and the settings that use them.
 
 use crate::server::{Directory, binary};
+use crate::tool::run_ok;
 use std::process::Command;
 
 const GRPC: &str = "nacos.remote.server.rpc.tls";
@@ -11,9 +12,7 @@ impl Certificates {
     /// Generates a CA, and certificates signed by it for `localhost` and a client.
     pub fn generate() -> Self {
         let home = Directory::new("tls");
-        let output = Command::new(binary()).arg("tls").arg(home.path().join("made")).output();
-        let output = output.expect("run nacre tls");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        run_ok(Command::new(binary()).arg("tls").arg(home.path().join("made")));
         Self(home)
     }
 

@@ -2,6 +2,7 @@
 //! with the database's command-line client, as another Nacos server would.
 
 use crate::server::{binary, free_port};
+use crate::tool::run_ok;
 use crate::wait::{POLL_INTERVAL, WAIT, until};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -179,8 +180,7 @@ impl DatabaseServer {
     /// Restarts the server with a certificate for 127.0.0.1. Returns the path of the CA file.
     pub fn enable_tls(&mut self) -> String {
         let dir = self.home.join("certificates");
-        let output = Command::new(binary()).arg("tls").arg(&dir).output();
-        assert!(output.expect("run nacre tls").status.success());
+        run_ok(Command::new(binary()).arg("tls").arg(&dir));
         if is_root() {
             // The key must be owned by the user that reads it.
             for file in [&dir, &dir.join("server.pem"), &dir.join("server-key.pem")] {

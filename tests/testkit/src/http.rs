@@ -68,6 +68,9 @@ impl<T: Address> Address for Arc<T> {
     }
 }
 
+/// The header line of a form body, for [`send_with`] and raw connections.
+pub const FORM: &str = "content-type: application/x-www-form-urlencoded\r\n";
+
 /// Builds a request that is sent over a new connection.
 pub fn request(to: impl Address, method: &str, target: &str) -> Request {
     Client::new(to, WAIT).request(method, target).header("connection", "close")

@@ -1,8 +1,9 @@
 //! The nodes of one test's cluster.
 
+use crate::grpc;
 use crate::http::{get_text, request};
 use crate::server::{Directory, Server, binary, free_port};
-use nacre_client::{Client, Profile};
+use nacre_client::Client;
 use std::fs;
 use std::path::PathBuf;
 
@@ -100,10 +101,7 @@ impl Nodes {
     }
 
     pub fn client(&self, node: usize) -> Client {
-        let address = self.nodes[node].grpc_address();
-        let mut client = Client::connect(address, Profile::default()).expect("connect");
-        client.set_call_timeout(WAIT);
-        client
+        grpc::client(&self.nodes[node])
     }
 
     pub fn publish(&self, node: usize, data_id: &str, content: &str) -> bool {

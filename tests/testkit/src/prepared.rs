@@ -1,6 +1,7 @@
 //! Third-party tools and SDK drivers that the `prepare` scripts fetch.
 
 use crate::paths::repository;
+use crate::tool;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -18,18 +19,23 @@ pub fn can_run_sdk_driver(sdk: &str) -> bool {
 }
 
 fn run_prepare_script(dir: &str, name: &str) -> bool {
+    prepare(dir, &[name]).inspect_err(|reason| crate::skip::skipped(reason)).is_ok()
+}
+
+/// Runs `tests/<dir>/prepare`. Returns its output, or the reason to skip the test.
+pub fn prepare(dir: &str, arguments: &[&str]) -> Result<String, String> {
     let script = repository().join(format!("tests/{dir}/prepare"));
-    let output = Command::new(script).arg(name).stderr(Stdio::piped()).output();
-    let output = output.expect("run prepare");
-    let stdout = String::from_utf8_lossy(&output.stdout);
-    match output.status.code() {
-        Some(0) => true,
-        Some(3) => {
-            crate::skip::skipped(stdout.trim_start_matches("skipped: "));
-            false
-        }
-        _ => panic!("prepare {name}: {stdout}{}", String::from_utf8_lossy(&output.stderr)),
+    let output = tool::run(Command::new(script).args(arguments));
+    match output.exit {
+        0 => Ok(output.stdout),
+        3 => Err(output.stdout.trim_start_matches("skipped: ").to_owned()),
+        _ => panic!("{dir}/prepare {arguments:?}: {}", output.text),
     }
+}
+
+/// A tool that `tests/tools/prepare` has installed.
+pub fn tool_command(tool: &str) -> Command {
+    Command::new(repository().join("target/tools").join(tool))
 }
 
 /// Runs a tool until it exits. Returns whether it succeeded, and its output.

@@ -16,6 +16,10 @@ impl Random {
     pub fn below(&mut self, end: u64) -> u64 {
         self.next_u64() % end
     }
+
+    pub fn index(&mut self, end: usize) -> usize {
+        self.below(end as u64) as usize
+    }
 }
 
 /// The SplitMix64 finalizer: makes every output bit depend on all input bits.

@@ -2,16 +2,19 @@
 //!
 //! Its output goes to the file `log` in its directory; the end of it is printed when a test fails.
 
+use crate::agent::send_signal;
 use crate::http::get_text;
 use crate::paths;
+use crate::tool::{self, ToolOutput};
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with, sockopt};
+use rustix::process::Signal;
 use std::fs::{self, File};
 
 use std::net::{SocketAddr, TcpStream};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{self as unix, UnixListener};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
@@ -107,6 +110,11 @@ impl Server {
         self.wait_ready();
     }
 
+    pub fn kill_and_restart(&mut self) {
+        self.kill();
+        self.start_again();
+    }
+
     pub fn add_env_var(&mut self, name: &str, value: &str) {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
@@ -122,9 +130,7 @@ impl Server {
     }
 
     pub fn send_sigterm(&self) {
-        let pid = self.child.id().to_string();
-        let sent = Command::new("kill").args(["-TERM", &pid]).status().expect("run kill");
-        assert!(sent.success(), "failed to send SIGTERM");
+        send_signal(self.pid(), Signal::TERM);
     }
 
     /// Waits for the server to exit; `None` if it still runs after `timeout`.
@@ -144,9 +150,8 @@ impl Server {
         self.wait_exit(START_TIMEOUT).expect("the server ends after SIGTERM")
     }
 
-    pub fn run_command(&self, arguments: &[&str]) -> Output {
-        let data = self.home().join("data");
-        Command::new(binary()).args(arguments).arg("--data").arg(data).output().expect("run nacre")
+    pub fn run_command(&self, arguments: &[&str]) -> ToolOutput {
+        tool::run(Command::new(binary()).args(arguments).arg("--data").arg(tool::data_dir(self)))
     }
 
     pub fn pid(&self) -> u32 {
@@ -177,6 +182,11 @@ impl Server {
     /// The server's directory, which contains `data` and `log`.
     pub fn home(&self) -> &PathBuf {
         self.home.path()
+    }
+
+    /// The file in which the server saves its ephemeral instances.
+    pub fn instances_file(&self) -> PathBuf {
+        self.home().join("data/instances")
     }
 
     pub fn http_port(&self) -> u16 {
@@ -347,4 +357,9 @@ fn is_ready(http_port: u16) -> bool {
     // This path works with any context path, and when legacy paths are disabled.
     let path = "/v3/console/health/readiness";
     get_text(http_port, path).is_some()
+}
+
+/// Turns `key=value` settings into `-D` arguments.
+pub fn setting_args(settings: &[impl AsRef<str>]) -> Vec<&str> {
+    settings.iter().flat_map(|setting| ["-D", setting.as_ref()]).collect()
 }

@@ -17,6 +17,16 @@ pub fn until(what: &str, mut holds: impl FnMut() -> bool) -> Duration {
     started_at.elapsed()
 }
 
+/// Waits until `found` returns a value.
+pub fn until_some<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
+    let mut value = None;
+    until(what, || {
+        value = found();
+        value.is_some()
+    });
+    value.expect("`until` returns only on success")
+}
+
 /// Sets a stop flag on drop, so that a failing test does not wait forever for its threads.
 pub struct StopOnDrop<'a>(pub &'a AtomicBool);
 

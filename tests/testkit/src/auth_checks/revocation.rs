@@ -131,8 +131,7 @@ pub fn check_password_reset_and_deletion_revoke_tokens(node: &mut AuthNode) {
     node.admin_ok("PUT", "/v3/admin/ns/ops/switches?entry=batch&value=true");
     for is_restarted in [false, true] {
         if is_restarted {
-            node.server.kill();
-            node.server.start_again();
+            node.server.kill_and_restart();
         }
         assert!(reset.iter().all(|token| is_token_revoked(node, "reset", token)));
         assert!(deleted.iter().all(|token| is_token_revoked(node, "deleted", token)));
@@ -159,8 +158,8 @@ pub fn check_well_known_passwords_are_reported(node: &mut AuthNode) {
     const METRIC: &str = "nacre_known_passwords";
     let status = |node: &AuthNode| {
         let output = node.server.run_command(&["status"]);
-        assert!(output.status.success(), "a warning must not change the exit code");
-        String::from_utf8_lossy(&output.stdout).contains("user nacos has a well-known password")
+        assert_eq!(output.exit, 0, "a warning must not change the exit code");
+        output.stdout.contains("user nacos has a well-known password")
     };
     let console = |node: &AuthNode, token: &str| {
         node.send("GET", "/v3/console/nacre/me", token).json()["data"]["knownPasswords"].clone()

@@ -1,7 +1,7 @@
 //! A mock HTTP/1.1 server on loopback.
 
 use super::{HEADERS_MAX, header, header_map, read_body, read_head};
-use crate::wait::{WAIT, until};
+use crate::wait::{WAIT, until_some};
 use http::{HeaderMap, StatusCode};
 use std::cell::Cell;
 use std::io::{BufReader, Write};
@@ -25,12 +25,8 @@ impl MockRequest {
     /// Waits for a connection and reads its first request. For tests that respond step by step.
     pub fn accept(listener: &TcpListener) -> Self {
         listener.set_nonblocking(true).expect("set nonblocking");
-        let mut accepted = None;
-        until("a client connects to the mock server", || {
-            accepted = listener.accept().ok();
-            accepted.is_some()
-        });
-        let (stream, _) = accepted.expect("a connection");
+        let (stream, _) =
+            until_some("a client connects to the mock server", || listener.accept().ok());
         stream.set_read_timeout(Some(WAIT)).expect("set a timeout");
         Self::read(&mut BufReader::new(stream)).expect("an HTTP/1.1 request")
     }

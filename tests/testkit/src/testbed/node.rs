@@ -6,6 +6,7 @@ use super::endpoint::{Endpoint, HTTP_PORT};
 use super::network::{Network, advertised_ip};
 use super::wait_for;
 use crate::server::binary;
+use crate::tool;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::fs::{self, File};
@@ -155,9 +156,7 @@ impl Node {
 
     /// Runs [`Node::command`] and returns its output: as `Ok` on success, as `Err` on failure.
     pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
-        let output = self.command(arguments).output().expect("run nacre");
-        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-        if output.status.success() { Ok(text) } else { Err(text) }
+        tool::run(&mut self.command(arguments)).into_result()
     }
 
     pub fn status(&self) -> NodeStatus {

@@ -1,6 +1,7 @@
 //! Libraries that are preloaded into a node.
 
 use crate::paths;
+use crate::tool::run_ok;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,8 +15,7 @@ pub fn build_library(source: &str) -> PathBuf {
     let draft = library.with_extension(std::process::id().to_string());
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-O1", "-Wall", "-Werror", "-o"]).arg(&draft).arg(&source);
-    let output = compiler.output().expect("run cc");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    run_ok(&mut compiler);
     fs::rename(draft, &library).expect("install the library");
     library
 }

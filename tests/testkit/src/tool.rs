@@ -1,6 +1,6 @@
-//! Runs operator commands on a server's data directory.
+//! Runs commands to their end, above all operator commands on a server's data directory.
 
-use nacre_testkit::server::{Directory, Server, binary};
+use crate::server::{Directory, Server, binary};
 use serde_json::Value;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -10,18 +10,26 @@ pub struct ToolOutput {
     pub exit: i32,
     /// The command's stdout, followed by its stderr.
     pub text: String,
-    stdout: Vec<u8>,
+    pub stdout: String,
+    pub stderr: String,
 }
 
 impl ToolOutput {
     fn new(output: Output) -> Self {
-        let combined = [&output.stdout[..], &output.stderr[..]].concat();
-        let text = String::from_utf8(combined).expect("text");
-        Self { exit: output.status.code().expect("an exit code"), text, stdout: output.stdout }
+        let [stdout, stderr] =
+            [output.stdout, output.stderr].map(|it| String::from_utf8_lossy(&it).into_owned());
+        let text = format!("{stdout}{stderr}");
+        let exit = output.status.code().unwrap_or_else(|| panic!("{}: {text}", output.status));
+        Self { exit, text, stdout, stderr }
+    }
+
+    /// The command's text: as `Ok` on success, as `Err` on failure.
+    pub fn into_result(self) -> Result<String, String> {
+        if self.exit == 0 { Ok(self.text) } else { Err(self.text) }
     }
 
     pub fn json(&self) -> Value {
-        let json = serde_json::from_slice(&self.stdout);
+        let json = serde_json::from_str(&self.stdout);
         json.unwrap_or_else(|error| panic!("{error}: {}", self.text))
     }
 
@@ -36,6 +44,19 @@ impl ToolOutput {
         assert_eq!(self.exit, exit, "{}", self.text);
         assert!(self.text.contains(part), "{part}: {}", self.text);
     }
+}
+
+#[track_caller]
+pub fn run(command: &mut Command) -> ToolOutput {
+    ToolOutput::new(command.output().unwrap_or_else(|error| panic!("{command:?}: {error}")))
+}
+
+/// Runs a command that must succeed, and returns its stdout.
+#[track_caller]
+pub fn run_ok(command: &mut Command) -> String {
+    let output = run(command);
+    assert_eq!(output.exit, 0, "{command:?}: {}", output.text);
+    output.stdout
 }
 
 pub fn data_dir(server: &Server) -> PathBuf {
