@@ -1,5 +1,6 @@
 //! The TLS session of one gRPC connection. An idle session holds no buffer.
 
+mod cipher;
 mod records;
 
 use records::RecordLayer;

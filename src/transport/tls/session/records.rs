@@ -1,22 +1,16 @@
 //! The records of an established TLS 1.3 session (RFC 8446, sections 4.6.3, 5 and 6).
 //!
 //! A rustls connection keeps its handshake state and queues, which take more memory than its keys.
-//! This module replaces it after the handshake. rustls still derives every key, and encrypts and
-//! authenticates every record.
+//! This module replaces it after the handshake. rustls still derives every key.
 //!
 //! Invariant: each key uses a sequence number at most once, and stays below the record limit of its
 //! cipher suite.
 
+use super::cipher::RecordCipher;
 use super::{OVERHEAD_BYTES, RECORD_BYTES_MAX, ReceiveStatus, ServerData};
-use rustls::crypto::cipher::{
-    AeadKey, InboundOpaqueMessage, Iv, MessageDecrypter, MessageEncrypter, OutboundPlainMessage,
-};
 use rustls::kernel::KernelConnection;
 use rustls::server::UnbufferedServerConnection;
-use rustls::{
-    AlertDescription, ConnectionTrafficSecrets, ContentType, Error, ProtocolVersion,
-    Tls13CipherSuite,
-};
+use rustls::{AlertDescription, ContentType, Error};
 
 const HEADER_BYTES: usize = 5;
 const CIPHERTEXT_BYTES_MAX: usize = RECORD_BYTES_MAX + 256;
@@ -32,16 +26,13 @@ const FATAL: u8 = 2;
 
 /// The record protection of an established TLS 1.3 session. Must be dropped after an error.
 pub(super) struct RecordLayer {
-    encrypter: Box<dyn MessageEncrypter>,
-    decrypter: Box<dyn MessageDecrypter>,
-    sent: u64,
-    received: u64,
+    encrypter: RecordCipher,
+    decrypter: RecordCipher,
     /// The maximum number of records that one key may encrypt.
     pub(super) sent_max: u64,
     control_records: u8,
     /// Bytes received so far of a KeyUpdate that spans several records.
     key_update_bytes: usize,
-    suite: &'static Tls13CipherSuite,
     secrets: Box<KernelConnection<ServerData>>,
 }
 
@@ -50,16 +41,12 @@ impl RecordLayer {
     pub fn new(tls: UnbufferedServerConnection) -> Result<Self, Error> {
         let (keys, secrets) = tls.dangerous_into_kernel_connection()?;
         let suite = secrets.negotiated_cipher_suite().tls13().ok_or(Error::EncryptError)?;
-        let ((tx_key, tx_iv), (rx_key, rx_iv)) = (key_and_iv(keys.tx.1)?, key_and_iv(keys.rx.1)?);
         Ok(Self {
-            encrypter: suite.aead_alg.encrypter(tx_key, tx_iv),
-            decrypter: suite.aead_alg.decrypter(rx_key, rx_iv),
-            sent: keys.tx.0,
-            received: keys.rx.0,
+            encrypter: RecordCipher::new(keys.tx)?,
+            decrypter: RecordCipher::new(keys.rx)?,
             sent_max: suite.common.confidentiality_limit,
             control_records: 0,
             key_update_bytes: 0,
-            suite,
             secrets: Box::new(secrets),
         })
     }
@@ -98,24 +85,15 @@ impl RecordLayer {
         plain: &mut Vec<u8>,
         out: &mut Vec<u8>,
     ) -> Result<bool, Error> {
-        let (kind, version) = (ContentType::ApplicationData, ProtocolVersion::TLSv1_2);
-        let record = InboundOpaqueMessage::new(kind, version, record);
-        let message = self.decrypter.decrypt(record, self.received).map_err(|error| {
-            let alert = match error {
-                Error::DecryptError => AlertDescription::BadRecordMac,
-                Error::PeerSentOversizedRecord => AlertDescription::RecordOverflow,
-                _ => AlertDescription::UnexpectedMessage,
-            };
-            self.send_fatal_alert(alert, out)
-        })?;
-        self.received = self.received.checked_add(1).ok_or(Error::DecryptError)?;
-        let has_data = message.typ == kind && !message.payload.is_empty();
+        let decrypted = self.decrypter.decrypt(record);
+        let (typ, content) = decrypted.map_err(|alert| self.send_fatal_alert(alert, out))?;
+        let has_data = typ == ContentType::ApplicationData && !content.is_empty();
         self.control_records = if has_data { 0 } else { self.control_records + 1 };
-        let is_interleaved = self.key_update_bytes > 0 && message.typ != ContentType::Handshake;
+        let is_interleaved = self.key_update_bytes > 0 && typ != ContentType::Handshake;
         if is_interleaved || self.control_records > CONTROL_RECORDS_MAX {
             return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out));
         }
-        match (message.typ, message.payload) {
+        match (typ, content) {
             (ContentType::ApplicationData, data) => plain.extend_from_slice(data),
             (ContentType::Handshake, part @ [_, ..]) => self.on_key_update(part, out)?,
             (ContentType::Alert, &[_, alert]) => match AlertDescription::from(alert) {
@@ -142,18 +120,14 @@ impl RecordLayer {
             Some([_]) => return Err(self.send_fatal_alert(AlertDescription::IllegalParameter, out)),
             _ => return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out)),
         }
-        let (sequence, secret) = self.secrets.update_rx_secret()?;
-        let (key, iv) = key_and_iv(secret)?;
-        (self.decrypter, self.received) = (self.suite.aead_alg.decrypter(key, iv), sequence);
+        self.decrypter = RecordCipher::new(self.secrets.update_rx_secret()?)?;
         self.key_update_bytes = 0;
         Ok(())
     }
 
     fn update_send_key(&mut self, out: &mut Vec<u8>) -> Result<(), Error> {
         self.write(ContentType::Handshake, &KEY_UPDATE, out)?;
-        let (sequence, secret) = self.secrets.update_tx_secret()?;
-        let (key, iv) = key_and_iv(secret)?;
-        (self.encrypter, self.sent) = (self.suite.aead_alg.encrypter(key, iv), sequence);
+        self.encrypter = RecordCipher::new(self.secrets.update_tx_secret()?)?;
         Ok(())
     }
 
@@ -161,10 +135,7 @@ impl RecordLayer {
     pub fn encrypt_output(&mut self, out: &mut Vec<u8>, start: usize) -> Result<(), Error> {
         // Fast path: nearly every message fits in one record, so the plaintext need not be copied.
         if out.len() - start <= RECORD_BYTES_MAX && !self.needs_new_key() {
-            let record = self.encrypt(ContentType::ApplicationData, &out[start..]);
-            out.truncate(start);
-            out.extend_from_slice(&record?);
-            return Ok(());
+            return self.encrypt(ContentType::ApplicationData, out, start);
         }
         let plain = out.split_off(start);
         out.reserve(plain.len() + plain.len().div_ceil(RECORD_BYTES_MAX) * OVERHEAD_BYTES);
@@ -178,7 +149,7 @@ impl RecordLayer {
 
     /// Whether the send key must be updated: it may encrypt only one more record (update or alert).
     fn needs_new_key(&self) -> bool {
-        self.sent >= self.sent_max - 1
+        self.encrypter.sequence() >= self.sent_max - 1
     }
 
     pub fn close(&mut self, out: &mut Vec<u8>) {
@@ -197,27 +168,16 @@ impl RecordLayer {
     }
 
     fn write(&mut self, typ: ContentType, bytes: &[u8], out: &mut Vec<u8>) -> Result<(), Error> {
-        out.extend_from_slice(&self.encrypt(typ, bytes)?);
-        Ok(())
+        let start = out.len();
+        out.extend_from_slice(bytes);
+        self.encrypt(typ, out, start)
     }
 
-    fn encrypt(&mut self, typ: ContentType, bytes: &[u8]) -> Result<Vec<u8>, Error> {
-        let sequence = self.sent;
-        if sequence >= self.sent_max {
+    fn encrypt(&mut self, typ: ContentType, out: &mut Vec<u8>, start: usize) -> Result<(), Error> {
+        if self.encrypter.sequence() >= self.sent_max {
+            out.truncate(start);
             return Err(Error::EncryptError);
         }
-        self.sent += 1;
-        let message =
-            OutboundPlainMessage { typ, version: ProtocolVersion::TLSv1_2, payload: bytes.into() };
-        Ok(self.encrypter.encrypt(message, sequence)?.encode())
-    }
-}
-
-pub(super) fn key_and_iv(secret: ConnectionTrafficSecrets) -> Result<(AeadKey, Iv), Error> {
-    match secret {
-        ConnectionTrafficSecrets::Aes128Gcm { key, iv }
-        | ConnectionTrafficSecrets::Aes256Gcm { key, iv }
-        | ConnectionTrafficSecrets::Chacha20Poly1305 { key, iv } => Ok((key, iv)),
-        _ => Err(Error::General("unsupported cipher".to_owned())),
+        self.encrypter.encrypt(typ, out, start).ok_or(Error::EncryptError)
     }
 }

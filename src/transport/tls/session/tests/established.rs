@@ -1,7 +1,8 @@
 //! Tests of TLS 1.3 sessions after the server has released its rustls connection.
 
 use super::*;
-use crate::tls::session::records::{CONTROL_RECORDS_MAX, key_and_iv};
+use crate::tls::session::records::CONTROL_RECORDS_MAX;
+use rustls::ConnectionTrafficSecrets::{Aes128Gcm, Aes256Gcm};
 use rustls::ContentType::{self, Alert, ApplicationData, ChangeCipherSpec, Handshake};
 use rustls::crypto::cipher::OutboundPlainMessage;
 
@@ -59,7 +60,7 @@ fn send_records(
 ) -> Result<(Vec<u8>, bool), Error> {
     let suite = client.negotiated_cipher_suite().unwrap().tls13().unwrap();
     let (first, secret) = client.dangerous_extract_secrets().unwrap().tx;
-    let (key, iv) = key_and_iv(secret).unwrap();
+    let (Aes128Gcm { key, iv } | Aes256Gcm { key, iv }) = secret else { panic!("not AES") };
     let mut encrypter = suite.aead_alg.encrypter(key, iv);
     let (mut sent, mut plain) = (Vec::new(), Vec::new());
     for (sequence, &(typ, bytes)) in (first..).zip(records) {
