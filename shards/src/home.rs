@@ -21,6 +21,7 @@ pub(crate) mod fixture;
 pub mod fuzzy;
 pub mod latency;
 pub mod push;
+mod query_cache;
 pub mod queues;
 pub mod requests;
 pub mod turn;
@@ -43,6 +44,7 @@ use crate::home::push::id::AckTarget;
 use crate::home::push::trace::Trace;
 use crate::home::push::watcher::Watchers;
 use crate::home::push::{Subscriptions, id};
+use crate::home::query_cache::QueryCache;
 use crate::home::queues::CoreQueues;
 use crate::home::turn::{Phase, Turn};
 use crate::key::{ConnKey, Core, CoreMap, Home};
@@ -64,6 +66,7 @@ pub struct HomeState {
     pub(crate) cx: Context,
     pub(crate) subscriptions: Subscriptions<Services>,
     watchers: Watchers,
+    query_cache: QueryCache,
     pub(crate) listeners: ConfigListeners,
     pub(crate) service_watches: FuzzyWatches<Services>,
     pub(crate) config_watches: FuzzyWatches<Configs>,
@@ -94,6 +97,7 @@ impl HomeState {
             cx: Context { conns, env, latency: PushLatency::default(), trace: Trace::default() },
             subscriptions: Subscriptions::new(hasher.clone(), Interner::new(hasher.clone())),
             watchers: Watchers::new(hasher.clone()),
+            query_cache: QueryCache::default(),
             listeners: ConfigListeners::new(hasher.clone()),
             service_watches: FuzzyWatches::new(hasher.clone()),
             config_watches: FuzzyWatches::new(hasher.clone()),
@@ -180,8 +184,9 @@ impl HomeState {
         }
         match core_reply {
             CoreReply::Response { waiter, body } => self.cx.conns.respond(waiter, body, turn),
-            CoreReply::Queried { waiter, service, revision, body } => {
+            CoreReply::Queried { waiter, service, revision, body, lease } => {
                 self.cx.conns.respond(waiter, body, turn);
+                self.query_cache.on_query_reply(&service, waiter, lease);
                 self.subscriptions.record_revision(&mut self.cx, waiter.conn, &service, revision);
             }
             CoreReply::Rejected { waiter, kind, rejection, unpublished } => {

@@ -38,7 +38,7 @@ use crate::message::reset::Redirect;
 use crate::message::waiter::{Purpose, QueryPurpose, Waiter};
 use crate::naming::fuzzy::{NameChange, Watch};
 use crate::naming::host::Publication;
-use crate::naming::view::{Filter, View};
+use crate::naming::view::{Filter, View, ViewLease};
 use bytes::Bytes;
 use nacre_proto::link::ConnectionSetupRequest;
 use nacre_proto::request::{Kind, Request};
@@ -329,13 +329,15 @@ pub enum CoreReply {
         waiter: Waiter,
         body: Body,
     },
-    /// The response to a `Query` for a service that the requesting home core subscribes to. No
-    /// state older than `revision` may be pushed to the querying connection afterwards.
+    /// The response to a `Query`. No state older than `revision` may be pushed to the querying
+    /// connection afterwards; it is 0 unless the requesting home core subscribes to the service.
     Queried {
         waiter: Waiter,
         service: ServiceKey,
         revision: u64,
         body: Body,
+        /// Lets the home core serve further queries from the same view.
+        lease: Option<ViewLease>,
     },
     /// The response to a `Publish` that the memory budget or a quota does not allow. `unpublished`
     /// is the requested service, if the connection has no earlier publication of it.

@@ -13,7 +13,9 @@ use crate::settings::Settings;
 use crate::time::Now;
 use ahash::RandomState;
 use nacre_proto::link::ConnectionSetupRequest;
-use nacre_proto::naming::{Instance, InstanceRequest, SubscribeServiceRequest};
+use nacre_proto::naming::{
+    Instance, InstanceRequest, ServiceQueryRequest, SubscribeServiceRequest,
+};
 use nacre_proto::request::Request;
 use nacre_proto::text::{Flags, Pairs};
 use std::collections::VecDeque;
@@ -201,6 +203,13 @@ pub fn subscribe(service: &ServiceKey, on: bool, clusters: &str) -> Request<'sta
         group_name: Some(service.group().to_owned().into()),
         subscribe: on,
         clusters: Some(clusters.to_owned().into()),
+    })
+}
+
+pub fn query(service: &ServiceKey) -> Request<'static> {
+    Request::ServiceQuery(ServiceQueryRequest {
+        service_name: Some(service.service().to_owned().into()),
+        ..Default::default()
     })
 }
 

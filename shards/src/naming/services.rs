@@ -8,7 +8,7 @@ use crate::naming::host::Host;
 use crate::naming::linked::SourceSelection;
 use crate::naming::publishers::Publishers;
 use crate::naming::replicated::{Entry, Override};
-use crate::naming::view::{BodyCache, ServiceMetadata, View, ViewParams};
+use crate::naming::view::{BodyCache, ServiceMetadata, View, ViewLease, ViewParams};
 use ahash::RandomState;
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -93,6 +93,8 @@ pub struct Service {
     paced_until_ms: u64,
     /// The cached instance list; built on demand, and dropped on each change.
     view: Option<Arc<View>>,
+    /// Keeps the leases of `view` valid. Dropping it revokes them.
+    lease_token: Option<Arc<()>>,
     bodies: Option<Box<BodyCache>>,
     counts: Cell<Option<InstanceCounts>>,
     /// True if service lists include it: from creation or first instance until it is cleaned up.
@@ -138,6 +140,7 @@ impl Service {
             changed_ms: 0,
             paced_until_ms: 0,
             view: None,
+            lease_token: None,
             bodies: None,
             counts: Cell::new(None),
             listed: false,
@@ -233,6 +236,13 @@ impl Service {
         self.view.insert(view).clone()
     }
 
+    /// Leases the cached view to a home core. A linked service has no leases, because its queries
+    /// must reach the owner to keep its sources attached.
+    pub fn lease_view(&mut self) -> Option<ViewLease> {
+        let view = self.view.as_ref().filter(|_| self.linked.is_none())?;
+        Some(ViewLease::new(view, self.lease_token.get_or_insert_default()))
+    }
+
     /// Returns the service's own instances, without those of linked sources, for operator tools.
     pub fn view_without_sources(&mut self, context: ViewContext<'_>) -> Arc<View> {
         let Some(mut part) = self.linked.take_if(|part| part.selection.uses_sources()) else {
@@ -301,7 +311,7 @@ impl Service {
         // Increment the revision only if an instance list was built with it, so that a burst of
         // changes does not push revisions ahead of the clock.
         self.revision = unix_ms.max(self.revision + u64::from(has_view));
-        self.view = None;
+        (self.view, self.lease_token) = (None, None);
         self.bodies = None;
         self.invalidate_counts();
     }

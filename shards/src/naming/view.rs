@@ -16,8 +16,10 @@ use std::collections::{HashMap, HashSet};
 
 mod api;
 mod diff;
+mod lease;
 
 pub use diff::ViewDiff;
+pub use lease::ViewLease;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Filter {
@@ -172,7 +174,7 @@ impl View {
     }
 
     /// Returns the JSON prebuilt for [`Filter::all`], if `filter` would produce the same JSON.
-    fn prebuilt_body(&self, filter: &Filter) -> Option<Bytes> {
+    pub(crate) fn prebuilt_body(&self, filter: &Filter) -> Option<Bytes> {
         let is_unfiltered = filter.clusters.as_deref() == Some("");
         let unhealthy = |span: &HostSpan| span.is_enabled() && !span.is_healthy();
         let same = is_unfiltered && !(filter.healthy_only && self.hosts.iter().any(unhealthy));

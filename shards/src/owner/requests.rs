@@ -88,20 +88,29 @@ pub fn query_service(
     purpose: QueryPurpose,
 ) -> CoreReply {
     let context = cx.env.view_context();
-    let mut watched = None;
+    let (mut revision, mut lease) = (0, None);
+    let reply = |body, revision, lease| CoreReply::Queried {
+        waiter,
+        service: key.clone(),
+        revision,
+        body,
+        lease,
+    };
     let info = match cx.services.find_with_sources(cx.now, cx.env, key) {
         Some(id) => {
             let service = cx.services.get(id).expect("indexed services exist");
             let view = service.view(context);
-            watched = service.subscribed_cores.contains(from).then_some(view.revision);
+            if service.subscribed_cores.contains(from) {
+                revision = view.revision;
+            }
+            lease = service.lease_view();
             if filter.clusters.as_deref() == Some("") && !filter.healthy_only {
                 view.body(filter)
             } else if purpose == QueryPurpose::Query
                 && let Err(rejection) = cx.env.tables.budget().admit_buffer(view.json_len())
             {
                 let error = response::naming::GrpcRejection::from(rejection);
-                let body = error.body(nacre_proto::request::Kind::ServiceQuery);
-                return CoreReply::Response { waiter, body };
+                return reply(error.body(Kind::ServiceQuery), 0, None);
             } else {
                 service.body_cache().get(&view, filter)
             }
@@ -115,10 +124,7 @@ pub fn query_service(
         QueryPurpose::Query => response::naming::query_service_response(info),
         QueryPurpose::Unsubscribe => response::naming::subscribe_response(info),
     };
-    match watched {
-        Some(revision) => CoreReply::Queried { waiter, service: key.clone(), revision, body },
-        None => CoreReply::Response { waiter, body },
-    }
+    reply(body, revision, lease)
 }
 
 /// Returns the empty view of an unknown service. The view is not stored, so that queries for random

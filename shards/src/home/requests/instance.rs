@@ -43,6 +43,7 @@ impl UnaryRequest for InstanceRequest<'_> {
             }
             InstanceOp::Deregister { service } => {
                 let owner = home.owner_unless_busy(&service, turn)?;
+                home.query_cache.evict(&service);
                 let published =
                     home.cx.conns.resources_mut(waiter).map(|links| &mut links.published);
                 let request =
@@ -116,6 +117,7 @@ fn register_publication(
         return Err(over_limit_rejection("Too many services published by this connection."));
     }
     published.insert(&service, &home.hasher);
+    home.query_cache.evict(&service);
     let profile = connection.profile;
     let slow = home.cx.conns.profiles().get(profile).reregisters_slowly().then(|| service.clone());
     home.cx.env.queues.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);

@@ -7,11 +7,12 @@ use crate::home::HomeState;
 use crate::home::turn::Turn;
 use crate::key::ServiceKey;
 use crate::message::CoreRequest;
+use crate::message::body::Body;
 use crate::message::waiter::QueryPurpose;
 use crate::naming::check::Params;
 use crate::naming::rules::NamingSettings;
 use crate::naming::view::Filter;
-use crate::response::naming::GrpcRejection;
+use crate::response::naming::{GrpcRejection, query_service_response};
 use crate::validate::naming::{RawServiceName, check_clusters, check_params};
 use nacre_proto::naming::ServiceQueryRequest;
 
@@ -26,7 +27,11 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
 
     fn handle(&self, home: &mut HomeState, call: &UnaryCall<'_>, turn: &mut Turn<'_>) -> Outcome {
         let (service, filter) = validate_service_query(self, &home.cx.env.settings.naming)?;
+        if let Some(body) = cached_response(home, &service, &filter) {
+            return Ok(Some(body));
+        }
         let owner = home.owner_unless_busy(&service, turn)?;
+        home.query_cache.on_query_sent(&service, call.waiter, &home.cx.env.tables);
         let (waiter, filter, purpose) = (call.waiter, Box::new(filter), QueryPurpose::Query);
         home.cx.env.queues.send(
             owner,
@@ -35,6 +40,17 @@ impl UnaryRequest for ServiceQueryRequest<'_> {
         );
         Ok(None)
     }
+}
+
+/// Builds the response without the owner core, if the query cache has the list.
+fn cached_response(home: &HomeState, service: &ServiceKey, filter: &Filter) -> Option<Body> {
+    let view = home.query_cache.get(service, &home.cx.env.tables)?;
+    // While this core's subscribers lag behind the view, the owner's reply orders the pushes.
+    let topic = home.subscriptions.find_topic(service);
+    if topic.is_some_and(|topic| home.subscriptions.topics()[topic].revision < view.revision) {
+        return None;
+    }
+    view.prebuilt_body(filter).map(query_service_response)
 }
 
 /// Validates the query. A blank service name is allowed, and yields an empty service.

@@ -1,14 +1,11 @@
 use crate::home::fixture::{
-    Fixture, body_text, pushes, requests, service, single_reply, subscribe, view,
+    Fixture, body_text, pushes, query, requests, service, single_reply, subscribe, view,
 };
-use crate::key::ServiceKey;
 use crate::message::effect::Effect;
 use crate::message::waiter::{QueryPurpose, Waiter};
 use crate::message::{CoreReply, CoreRequest, Message};
 use crate::naming::view::Filter;
 use crate::settings::Settings;
-use nacre_proto::naming::ServiceQueryRequest;
-use nacre_proto::request::Request;
 
 #[test]
 fn first_push_is_sent_500_ms_after_the_subscribe_response() {
@@ -199,13 +196,6 @@ fn the_number_of_subscriptions_is_bounded() {
     bench.home.cx.conns.get_mut(conn).unwrap().subscriptions.count = 0;
 }
 
-fn query_request(service: &ServiceKey) -> Request<'static> {
-    Request::ServiceQuery(ServiceQueryRequest {
-        service_name: Some(service.service().to_owned().into()),
-        ..Default::default()
-    })
-}
-
 #[test]
 fn query_response_suppresses_pushes_of_older_revisions_only() {
     let mut bench = Fixture::new(Settings::default());
@@ -214,7 +204,7 @@ fn query_response_suppresses_pushes_of_older_revisions_only() {
     let id = pushes(&bench.drain())[0].0;
     bench.notify_service_changed(&service(0), 3);
     assert_eq!(bench.drain(), []);
-    assert_eq!(requests(&bench.call(conn, 3, query_request(&service(0)))).len(), 1);
+    assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
     let body =
         crate::response::naming::query_service_response(view(&service(0), 4).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
@@ -223,6 +213,7 @@ fn query_response_suppresses_pushes_of_older_revisions_only() {
         service: service(0),
         revision: 4,
         body,
+        lease: None,
     }));
     assert_eq!(bench.ack(conn, id, true), [], "3 is outdated");
     bench.notify_service_changed(&service(0), 4);
@@ -237,7 +228,7 @@ fn query_between_subscribes_does_not_suppress_first_push() {
     let conn = bench.connect_client(1);
     bench.subscribe(conn, &service(0), true);
     single_reply(&bench.confirm_subscribe(conn, &service(0), 1));
-    assert_eq!(requests(&bench.call(conn, 3, query_request(&service(0)))).len(), 1);
+    assert_eq!(requests(&bench.call(conn, 3, query(&service(0)))).len(), 1);
     let body =
         crate::response::naming::query_service_response(view(&service(0), 2).body(&Filter::all()));
     let waiter = Waiter { conn, stream: 3 };
@@ -246,6 +237,7 @@ fn query_between_subscribes_does_not_suppress_first_push() {
         service: service(0),
         revision: 2,
         body,
+        lease: None,
     }));
     bench.subscribe(conn, &service(0), true);
     single_reply(&bench.confirm_subscribe(conn, &service(0), 2));
