@@ -117,6 +117,22 @@ fn full_socket_blocks_data_despite_open_windows() {
 }
 
 #[test]
+fn pending_output_is_copied_up_to_a_budget_per_iteration_and_then_frame_by_frame() {
+    let mut wire = TestConnection::new();
+    wire.send(
+        [settings_frame(4, 1 << 30), window_update(0, 1 << 30), call_headers(1, "/bidi")].concat(),
+    );
+    let data_frames = |wire: &mut TestConnection| {
+        wire.take_frames().iter().filter(|line| line.starts_with("DATA")).count()
+    };
+    wire.codec.http2.set_total_backlog(0);
+    send_shared(&mut wire, 1, &Bytes::from(vec![b'b'; 1 << 20]), false);
+    assert_eq!(data_frames(&mut wire), 3);
+    wire.connection.set_backlog(0, &mut wire.codec, &mut wire.out);
+    assert_eq!(data_frames(&mut wire), 1);
+}
+
+#[test]
 fn exceeding_the_connection_or_core_buffer_limit_closes_the_connection() {
     for connection in [true, false] {
         let mut limits = test_limits();

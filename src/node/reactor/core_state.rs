@@ -443,6 +443,7 @@ impl Handler for CoreState {
                 grpc.set_backlog(flushed, codec, out);
             });
         }
+        grpc.shrink_buffers();
         if link.congested {
             let backlog = Some(sends.backlog(socket));
             self.update_congestion(conn_key(self.home, socket), backlog);

@@ -247,7 +247,7 @@ impl Connection {
         self.http2.heap_bytes() + self.body_bytes as usize
     }
 
-    /// Releases memory left over from a burst. Cheap enough to call from an idle timer.
+    /// Releases memory left over from a burst. Cheap enough to call after each send.
     pub fn shrink_buffers(&mut self) {
         self.http2.streams_mut().shrink();
     }

@@ -3,7 +3,7 @@
 use super::counters::Counters;
 use super::hpack::encode::HeaderPresets;
 use super::hpack::{Atoms, Head, block_cache::BlockCache, decode::DecodeBuffers};
-use super::limits::{CORE_OUT_BYTES_MAX, Limits};
+use super::limits::{CORE_OUT_BYTES_MAX, Limits, TURN_OUT_BYTES_MAX};
 use super::pending_memory::PendingMemory;
 use nacre_runtime::heap;
 
@@ -53,6 +53,7 @@ impl Core {
         // closed. Only half the free memory is used, as a growing buffer may double in size.
         let free = heap::limit().saturating_sub(heap::allocated()) / 2;
         let free = usize::try_from(free).unwrap_or(usize::MAX);
-        self.copy_budget = CORE_OUT_BYTES_MAX.saturating_sub(bytes).min(free);
+        self.copy_budget =
+            CORE_OUT_BYTES_MAX.saturating_sub(bytes).min(free).min(TURN_OUT_BYTES_MAX);
     }
 }

@@ -30,6 +30,9 @@ pub const OUT_BYTES_MAX: usize = 256 * 1024;
 /// Maximum output buffered for all sockets of a core. Beyond it, each connection buffers only one
 /// frame, to avoid copying a body for each of thousands of slow readers.
 pub const CORE_OUT_BYTES_MAX: usize = 4 << 20;
+/// Pending output that a core copies in one event-loop iteration. Beyond it, each connection
+/// buffers only one frame, so that large responses delay other requests only briefly.
+pub const TURN_OUT_BYTES_MAX: usize = 48 << 10;
 /// Extra buffer space for frames that flow control does not cover. Overflow closes the connection.
 pub const OUT_CONTROL_BYTES_MAX: usize = 64 * 1024;
 /// Maximum unsent output before a connection is closed. Exceeds the largest message size.

@@ -205,11 +205,16 @@ impl<C: Default> Connection<C> {
         self.update_output_blocked(core.now_ms);
     }
 
-    /// Sends one frame of a stream's pending output; `false` if the stream is blocked.
-    fn flush_frame(&mut self, position: usize, core: &mut Core, out: &mut Vec<u8>) -> bool {
+    /// How many more bytes of pending output may be copied to `out`.
+    fn out_capacity(&self, core: &Core, out: &[u8]) -> usize {
         let out_bytes_max =
             if core.copy_budget > 0 { limits::OUT_BYTES_MAX } else { FRAME_BYTES_MAX };
-        let capacity = out_bytes_max.saturating_sub(self.backlog as usize + out.len());
+        out_bytes_max.saturating_sub(self.backlog as usize + out.len())
+    }
+
+    /// Sends one frame of a stream's pending output; `false` if the stream is blocked.
+    fn flush_frame(&mut self, position: usize, core: &mut Core, out: &mut Vec<u8>) -> bool {
+        let capacity = self.out_capacity(core, out);
         let stream = self.streams.at_mut(position);
         let id = stream.id;
         let Some(pending) = &mut stream.pending else { return false };
