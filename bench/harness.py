@@ -47,6 +47,8 @@ class Setup:
     # The permissions of the clients' role. Unless 0, authentication and TLS are on.
     permissions: int = 0
     settings: tuple[str, ...] = ()
+    # The certificate has a P-256 key, or else one of RSA-2048.
+    is_rsa: bool = False
 
     def is_available(self) -> bool:
         return self.product not in PEERS or bool(os.environ.get(PEERS[self.product]))
@@ -76,6 +78,14 @@ def security_settings(setup: Setup, data: Path) -> list[str]:
         f"{tls}.certChainFile={files}/server.pem",
         f"{tls}.certPrivateKey={files}/server-key.pem",
     ]
+
+
+def replace_with_rsa(directory: Path) -> None:
+    """Replaces the server's certificate and its CA with one self-signed certificate."""
+    command = "openssl req -x509 -newkey rsa:2048 -nodes -keyout server-key.pem -out server.pem"
+    names = "-subj /CN=bench -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run(f"{command} {names}".split(), cwd=directory, check=True, capture_output=True)
+    shutil.copy(directory / "server.pem", directory / "authority.pem")
 
 
 def nacre_command(binary: Path, setup: Setup, data: Path) -> list[str]:
@@ -356,6 +366,8 @@ def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
         data = Path(directory)
         if setup.has_tls():
             subprocess.run([nacre, "tls", data / "tls"], check=True, stdout=output)
+        if setup.is_rsa:
+            replace_with_rsa(data / "tls")
         arguments = taskset(CPUS[: setup.cores]) + command(location.absolute(), setup, data)
         # The echo exits at the end of its input.
         process = subprocess.Popen(
@@ -369,6 +381,9 @@ def running(setup: Setup, binaries: Path, log: Path) -> Iterator[Server]:
                 log_in(process, USER)
             elif setup.permissions:
                 create_user(process, setup.permissions)
+                # Within a second, nacre starts to check the new administrator for well-known
+                # passwords. `Server.run` waits until that check has ended.
+                time.sleep(1.2)
             yield Server(setup, process.pid, data, binaries)
         finally:
             process.kill()

@@ -189,6 +189,7 @@ def tables(scale: float) -> dict[str, Table]:
     engines = {it: Setup(settings=(f"nacre.engine={it}",)) for it in ["io_uring", "epoll"]}
     security = {"neither": Setup(), "authentication and TLS": Setup(permissions=1)}
     roles = {"1 permission": Setup(permissions=1), "200 permissions": Setup(permissions=200)}
+    keys = {"P-256": Setup(permissions=1), "RSA-2048": Setup(permissions=1, is_rsa=True)}
     echo = {"bare echo": Setup("echo")}
     requests = [*load.saturating(*REQUESTS, jvm=16), *map(load.h2, [QUERY, READ, PUBLISH])]
     return {
@@ -198,7 +199,7 @@ def tables(scale: float) -> dict[str, Table]:
         "shards": Table(shards, load.saturating(QUERY, REGISTER)),
         "security": Table(security, [load.idle(), *load.saturating(QUERY, REGISTER)]),
         "permissions": Table(roles, load.saturating(QUERY)),
-        "handshakes": Table({"nacre": Setup(permissions=1)}, [load.handshakes()]),
+        "handshakes": Table(keys, [load.handshakes()]),
         "polls": Table(nacre, [load.polls()]),
         "rolling": Table(nacre, [load.rolling()]),
         "cores": Table(cores, load.saturating(QUERY, REGISTER)),
