@@ -128,7 +128,7 @@ fn fuzz_commands_and_records() {
             let mut records = Vec::new();
             let _ = AdmissionControl::default().admit(state.tables(), command);
             state.apply(0, command, &mut records);
-            state.publish_tables();
+            state.swap_tables();
             for record in records.into_iter().filter(|record| record.value.is_some()) {
                 let value = record.value.clone().unwrap();
                 let mixed = [&value[..value.len() / 2], command].concat();

@@ -24,7 +24,7 @@ impl Machine for CommandListMachine {
         self.0.len()
     }
 
-    fn publish_applied(&mut self) {}
+    fn expose_applied(&mut self) {}
 
     fn clear(&mut self) {
         self.0.clear();

@@ -93,7 +93,7 @@ impl CoreNotifier {
                 *waits = false;
                 credit[core] -= 1;
                 let to = Home(Core(core as u16));
-                sent.push(Effect::CoreReply { to, core_reply: CoreReply::ServicesChanged });
+                sent.push(Effect::CoreReply { to, core_reply: CoreReply::TablesChanged });
             }
         }
         for (core, queue) in self.changes.iter_mut().enumerate() {

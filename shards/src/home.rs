@@ -216,7 +216,7 @@ impl HomeState {
                     self.subscriptions.postpone_first_push(cx, waiter.conn, &service, turn);
                 }
             }
-            CoreReply::Changed { service, view } => {
+            CoreReply::ViewChanged { service, view } => {
                 self.watchers.on_view_received(&service, &view, &mut self.cx.env.wheel, turn);
                 self.subscriptions.on_service_changed(&mut self.cx, &service, view, turn);
             }
@@ -239,7 +239,7 @@ impl HomeState {
                 self.listeners.start_poll_receipts(&changes, turn);
                 self.on_configs_changed(&changes);
             }
-            CoreReply::ServicesChanged => unreachable!("handled by `Shard`"),
+            CoreReply::TablesChanged => unreachable!("handled by `Shard`"),
         }
     }
 

@@ -5,7 +5,7 @@
 //! - Every [`CoreRequest`] gets exactly one response ([`CoreReply::is_response`]). So a home core
 //!   that limits its requests in flight can never overflow the queue that brings the responses.
 //! - Responses and notices from an owner to a home core arrive in the order sent.
-//! - The owner keeps a `Changed` as a dirty bit until the queue has capacity.
+//! - The owner keeps a `ViewChanged` as a dirty bit until the queue has capacity.
 
 pub mod body;
 pub mod call;
@@ -186,13 +186,13 @@ pub enum Message<'a> {
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreRequest {
     /// Replaces what this connection publishes for the service.
-    Publish {
+    Register {
         waiter: Waiter,
         service: ServiceKey,
         publication: Box<Publication>,
     },
     /// Removes this connection's publication. Never rejected on a disconnect (stream 0).
-    Withdraw {
+    Deregister {
         waiter: Waiter,
         service: ServiceKey,
     },
@@ -322,7 +322,7 @@ impl PartialEq for ResponseEncoder {
     }
 }
 
-/// A response to a [`CoreRequest`], or an unsolicited notice such as `Changed`.
+/// A response to a [`CoreRequest`], or an unsolicited notice such as `ViewChanged`.
 #[derive(Debug, Clone, PartialEq)]
 pub enum CoreReply {
     Response {
@@ -339,7 +339,7 @@ pub enum CoreReply {
         /// Lets the home core serve further queries from the same view.
         lease: Option<ViewLease>,
     },
-    /// The response to a `Publish` that the memory budget or a quota does not allow. `unpublished`
+    /// The response to a `Register` that the memory budget or a quota does not allow. `unpublished`
     /// is the requested service, if the connection has no earlier publication of it.
     Rejected {
         waiter: Waiter,
@@ -365,7 +365,7 @@ pub enum CoreReply {
         may_be_outdated: bool,
     },
     /// The latest state of a changed service that this home core subscribes to.
-    Changed {
+    ViewChanged {
         service: ServiceKey,
         view: Arc<View>,
     },
@@ -391,7 +391,7 @@ pub enum CoreReply {
         changes: Arc<[ConfigChange]>,
     },
     /// This core's [stored services](crate::naming::shared), or exported ones, changed. Coalesced.
-    ServicesChanged,
+    TablesChanged,
     /// The result of a waiting lock call, or a "lock available" push for a waiting Nacos client.
     LockNotice {
         waiter: Waiter,
@@ -405,10 +405,10 @@ impl CoreReply {
     pub fn is_response(&self) -> bool {
         !matches!(
             self,
-            CoreReply::Changed { .. }
+            CoreReply::ViewChanged { .. }
                 | CoreReply::NameChanged { .. }
                 | CoreReply::ConfigChangeNotice { .. }
-                | CoreReply::ServicesChanged
+                | CoreReply::TablesChanged
                 | CoreReply::LockNotice { .. }
         )
     }

@@ -178,10 +178,10 @@ impl OwnerState {
         self.sync_replicated_state(now);
         let cx = &mut context!(self, now);
         match core_request {
-            CoreRequest::Publish { waiter, service, publication } => {
+            CoreRequest::Register { waiter, service, publication } => {
                 requests::register_instances(cx, &mut self.retention, waiter, &service, publication)
             }
-            CoreRequest::Withdraw { waiter, service } => {
+            CoreRequest::Deregister { waiter, service } => {
                 requests::deregister_instances(cx, &mut self.retention, waiter, &service)
             }
             CoreRequest::Retain { conn, service, reason } => {

@@ -41,7 +41,7 @@ const BLOCKED_RETRY_MS: u64 = 1;
 /// How much output the shard's caller can accept in one [`Shard::drain`].
 #[derive(Debug, Clone, Copy)]
 pub struct DrainLimits<'a> {
-    /// Per core: how many changes ([`crate::message::CoreReply::Changed`], `NameChanged`) fit into
+    /// Per core: how many changes ([`crate::message::CoreReply::ViewChanged`], `NameChanged`) fit into
     /// its queue, besides the responses to core requests in flight. This core's entry is ignored.
     pub changes: &'a [usize],
     /// Pushes allowed in this drain: [`PUSHES_PER_TURN_MAX`], or fewer if unsent output piles up.
@@ -148,7 +148,7 @@ impl Shard {
                 self.owner.on_probe_done(now, ticket, outcome);
                 self.blocked_at = None;
             }
-            Message::CoreReply { core_reply: CoreReply::ServicesChanged, .. } => {
+            Message::CoreReply { core_reply: CoreReply::TablesChanged, .. } => {
                 self.owner.sync_replicated_state(now);
                 self.blocked_at = None;
             }
@@ -201,8 +201,8 @@ impl Shard {
     /// Sends pending pushes (at most [`crate::limits::PUSHES_PER_TURN_MAX`]), and as many changes
     /// and core requests as the queues accept. Call this after handling the pending input.
     pub fn drain(&mut self, now: Now, limits: DrainLimits<'_>, effects: &mut Effects) {
-        if self.has_owner_output() {
-            self.drain_owner(now, limits.changes, effects);
+        if self.has_unsent_changes() {
+            self.send_owner_changes(now, limits.changes, effects);
         }
         if self.link_notifier.has_work() {
             let run_time_ms = now.tick_ms.saturating_sub(self.stalled_ms);
@@ -260,14 +260,14 @@ impl Shard {
     pub fn has_work(&self) -> bool {
         self.home.has_work()
             || self.link_notifier.has_work()
-            || (self.has_owner_output() && self.blocked_at.is_none())
+            || (self.has_unsent_changes() && self.blocked_at.is_none())
     }
 
     pub fn has_more_pushes_than(&self, count: usize) -> bool {
         self.home.pending_push_count(count) > count
     }
 
-    fn has_owner_output(&self) -> bool {
+    fn has_unsent_changes(&self) -> bool {
         self.owner.has_pending_output() || self.notifier.has_pending()
     }
 
@@ -310,7 +310,7 @@ impl Shard {
     }
 
     /// Sends service, name and config changes, as far as the other cores' queues have capacity.
-    fn drain_owner(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
+    fn send_owner_changes(&mut self, now: Now, changes: &[usize], effects: &mut Effects) {
         let local = usize::from(self.core.0);
         self.credit.replies.clear();
         self.credit.replies.extend_from_slice(changes);

@@ -5,8 +5,8 @@
 //! core. A core never blocks (see [`jobs`]), and executes its shard's effects in order.
 //!
 //! **A registration:** socket → [`reactor::core_state::CoreState`] → `reactor/incoming.rs` →
-//! [`grpc_api::unary::translate`] → `Shard::handle` → `CoreRequest::Publish` to the owner core →
-//! `CoreReply::Changed` to each core with subscribers → `Shard::drain` → `Effect::Push` →
+//! [`grpc_api::unary::translate`] → `Shard::handle` → `CoreRequest::Register` to the owner core →
+//! `CoreReply::ViewChanged` to each core with subscribers → `Shard::drain` → `Effect::Push` →
 //! `reactor/effects.rs` → socket.
 //!
 //! **A config publish:** socket → … → `Shard::handle` → `CoreRequest::Propose` to the Raft core →

@@ -170,7 +170,7 @@ impl Database {
     }
 
     fn publish_state(&self) {
-        let changes = self.state.borrow_mut().publish_tables();
+        let changes = self.state.borrow_mut().swap_tables();
         (self.on_changes)(changes);
     }
 

@@ -7,7 +7,7 @@
 //!
 //! * [`raft::Group::propose`] reports success only after a quorum has the command on disk and this
 //!   node has applied it.
-//! * Commands are applied in log order. [`raft::Machine::publish_applied`] publishes their result
+//! * Commands are applied in log order. [`raft::Machine::expose_applied`] exposes their result
 //!   before any of them is acknowledged.
 //! * Startup loads the last checkpoint and replays the log, which is never purged beyond it.
 //! * Every record has a checksum. A failed fsync is never retried: the store rejects further

@@ -60,7 +60,7 @@ fn create_users(tables: Arc<Tables>) -> Vec<String> {
         signer.issue(&(&*user).into(), 1_060)
     });
     let tokens = tokens.collect();
-    state.publish_tables();
+    state.swap_tables();
     tokens
 }
 

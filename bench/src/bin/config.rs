@@ -80,10 +80,10 @@ fn main() {
         black_box(state.apply(at as u64, &command, &mut records));
         records.clear();
         if at % BATCH == 0 {
-            black_box(state.publish_tables());
+            black_box(state.swap_tables());
         }
     }
-    state.publish_tables();
+    state.swap_tables();
     drop(std::mem::take(&mut records));
     let bytes = live_bytes() - before;
     let ratio = bytes as f64 / content as f64;
@@ -100,7 +100,7 @@ fn main() {
         let commands = if (at / BATCH).is_multiple_of(2) { &commands } else { &others };
         black_box(state.apply(at as u64, &commands[at % BATCH], &mut records));
         if at % BATCH == BATCH - 1 {
-            black_box(state.publish_tables());
+            black_box(state.swap_tables());
             records.clear();
         }
     });

@@ -70,7 +70,8 @@ impl OwnerFixture {
         };
         let op = instance::check_ephemeral(&request, &self.rules, NOW, &mut self.ids);
         let Ok(InstanceOp::Register { service, publication }) = op else { panic!("{op:?}") };
-        let core_request = CoreRequest::Publish { waiter: client_waiter(at), service, publication };
+        let core_request =
+            CoreRequest::Register { waiter: client_waiter(at), service, publication };
         black_box(self.state.handle(NOW, Core(0), core_request));
     }
 
@@ -127,7 +128,7 @@ impl OwnerFixture {
         black_box(self.state.handle(
             NOW,
             Core(0),
-            CoreRequest::Withdraw { waiter: client_waiter(at), service },
+            CoreRequest::Deregister { waiter: client_waiter(at), service },
         ));
     }
 }

@@ -58,7 +58,7 @@ impl Machine for MockMachine {
         position
     }
 
-    fn publish_applied(&mut self) {}
+    fn expose_applied(&mut self) {}
 
     fn clear(&mut self) {
         self.contents.clear();

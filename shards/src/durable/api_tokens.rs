@@ -90,7 +90,7 @@ impl ResourceKind for ApiTokenState {
         self.is_dirty |= !std::mem::take(&mut self.tokens).is_empty();
     }
 
-    fn publish_tables(&mut self, cx: &mut ApplyContext) {
+    fn swap_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) {
             cx.tables.identities().set_api_tokens(self.tokens.clone());
         }

@@ -262,10 +262,10 @@ impl ResourceKind for Configs {
         self.unsorted.clear();
     }
 
-    fn publish_tables(&mut self, cx: &mut ApplyContext) {
-        self.private.publish_tables(&cx.tables);
+    fn swap_tables(&mut self, cx: &mut ApplyContext) {
+        self.private.swap_tables(&cx.tables);
         self.entries.flush_to(&cx.tables);
-        self.changes.publish_tables(&cx.tables);
+        self.changes.swap_tables(&cx.tables);
         if !std::mem::replace(&mut self.capacities_published, true) {
             cx.tables.set_capacities(self.capacities.clone());
         }

@@ -127,7 +127,7 @@ impl ResourceKind for IdentityState {
         *self = Self { is_dirty: true, ..Self::default() };
     }
 
-    fn publish_tables(&mut self, cx: &mut ApplyContext) {
+    fn swap_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) {
             cx.tables.identities().store(&self.working);
         }

@@ -43,14 +43,14 @@ pub(super) trait ResourceKind: Default {
         cx: &mut ApplyContext,
     ) -> Result<(), DecodeError>;
 
-    /// Called after the last record is loaded, before [`Self::publish_tables`].
+    /// Called after the last record is loaded, before [`Self::swap_tables`].
     fn finish_loading(&mut self, _: &ApplyContext) {}
 
-    /// Clears the working copy. Readers keep the old data until [`Self::publish_tables`].
+    /// Clears the working copy. Readers keep the old data until [`Self::swap_tables`].
     fn clear(&mut self);
 
     /// Makes all changes since the last call visible to readers.
-    fn publish_tables(&mut self, cx: &mut ApplyContext);
+    fn swap_tables(&mut self, cx: &mut ApplyContext);
 
     /// Encoded commands that succeed in this order on an empty state. They must use every opcode
     /// and leave a record in every table.

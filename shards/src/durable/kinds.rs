@@ -67,9 +67,9 @@ macro_rules! kinds {
                 $(self.$name.clear();)+
             }
 
-            pub fn publish_tables(&mut self, cx: &mut ApplyContext) {
+            pub fn swap_tables(&mut self, cx: &mut ApplyContext) {
                 $(if cx.scope.includes::<$kind>() {
-                    self.$name.publish_tables(cx);
+                    self.$name.swap_tables(cx);
                 })+
             }
 

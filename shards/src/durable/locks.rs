@@ -54,7 +54,7 @@ pub enum LockEvent {
 pub struct Locks {
     header: LockHeader,
     table: LockTable,
-    /// The lock events that have occurred since the last [`ResourceKind::publish_tables`].
+    /// The lock events that have occurred since the last [`ResourceKind::swap_tables`].
     pub(super) events: Vec<LockEvent>,
 }
 
@@ -337,7 +337,7 @@ impl ResourceKind for Locks {
     }
 
     /// Publishes only the token counter to other cores, because only the Raft core reads locks.
-    fn publish_tables(&mut self, cx: &mut ApplyContext) {
+    fn swap_tables(&mut self, cx: &mut ApplyContext) {
         self.events.clear();
         cx.tables.set_lock_counter(self.header.counter);
     }

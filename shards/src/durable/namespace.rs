@@ -140,7 +140,7 @@ impl ResourceKind for Namespaces {
     }
 
     /// Does nothing, because other cores read namespaces by querying the Raft core.
-    fn publish_tables(&mut self, _: &mut ApplyContext) {}
+    fn swap_tables(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {

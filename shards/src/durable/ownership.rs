@@ -53,7 +53,7 @@ impl PrivateResourceIndex {
     }
 
     /// Publishes the index to readers. Call it before publishing configs, or private ones may leak.
-    pub fn publish_tables(&mut self, tables: &Tables) {
+    pub fn swap_tables(&mut self, tables: &Tables) {
         if self.changed.is_empty() {
             return;
         }

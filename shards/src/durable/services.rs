@@ -58,7 +58,7 @@ pub const OVERRIDE_KEYS_MAX: usize = 1_024;
 #[derive(Debug)]
 pub(super) struct DurableServices {
     slots: Box<[Vec<Arc<Entry>>]>,
-    /// Services changed since the last [`DurableServices::publish_tables`].
+    /// Services changed since the last [`DurableServices::swap_tables`].
     drafts: BTreeMap<ServiceKey, ServiceDraft>,
     unpublished_slots: BTreeSet<u32>,
     /// Table slots whose changes were published, and whose owner cores must still be notified.
@@ -247,7 +247,7 @@ impl ResourceKind for DurableServices {
         (self.instances, self.explicit_count, self.overrides) = (0, 0, 0);
     }
 
-    fn publish_tables(&mut self, cx: &mut ApplyContext) {
+    fn swap_tables(&mut self, cx: &mut ApplyContext) {
         for (key, draft) in std::mem::take(&mut self.drafts) {
             let slot = key.slot();
             let entries = &mut self.slots[slot as usize];

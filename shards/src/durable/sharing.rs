@@ -112,7 +112,7 @@ impl ResourceKind for SharingState {
     }
 
     /// Publishes the sharing rules to readers, unless an external database holds the namespaces.
-    fn publish_tables(&mut self, cx: &mut ApplyContext) {
+    fn swap_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.is_dirty) && cx.scope == StateScope::All {
             let rules = Arc::new(self.rules.with_next_epoch(&cx.tables.sharing().rules()));
             cx.tables.sharing().update(|sharing| sharing.rules = rules.clone());

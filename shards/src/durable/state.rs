@@ -2,7 +2,7 @@
 //!
 //! Applying a command is deterministic and returns a reply for any input. The same commands in the
 //! same order give the same state, replies and records, whatever the node, its clock or its
-//! settings. What readers see changes only in [`ReplicatedState::publish_tables`],
+//! settings. What readers see changes only in [`ReplicatedState::swap_tables`],
 //! [`ReplicatedState::finish_loading`] and a preload. So a batch becomes visible atomically, and
 //! reads continue while a snapshot is loaded.
 
@@ -88,24 +88,24 @@ impl ReplicatedState {
 
     /// Makes applied changes visible to readers, and returns those that every core must be notified
     /// of. Call after each batch of entries, before sending their replies.
-    pub fn publish_tables(&mut self) -> Arc<[ConfigChange]> {
-        self.kinds.publish_tables(&mut self.cx);
+    pub fn swap_tables(&mut self) -> Arc<[ConfigChange]> {
+        self.kinds.swap_tables(&mut self.cx);
         self.cx.ledger.flush();
         self.kinds.configs.take_changes(self.cx.scope)
     }
 
-    /// Takes the removed configs with their authors. [`Self::publish_tables`] discards them.
+    /// Takes the removed configs with their authors. [`Self::swap_tables`] discards them.
     pub fn take_removed_configs(&mut self) -> Vec<Removal> {
         std::mem::take(&mut self.kinds.configs.removals)
     }
 
-    /// Takes the lock grants and offers for waiters. [`Self::publish_tables`] discards them.
+    /// Takes the lock grants and offers for waiters. [`Self::swap_tables`] discards them.
     pub fn take_lock_events(&mut self) -> Vec<locks::LockEvent> {
         std::mem::take(&mut self.kinds.locks.events)
     }
 
     /// Takes the slots with changed services, whose owner cores must be notified. Call after
-    /// [`Self::publish_tables`] or [`Self::finish_loading`].
+    /// [`Self::swap_tables`] or [`Self::finish_loading`].
     pub fn take_changed_slots(&mut self) -> Arc<[u32]> {
         self.kinds.services.take_changed_slots()
     }
@@ -153,7 +153,7 @@ impl ReplicatedState {
     /// Returns the changes that every core must be notified of, which are none at the first start.
     pub fn finish_loading(&mut self) -> Arc<[ConfigChange]> {
         self.kinds.finish_loading(&self.cx);
-        self.publish_tables()
+        self.swap_tables()
     }
 
     pub fn tables(&self) -> &Arc<Tables> {

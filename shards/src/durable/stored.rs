@@ -80,7 +80,7 @@ pub fn parse_permission(resource: &str, action: &str) -> Option<Permission> {
 }
 
 impl ReplicatedState {
-    /// Loads a database row. Readers see it after the next [`Self::publish_tables`].
+    /// Loads a database row. Readers see it after the next [`Self::swap_tables`].
     pub fn load_row(&mut self, row: StoredRow) {
         match row {
             StoredRow::Config { key, formal, grays } => {

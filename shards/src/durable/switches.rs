@@ -77,7 +77,7 @@ impl ResourceKind for SwitchState {
         *self = Self { dirty: true, ..Self::default() };
     }
 
-    fn publish_tables(&mut self, cx: &mut ApplyContext) {
+    fn swap_tables(&mut self, cx: &mut ApplyContext) {
         if std::mem::take(&mut self.dirty) {
             cx.tables.switches().store_replicated(&self.values);
         }
@@ -122,7 +122,7 @@ mod tests {
         let (reply, _) = set_switch(&mut one, "healthCheckTimes", "9");
         assert_eq!(reply, CommandReply::Done { revision: 1 });
         assert_eq!(tables.switches().load().check_times, 3);
-        one.publish_tables();
+        one.swap_tables();
         assert_eq!(tables.switches().load().check_times, 9);
         let (_, records) = set_switch(&mut one, "pushEnabled", "false");
         assert_eq!(records.len(), 2, "the switches and the revision");
@@ -135,7 +135,7 @@ mod tests {
         assert_eq!((now.check_times, now.push_enabled, two.revision()), (9, false, 2));
         drop(now);
         two.clear();
-        two.publish_tables();
+        two.swap_tables();
         assert_eq!(tables.switches().load().check_times, 3);
     }
 

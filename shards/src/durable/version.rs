@@ -108,7 +108,7 @@ impl ResourceKind for ClusterVersion {
     }
 
     /// Does nothing: only the Raft core reads the version.
-    fn publish_tables(&mut self, _: &mut ApplyContext) {}
+    fn swap_tables(&mut self, _: &mut ApplyContext) {}
 
     #[cfg(any(test, feature = "sim"))]
     fn examples() -> Vec<Bytes> {

@@ -133,7 +133,10 @@ impl Fixture {
     }
 
     pub fn notify_service_changed(&mut self, key: &ServiceKey, revision: u64) -> Vec<Effect> {
-        self.deliver_reply(CoreReply::Changed { service: key.clone(), view: view(key, revision) })
+        self.deliver_reply(CoreReply::ViewChanged {
+            service: key.clone(),
+            view: view(key, revision),
+        })
     }
 
     /// Connects a naming client that subscribes, receives revision 1 and acks the first push.

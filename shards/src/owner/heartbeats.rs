@@ -119,7 +119,7 @@ impl Heartbeats {
         self.table.merge_route(at, via);
         let publisher = self.table.publisher_key(at);
         let (ip, port) = (host.ip().to_owned(), host.port());
-        match retention.upsert(cx, key, publisher, publication) {
+        match retention.store_local(cx, key, publisher, publication) {
             Ok(id) => {
                 self.remove_superseded(cx, id, publisher);
                 self.update_timeouts(cx, id, &ip, port);

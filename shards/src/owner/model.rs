@@ -122,7 +122,7 @@ impl Harness {
                 let publication = self.publication(service, &ports);
                 let key = self.keys[service].clone();
                 let waiter = Waiter { conn, stream: 1 };
-                self.request(home, CoreRequest::Publish { waiter, service: key, publication });
+                self.request(home, CoreRequest::Register { waiter, service: key, publication });
                 let entries = &mut self.published[service];
                 match entries.iter_mut().find(|(other, _)| *other == conn) {
                     Some(entry) => entry.1 = ports,
@@ -133,7 +133,7 @@ impl Harness {
                 let conn = ConnKey { home: Home(Core(home)), slot, generation: 0 };
                 let waiter = Waiter::without_response(conn);
                 let key = self.keys[service].clone();
-                self.request(home, CoreRequest::Withdraw { waiter, service: key });
+                self.request(home, CoreRequest::Deregister { waiter, service: key });
                 self.published[service].retain(|(other, _)| *other != conn);
             }
             ModelStep::Subscribe(home, service) => self.subscribe(home, service),
@@ -214,7 +214,7 @@ impl Harness {
         }
         for effect in out {
             match effect {
-                Effect::CoreReply { to, core_reply: CoreReply::Changed { service, view } } => {
+                Effect::CoreReply { to, core_reply: CoreReply::ViewChanged { service, view } } => {
                     let service = self.service_index(&service);
                     self.record_view(to.0.0, service, &view);
                 }

@@ -33,7 +33,7 @@ pub fn register_instances(
         let unpublished = (!is_published).then(|| key.clone());
         return CoreReply::Rejected { waiter, kind, rejection, unpublished };
     }
-    match retention.upsert(cx, key, publisher, publication) {
+    match retention.store_local(cx, key, publisher, publication) {
         Ok(_) => success_reply(waiter, response),
         Err(text) if waiter.response_stream().is_some() => CoreReply::Response {
             waiter,

@@ -122,7 +122,7 @@ impl Retention {
     }
 
     /// Stores a local client's publication. Fails with Nacos' message if the service is persistent.
-    pub fn upsert(
+    pub fn store_local(
         &mut self,
         cx: &mut Context<'_>,
         key: &ServiceKey,

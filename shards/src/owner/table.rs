@@ -531,7 +531,7 @@ impl ServiceTable {
             };
             service.dirty.remove(home);
             *credit -= 1;
-            let core_reply = CoreReply::Changed { service: service.key.clone(), view };
+            let core_reply = CoreReply::ViewChanged { service: service.key.clone(), view };
             out.push(Effect::CoreReply { to: Home(home), core_reply });
         }
         paced

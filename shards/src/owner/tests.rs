@@ -49,11 +49,11 @@ fn batch(key: &ServiceKey, ips: &[&str]) -> Box<Publication> {
 }
 
 fn publish(waiter: Waiter, service: &ServiceKey, publication: Box<Publication>) -> CoreRequest {
-    CoreRequest::Publish { waiter, service: service.clone(), publication }
+    CoreRequest::Register { waiter, service: service.clone(), publication }
 }
 
 fn withdraw_request(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
-    CoreRequest::Withdraw { waiter, service: service.clone() }
+    CoreRequest::Deregister { waiter, service: service.clone() }
 }
 
 fn subscribe(waiter: Waiter, service: &ServiceKey) -> CoreRequest {
@@ -111,7 +111,7 @@ fn drain_due(
     state.drain(now, credit, &mut out);
     for effect in out {
         match effect {
-            Effect::CoreReply { to, core_reply: CoreReply::Changed { service, view } } => {
+            Effect::CoreReply { to, core_reply: CoreReply::ViewChanged { service, view } } => {
                 assert_eq!(view.service(), &service);
                 changes.push((to.0.0, service.service().to_owned(), view));
             }

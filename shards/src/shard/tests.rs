@@ -105,7 +105,7 @@ fn service_changes_blocked_by_a_full_cross_core_queue_are_retried_soon() {
     let full = DrainLimits { changes: &[0, 0], pushes: PUSHES_PER_TURN_MAX };
     shard.drain(now(2), full, &mut effects);
     let changed = |effect: &Effect| {
-        matches!(effect, Effect::CoreReply { core_reply: CoreReply::Changed { .. }, .. })
+        matches!(effect, Effect::CoreReply { core_reply: CoreReply::ViewChanged { .. }, .. })
     };
     assert!(!effects.list.iter().any(changed));
     assert!(!shard.has_work(), "no work while the queues are full");

@@ -94,7 +94,7 @@ impl SimulatedLog {
             replies.push(Input::Proposed { to: from, waiter, purpose, outcome });
         }
         self.commits += 1;
-        let changes = self.state.publish_tables();
+        let changes = self.state.swap_tables();
         let slots = self.state.take_changed_slots();
         std::iter::once(Input::Applied { changes, slots }).chain(replies).collect()
     }

@@ -43,7 +43,7 @@ fn fixture_with_oidc(oidc: Option<Arc<OidcProvider>>) -> Fixture {
     ] {
         state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
     }
-    state.publish_tables();
+    state.swap_tables();
     tables.set_ready();
     let policy =
         AuthPolicy { clients: true, admin: true, token_ttl_s: 60, oidc, ..AuthPolicy::default() };
@@ -57,7 +57,7 @@ fn fixture_with_oidc(oidc: Option<Arc<OidcProvider>>) -> Fixture {
 impl Fixture {
     fn apply_change(&mut self, change: IdentityChange<'_>) {
         self.state.apply(1, &Command::Identity(change).encode(), &mut Vec::new());
-        self.state.publish_tables();
+        self.state.swap_tables();
     }
 
     fn issue_token(&self, user: &str) -> String {

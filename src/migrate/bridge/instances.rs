@@ -124,7 +124,8 @@ pub struct EphemeralReconciler<'a> {
     mismatches: BTreeSet<String>,
 }
 
-type ListPair = [HashMap<ServiceName, Vec<Instance>>; 2];
+/// The instances of each service on the two servers.
+type ListsBySide = [HashMap<ServiceName, Vec<Instance>>; 2];
 
 impl<'a> EphemeralReconciler<'a> {
     pub fn new(sides: [&'a Server; 2], jobs: usize, is_read_only: bool, clock: Epoch) -> Self {
@@ -226,7 +227,7 @@ impl<'a> EphemeralReconciler<'a> {
     }
 
     /// Returns a report line for each mirror that an operator has edited or a client has claimed.
-    fn describe_edited_mirrors(&self, lists: &ListPair, now_ms: u64) -> Vec<String> {
+    fn describe_edited_mirrors(&self, lists: &ListsBySide, now_ms: u64) -> Vec<String> {
         let mut lines = Vec::new();
         for (at, server) in self.servers.iter().enumerate() {
             for (name, records) in &server.records {
@@ -247,7 +248,7 @@ impl<'a> EphemeralReconciler<'a> {
     }
 
     /// On the first read of each server, takes over the mirrors that an earlier bridge run left.
-    fn adopt_existing_mirrors(&mut self, lists: &ListPair) {
+    fn adopt_existing_mirrors(&mut self, lists: &ListsBySide) {
         for (to, from) in [(0, 1), (1, 0)] {
             if self.servers[to].has_adopted {
                 continue;
@@ -282,7 +283,7 @@ impl<'a> EphemeralReconciler<'a> {
         }
     }
 
-    fn persistent_instances(&self, lists: &ListPair, now_ms: u64) -> PersistentInstances {
+    fn persistent_instances(&self, lists: &ListsBySide, now_ms: u64) -> PersistentInstances {
         let incarnation = |server: &ServerState<'_>| {
             let is_current = server.down_since_ms.is_none() && !server.is_replaying(now_ms);
             is_current.then_some(server.up_since_ms)
@@ -303,7 +304,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Runs a sync round after the new server has taken over the old server's address. Mirrored
     /// instances are kept until the old server's clients have re-registered.
-    fn run_round_after_takeover(&mut self, lists: &ListPair, now_ms: u64) -> RoundReport {
+    fn run_round_after_takeover(&mut self, lists: &ListsBySide, now_ms: u64) -> RoundReport {
         let since_ms = *self.same_since_ms.get_or_insert(now_ms);
         let originals = &mut self.servers[0].originals;
         if now_ms >= since_ms + REREGISTER_MS {
@@ -335,8 +336,8 @@ impl<'a> EphemeralReconciler<'a> {
         }
     }
 
-    /// ListPair all services' instances on both servers, omitting services that could not be read.
-    fn read_lists(&mut self, now_ms: u64) -> ListPair {
+    /// ListsBySide all services' instances on both servers, omitting services that could not be read.
+    fn read_lists(&mut self, now_ms: u64) -> ListsBySide {
         let queries: Vec<(usize, ServiceName)> = self
             .services
             .iter()
@@ -376,9 +377,12 @@ impl<'a> EphemeralReconciler<'a> {
         lists
     }
 
-    /// ListPair the instances of whole namespaces (Nacos 3.x API), and reports which servers are
+    /// ListsBySide the instances of whole namespaces (Nacos 3.x API), and reports which servers are
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
-    fn read_namespace_lists(&mut self, queries: &[(usize, ServiceName)]) -> (ListPair, [bool; 2]) {
+    fn read_namespace_lists(
+        &mut self,
+        queries: &[(usize, ServiceName)],
+    ) -> (ListsBySide, [bool; 2]) {
         let servers = &self.servers;
         let is_v3 = |at: usize| servers[at].side.generation == ApiVersion::V3;
         let namespaces: BTreeSet<(usize, &str)> =
@@ -387,7 +391,7 @@ impl<'a> EphemeralReconciler<'a> {
         let result = parallel::map(&namespaces, self.jobs, |(at, namespace)| {
             servers[*at].call(|side| side.list_namespace_instances(namespace))
         });
-        let (mut lists, mut is_unreachable) = (ListPair::default(), [false; 2]);
+        let (mut lists, mut is_unreachable) = (ListsBySide::default(), [false; 2]);
         for ((at, namespace), result) in namespaces.into_iter().zip(result) {
             match result {
                 Ok(services) => lists[at].extend(services),
@@ -405,7 +409,7 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Returns the services that must not be mirrored to server `to`: the endpoints of MCP servers
     /// whose visibility scope on that server is different or unknown.
-    fn withheld_services(&mut self, to: usize, lists: &ListPair) -> HashSet<ServiceName> {
+    fn withheld_services(&mut self, to: usize, lists: &ListsBySide) -> HashSet<ServiceName> {
         let (origin, target) = (&self.servers[1 - to], &self.servers[to]);
         let names = origin.originals.keys().filter(|name| name.group == MCP_SERVICE_GROUP);
         let names: Vec<_> = names.filter(|name| lists[to].contains_key(*name)).cloned().collect();
@@ -468,7 +472,12 @@ impl<'a> EphemeralReconciler<'a> {
 
     /// Makes the mirrors (instance copies) on each server in `sides` match the instances registered
     /// on the other server. Returns the number of changes and the number of rejected changes.
-    fn sync_mirrors(&mut self, lists: &ListPair, sides: &[usize], now_ms: u64) -> (usize, usize) {
+    fn sync_mirrors(
+        &mut self,
+        lists: &ListsBySide,
+        sides: &[usize],
+        now_ms: u64,
+    ) -> (usize, usize) {
         let mut steps = Vec::new();
         for &to in sides {
             let withheld = self.withheld_services(to, lists);
@@ -682,7 +691,7 @@ impl ServerState<'_> {
 }
 
 /// Detects that both addresses reach one server: one lists a mirror registered via the other.
-fn is_same_server(lists: &ListPair) -> bool {
+fn is_same_server(lists: &ListsBySide) -> bool {
     [0, 1].iter().any(|&at| {
         let all = lists[at].values().flatten();
         let mut marks = all.filter_map(|instance| instance.metadata.get(MARK));

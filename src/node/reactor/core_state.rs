@@ -241,7 +241,7 @@ impl CoreState {
     }
 
     /// Sends pending pushes and changes, as far as the channels have capacity.
-    pub fn flush(&mut self, sends: &mut SendQueues, limits: DrainLimits<'_>) {
+    pub fn drain_shard(&mut self, sends: &mut SendQueues, limits: DrainLimits<'_>) {
         self.shard.drain(self.now, limits, &mut self.effects);
         self.run_effects(sends);
     }

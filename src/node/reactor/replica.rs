@@ -131,10 +131,10 @@ impl Machine for Replica {
         self.state.apply(position, command, records)
     }
 
-    fn publish_applied(&mut self) {
+    fn expose_applied(&mut self) {
         let removals = self.state.take_removed_configs();
         let lock_events = self.state.take_lock_events();
-        let changes = self.state.publish_tables();
+        let changes = self.state.swap_tables();
         self.notify_lock_listener(lock_events);
         self.outbox.push_changes(changes, removals, self.state.take_changed_slots());
         self.version.set(self.state.cluster_version());

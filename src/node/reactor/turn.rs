@@ -134,7 +134,7 @@ impl Reactor {
             self.core_state.run_shard_timers(sends);
         }
         self.core_state.run_protocol_timers(sends);
-        self.send_pending_pushes(all_input_seen);
+        self.send_shard_output(all_input_seen);
         self.stop_if_requested();
         self.flush_outgoing();
         if self.reporter.is_due(now_ms) {
@@ -227,7 +227,7 @@ impl Reactor {
     ///   which other requests would queue behind.
     ///
     /// Pushes are submitted in batches, so the first is in flight while the last is written.
-    fn send_pending_pushes(&mut self, all_input_seen: bool) {
+    fn send_shard_output(&mut self, all_input_seen: bool) {
         let is_backlogged = self.engine.sends().unsent_bytes() > OUTSTANDING_BYTES_MAX;
         let mut pushes = match all_input_seen {
             _ if is_backlogged => BACKLOGGED_PUSHES_PER_TURN,
@@ -236,7 +236,7 @@ impl Reactor {
         };
         loop {
             let batch = pushes.min(PUSHES_PER_SUBMIT);
-            self.drain_shard_output(batch);
+            self.send_output_batch(batch);
             pushes -= batch;
             self.push_budget = self.push_budget.saturating_sub(batch);
             if !self.core_state.shard.has_work() {
@@ -255,12 +255,13 @@ impl Reactor {
         }
     }
 
-    fn drain_shard_output(&mut self, pushes: usize) {
+    fn send_output_batch(&mut self, pushes: usize) {
         self.port.report_reply_capacity(|core, free| {
             self.capacity[usize::from(core.0)] =
                 free.saturating_sub(self.queue_limits.requests_max);
         });
-        self.core_state.flush(self.engine.sends(), DrainLimits { changes: &self.capacity, pushes });
+        self.core_state
+            .drain_shard(self.engine.sends(), DrainLimits { changes: &self.capacity, pushes });
     }
 
     fn flush_outgoing(&mut self) {

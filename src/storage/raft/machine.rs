@@ -56,7 +56,7 @@ pub trait Machine: 'static {
 
     /// Publishes the applied changes to readers and to the other cores. Called after commands are
     /// applied and before their replies are sent.
-    fn publish_applied(&mut self);
+    fn expose_applied(&mut self);
 
     /// Called before a snapshot is loaded. While it returns `true`, every record of the snapshot is
     /// passed to [`Machine::preload`], so that the machine can free what the snapshot replaces.
@@ -289,8 +289,8 @@ impl<M: Machine> AppliedState<M> {
         Outputs(outputs.map(|outputs| Box::new(outputs) as _))
     }
 
-    fn publish_and_reply(&self, replies: &mut Vec<(ApplyResponder<Types>, Outputs)>) {
-        self.machine.borrow_mut().publish_applied();
+    fn expose_and_reply(&self, replies: &mut Vec<(ApplyResponder<Types>, Outputs)>) {
+        self.machine.borrow_mut().expose_applied();
         for (responder, reply) in replies.drain(..) {
             responder.send(reply);
         }
@@ -336,8 +336,7 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             let commands = self.applied.supported_commands(&entry);
-            let commands =
-                commands.inspect_err(|_| self.applied.publish_and_reply(&mut replies))?;
+            let commands = commands.inspect_err(|_| self.applied.expose_and_reply(&mut replies))?;
             let reply = self.applied.apply_entry(&entry, &commands, responder.is_some()).await;
             if let Some(responder) = responder {
                 replies.push((responder, reply));
@@ -349,21 +348,21 @@ impl<M: Machine> RaftStateMachine<Types> for Applier<M> {
                 drop(self.applied.checkpoint_now().await);
             }
             if commands.iter().any(|command| Command::is_check_state(command)) {
-                self.applied.publish_and_reply(&mut replies);
+                self.applied.expose_and_reply(&mut replies);
                 AppliedState::start_digest(&self.applied, entry.log_id.index()).await;
             }
             if unpublished >= PUBLISH_COMMANDS_MAX {
-                self.applied.publish_and_reply(&mut replies);
+                self.applied.expose_and_reply(&mut replies);
                 unpublished = 0;
                 executor::yield_now().await;
             }
             if self.applied.is_checkpoint_due() {
-                self.applied.publish_and_reply(&mut replies);
+                self.applied.expose_and_reply(&mut replies);
                 unpublished = 0;
                 AppliedState::start_checkpoint_or_wait(&self.applied).await;
             }
         }
-        self.applied.publish_and_reply(&mut replies);
+        self.applied.expose_and_reply(&mut replies);
         Ok(())
     }
 

@@ -44,7 +44,7 @@ fn encode_batch(source: &str, items: &[[&str; 3]]) -> Bytes {
 fn apply(state: &mut ReplicatedState, command: &[u8]) -> Result<Vec<Record>, Code> {
     let mut records = Vec::new();
     let reply = state.apply(1, command, &mut records);
-    let changes = state.publish_tables();
+    let changes = state.swap_tables();
     let CommandReply::Rejected(rejection) = reply else { return Ok(records) };
     assert!(records.is_empty() && changes.is_empty(), "{rejection:?}");
     Err(rejection.code)

@@ -200,7 +200,7 @@ impl ChangeStore {
         value.finish()
     }
 
-    pub fn publish_tables(&mut self, tables: &Tables) {
+    pub fn swap_tables(&mut self, tables: &Tables) {
         if !std::mem::replace(&mut self.is_published, true) {
             tables.set_changes(self.table.clone());
         }

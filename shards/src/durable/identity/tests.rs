@@ -20,7 +20,7 @@ impl Fixture {
         let reply = self.state.apply(1, &Command::Identity(change).encode(), &mut records);
         records.retain(|record| record.table == Table::Identity);
         test_disk::store(&mut self.disk, records);
-        self.state.publish_tables();
+        self.state.swap_tables();
         reply
     }
 

@@ -73,7 +73,7 @@ fn every_resource_kind_can_be_cleared_and_reloaded_in_any_record_order() {
         let mut state = ReplicatedState::new(Arc::default());
         let empty = dump(&state, kind);
         let mut records = apply_examples(&mut state, kind);
-        state.publish_tables();
+        state.swap_tables();
         let expected = dump(&state, kind);
         assert_ne!(expected, empty, "{}", kind.name);
         for _ in 0..2 {
@@ -99,7 +99,7 @@ fn each_kind_publishes_tables_only_from_its_own_store() {
         let reader = ReplicatedState::new(state.tables().clone());
         let empty = dump(&reader, kind);
         apply_examples(&mut state, kind);
-        assert_eq!(*state.publish_tables(), []);
+        assert_eq!(*state.swap_tables(), []);
         assert_eq!(dump(&reader, kind), empty, "{}", kind.name);
     }
 }

@@ -48,7 +48,7 @@ impl Store {
     fn apply(&mut self, command: &[u8]) -> usize {
         let reply = self.state.apply(1, command, &mut self.records);
         assert!(matches!(reply, CommandReply::Done { .. }), "{reply:?}");
-        self.state.publish_tables().len()
+        self.state.swap_tables().len()
     }
 
     fn put(&mut self, name: (&str, &str), content: &str, history_entries_max: u32) -> usize {

@@ -59,7 +59,7 @@ impl Fixture {
     }
 
     fn entry(&mut self) -> Option<Arc<Entry>> {
-        self.state.publish_tables();
+        self.state.swap_tables();
         self.state.tables().services().get(&SERVICE.key())
     }
 
@@ -115,7 +115,7 @@ fn command_batch_becomes_visible_atomically_and_marks_its_slot_changed() {
     assert_eq!(ips, ["10.0.0.1", "10.0.0.2"]);
     assert_eq!(*fixture.state.take_changed_slots(), [SERVICE.key().slot()]);
     assert_eq!(fixture.state.tables().services().version(), 1);
-    fixture.state.publish_tables();
+    fixture.state.swap_tables();
     assert_eq!((*fixture.state.take_changed_slots()).len(), 0);
     let deregister = |ip| NamingChange::Deregister { service: SERVICE, ip, port: 80 };
     fixture.apply_change(deregister("10.0.0.1"));
@@ -367,7 +367,7 @@ fn run_step(fixture: &mut Fixture, step: &Step) -> CommandReply {
             })
         }
         Step::Publish => {
-            fixture.state.publish_tables();
+            fixture.state.swap_tables();
             CommandReply::Done { revision: fixture.state.revision() }
         }
     }
@@ -382,7 +382,7 @@ proptest! {
     ) {
         let mut fixture = Fixture::new();
         before.iter().for_each(|step| _ = run_step(&mut fixture, step));
-        fixture.state.publish_tables();
+        fixture.state.swap_tables();
         let disk = fixture.disk.clone();
         let mut other = Fixture { state: test_disk::reload(&disk), disk };
         prop_assert_eq!(Fixture::all_entries(&fixture.state), Fixture::all_entries(&other.state));
@@ -390,8 +390,8 @@ proptest! {
         for step in &after {
             prop_assert_eq!(run_step(&mut fixture, step), run_step(&mut other, step), "{:?}", step);
         }
-        fixture.state.publish_tables();
-        other.state.publish_tables();
+        fixture.state.swap_tables();
+        other.state.swap_tables();
         prop_assert_eq!(&fixture.disk, &other.disk);
         prop_assert_eq!(Fixture::all_entries(&fixture.state), Fixture::all_entries(&other.state));
         let entries = Fixture::all_entries(&fixture.state);

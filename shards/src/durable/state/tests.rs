@@ -154,16 +154,13 @@ fn applied_batch_becomes_visible_atomically_with_one_change_per_config() {
     fixture.publish_config("c", "1");
     fixture.remove("c", "");
     assert_eq!(fixture.content("a"), None, "nothing is visible before publishing");
-    let changes = fixture.state.publish_tables();
+    let changes = fixture.state.swap_tables();
     let added = Some(NameChange::Added);
     assert_eq!(summarize(&changes), [("a", true, added), ("b", true, added), ("c", true, None)]);
     assert_eq!((fixture.content("a").as_deref(), fixture.content("c")), (Some("2"), None));
     fixture.remove("a", "");
-    assert_eq!(
-        summarize(&fixture.state.publish_tables()),
-        [("a", true, Some(NameChange::Deleted))]
-    );
-    assert_eq!(summarize(&fixture.state.publish_tables()), []);
+    assert_eq!(summarize(&fixture.state.swap_tables()), [("a", true, Some(NameChange::Deleted))]);
+    assert_eq!(summarize(&fixture.state.swap_tables()), []);
     assert_eq!(fixture.state.tables().config_count(), 1);
 }
 
@@ -172,11 +169,11 @@ fn applied_batch_becomes_visible_atomically_with_one_change_per_config() {
 fn listeners_are_notified_only_of_content_changes() {
     let mut fixture = Fixture::new();
     fixture.publish_config("a", "1");
-    fixture.state.publish_tables();
+    fixture.state.swap_tables();
     let draft = fixture.build_publish("a", "1");
     let details = Details { config_type: "yaml", ..draft.details };
     fixture.apply(Command::Publish(Publish { details, ..draft }));
-    assert_eq!(summarize(&fixture.state.publish_tables()), []);
+    assert_eq!(summarize(&fixture.state.swap_tables()), []);
     let entry = fixture.state.tables().get(name("a")).unwrap();
     let formal = entry.formal.as_ref().unwrap();
     assert_eq!(formal.details().config_type, "yaml");
@@ -184,14 +181,14 @@ fn listeners_are_notified_only_of_content_changes() {
     assert_eq!(fixture.history_rows().len(), 2, "there is a history row anyway");
     // Changing a gray release's rule notifies listeners, as a content change does.
     fixture.publish_tag("a", "t", "x");
-    assert_eq!(summarize(&fixture.state.publish_tables()), [("a", true, None)]);
+    assert_eq!(summarize(&fixture.state.swap_tables()), [("a", true, None)]);
     fixture.publish_tag("a", "t", "x");
-    assert_eq!(summarize(&fixture.state.publish_tables()), []);
+    assert_eq!(summarize(&fixture.state.swap_tables()), []);
     let draft = fixture.build_publish("a", "x");
     let rule = Rule { kind: RuleKind::Tag, expression: "other", priority: 1 };
     let gray = Some(GrayDraft { name: "tag_t", rule });
     fixture.apply(Command::Publish(Publish { gray, ..draft }));
-    assert_eq!(summarize(&fixture.state.publish_tables()), [("a", true, None)]);
+    assert_eq!(summarize(&fixture.state.swap_tables()), [("a", true, None)]);
 }
 
 #[test]
@@ -211,7 +208,7 @@ fn cas_publish_with_stale_md5_is_rejected() {
     assert_eq!(text, "Cas publish fail, server md5 may have changed.");
     assert_eq!(code, Code::ResourceConflict);
     assert!(matches!(cas("a", " ", "4"), CommandReply::Done { .. }), "a blank md5 is no condition");
-    fixture.state.publish_tables();
+    fixture.state.swap_tables();
     assert_eq!(fixture.content("a").as_deref(), Some("4"));
     fixture.publish_tag("a", "t", "g1");
     let rule = Rule { kind: RuleKind::Tag, expression: "t", priority: 1 };
@@ -244,7 +241,7 @@ fn gray_releases_count_toward_usage_and_survive_removal_of_the_main_config() {
     );
     fixture.remove("a", "");
     assert_eq!(
-        summarize(&fixture.state.publish_tables()),
+        summarize(&fixture.state.swap_tables()),
         [("a", true, None)],
         "created and removed in one batch"
     );
@@ -254,7 +251,7 @@ fn gray_releases_count_toward_usage_and_survive_removal_of_the_main_config() {
     for gray in ["y", "tag_x", "x"] {
         assert!(matches!(fixture.remove("a", gray), CommandReply::Done { .. }));
     }
-    fixture.state.publish_tables();
+    fixture.state.swap_tables();
     assert_eq!(fixture.state.tables().get(name("a")), None);
     assert!(!fixture.disk.keys().any(|(table, _)| matches!(table, Table::Gray | Table::Config)));
 }
@@ -264,7 +261,7 @@ fn removing_absent_config_changes_nothing() {
     let mut fixture = Fixture::new();
     assert_eq!(fixture.remove("a", ""), CommandReply::Done { revision: 0 });
     assert_eq!(fixture.remove("a", "beta"), CommandReply::Done { revision: 0 });
-    assert_eq!((summarize(&fixture.state.publish_tables()), fixture.disk.len()), (vec![], 0));
+    assert_eq!((summarize(&fixture.state.swap_tables()), fixture.disk.len()), (vec![], 0));
 }
 
 /// `config.md` 11: an insert row has the new content; update and delete rows have the old one.
@@ -414,7 +411,7 @@ fn readers_see_the_old_state_until_a_snapshot_load_or_reopen_completes() {
     let mut fixture = Fixture::new();
     fixture.publish_config("a", "1");
     fixture.publish_config("b", "1");
-    fixture.state.publish_tables();
+    fixture.state.swap_tables();
     let old = std::mem::take(&mut fixture.disk);
     let mut other = Fixture::new();
     other.publish_config("b", "2");
@@ -453,7 +450,7 @@ fn snapshot_load_under_a_memory_limit_frees_before_it_allocates() {
     }
     fixture.publish_tag("grows", "promoted", "22");
     other.publish_config("new", "2");
-    fixture.state.publish_tables();
+    fixture.state.swap_tables();
     let records = || {
         let disk = other.disk.clone().into_iter();
         disk.map(|((table, key), value)| Record { table, key, value: Some(value) })
@@ -540,7 +537,7 @@ fn run_action(fixture: &mut Fixture, action: &Action) -> Option<CommandReply> {
             fixture.apply(Command::SweepHistory { before_ms })
         }
         Action::PublishState => {
-            fixture.state.publish_tables();
+            fixture.state.swap_tables();
             return None;
         }
         Action::Garbage(bytes) => fixture.apply_bytes(bytes),
@@ -569,8 +566,8 @@ proptest! {
             prop_assert_eq!(run_action(&mut one, act), run_action(&mut other, act));
             prop_assert_eq!(&one.disk, &other.disk);
         }
-        one.state.publish_tables();
-        other.state.publish_tables();
+        one.state.swap_tables();
+        other.state.swap_tables();
         assert_same_state(&one.state, &other.state);
         let mut restarted = test_disk::reload(&one.disk);
         assert_same_state(&one.state, &restarted);

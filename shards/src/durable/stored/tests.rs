@@ -141,21 +141,21 @@ fn loaded_rows_are_visible_and_only_changed_content_notifies_listeners() {
     let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
     let mut log = ReplicatedState::with_scope(tables.clone(), StateScope::Log);
     stored.load_row(existing_row("one"));
-    let changes = stored.publish_tables();
+    let changes = stored.swap_tables();
     assert!(changes[0].notifies && changes[0].presence == Some(NameChange::Added), "{changes:?}");
     assert_eq!((tables.config_count(), tables.config_names().len()), (1, 1));
     stored.load_row(existing_row("one"));
-    assert!(stored.publish_tables().is_empty());
+    assert!(stored.swap_tables().is_empty());
     stored.load_row(config_row(Some(variant("one", 6))));
-    assert!(stored.publish_tables().is_empty(), "the same content");
+    assert!(stored.swap_tables().is_empty(), "the same content");
     assert_eq!(tables.get(NAME).unwrap().formal.as_ref().unwrap().id, 6);
     // The Raft log still has configs from before the database was used; they must stay hidden.
     let old = Publish { name: ConfigName { data_id: "b", ..NAME }, ..build_publish("old") };
     log.apply(1, &Command::Publish(old).encode(), &mut Vec::new());
-    assert!(log.publish_tables().is_empty());
+    assert!(log.swap_tables().is_empty());
     assert_eq!((tables.config_count(), tables.config_names().len()), (1, 1));
     stored.load_row(config_row(None));
-    assert_eq!(stored.publish_tables()[0].presence, Some(NameChange::Deleted));
+    assert_eq!(stored.swap_tables()[0].presence, Some(NameChange::Deleted));
     assert_eq!((tables.config_count(), tables.get(NAME)), (0, None));
 }
 
@@ -166,10 +166,10 @@ fn database_state_copies_the_signing_key_from_the_raft_log() {
     let offer = Command::Identity(IdentityChange::InitKey { key: b"k" });
     assert!(!offer.is_in_database());
     log.apply(1, &offer.encode(), &mut Vec::new());
-    log.publish_tables();
+    log.swap_tables();
     assert!(tables.identities().load().signing_key().is_none());
     let mut stored = ReplicatedState::with_scope(tables.clone(), StateScope::Database);
     stored.copy_signing_key(log.identities());
-    stored.publish_tables();
+    stored.swap_tables();
     assert!(tables.identities().load().signing_key().is_some());
 }

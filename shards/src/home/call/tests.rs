@@ -85,7 +85,7 @@ fn requests_are_routed_to_the_owner_core_and_responses_to_the_caller() {
     let conn = core.connect_client(1);
     let waiter = Waiter { conn, stream: 7 };
     let effects = core.register(conn, &service(0), "registerInstance");
-    let [CoreRequest::Publish { waiter: sent_waiter, service: key, .. }] = requests(&effects)[..]
+    let [CoreRequest::Register { waiter: sent_waiter, service: key, .. }] = requests(&effects)[..]
     else {
         panic!()
     };
@@ -95,7 +95,7 @@ fn requests_are_routed_to_the_owner_core_and_responses_to_the_caller() {
     assert_eq!(single_reply(&effects).0, "InstanceResponse");
 
     let effects = core.register(conn, &service(0), "deregisterInstance");
-    let [CoreRequest::Withdraw { waiter: sent_waiter, .. }] = requests(&effects)[..] else {
+    let [CoreRequest::Deregister { waiter: sent_waiter, .. }] = requests(&effects)[..] else {
         panic!()
     };
     assert_eq!(sent_waiter, &waiter);
@@ -150,7 +150,7 @@ fn full_request_queue_gives_a_delayed_503_until_the_owner_core_replies() {
         core.deliver_reply(reply());
         sent.extend(core.drain());
     }
-    let withdraw = CoreRequest::Withdraw { waiter: closed, service: service(0) };
+    let withdraw = CoreRequest::Deregister { waiter: closed, service: service(0) };
     assert_eq!(requests(&sent).len(), share + 1);
     assert_eq!(requests(&sent).last(), Some(&&withdraw), "a withdraw is never refused");
 

@@ -86,7 +86,7 @@ impl ConfigFixture {
             let outcome = Ok(self.state.apply(1, command, &mut Vec::new()));
             replies.push(CoreReply::Proposed { waiter: *waiter, purpose: *purpose, outcome });
         }
-        let changes = self.state.publish_tables();
+        let changes = self.state.swap_tables();
         let mut all = self.core.handle(Message::CoreReply {
             from: OWNER,
             core_reply: CoreReply::ConfigChangeNotice { changes },

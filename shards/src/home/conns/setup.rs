@@ -141,7 +141,7 @@ impl Connections {
             }
             let request = match is_redirected {
                 true => CoreRequest::Retain { conn, service, reason: RetainReason::Disconnected },
-                false => CoreRequest::Withdraw { waiter, service },
+                false => CoreRequest::Deregister { waiter, service },
             };
             env.queues.send_mandatory(owner, request, turn);
         }

@@ -261,7 +261,7 @@ impl<M: PushModule> Subscriptions<M> {
         let conn = ConnKey { home, slot, generation: connection.generation };
         let (number, quirks) = (connection.next_request_number(), connection.quirks);
         let is_charged = M::counts_against_push_window(&self.records[index].client);
-        let must_repeat = M::prepare_push(self, cx, index, quirks);
+        let must_repeat = M::record_push(self, cx, index, quirks);
         let subscription = &mut self.records[index];
         subscription.number = number as u32;
         subscription.stage = Stage::InFlight;

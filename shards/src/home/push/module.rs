@@ -74,7 +74,7 @@ pub trait PushModule: FuzzyModule + Payload + Sized {
 
     /// Updates the module's state for a push that is about to be sent. Returns true if the push
     /// must be repeated after its ack.
-    fn prepare_push(
+    fn record_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,
         index: u32,

@@ -106,12 +106,7 @@ impl PushModule for Configs {
         listener.unconfirmed == 0
     }
 
-    fn prepare_push(
-        all: &mut Subscriptions<Self>,
-        cx: &mut Context,
-        index: u32,
-        _: Quirks,
-    ) -> bool {
+    fn record_push(all: &mut Subscriptions<Self>, cx: &mut Context, index: u32, _: Quirks) -> bool {
         let latest = all.topic_of(index).revision;
         let listener = &mut all.records[index];
         if listener.revision == latest

@@ -85,7 +85,7 @@ impl PushModule for Services {
 
     /// Whether the delayed first push must still be sent. An earlier push of a change may overtake
     /// the subscribe response inside the client, and some SDKs then keep the older list.
-    fn prepare_push(
+    fn record_push(
         all: &mut Subscriptions<Self>,
         cx: &mut Context,
         index: u32,

@@ -51,10 +51,10 @@ impl UnaryRequest for InstanceRequest<'_> {
                     {
                         (Some(published), _) => {
                             published.remove(&service);
-                            CoreRequest::Withdraw { waiter, service }
+                            CoreRequest::Deregister { waiter, service }
                         }
                         (None, Some(address)) => CoreRequest::Release { waiter, service, address },
-                        (None, None) => CoreRequest::Withdraw { waiter, service },
+                        (None, None) => CoreRequest::Deregister { waiter, service },
                     };
                 home.cx.env.queues.send(owner, request, turn);
                 Ok(None)
@@ -120,7 +120,7 @@ fn register_publication(
     home.query_cache.evict(&service);
     let profile = connection.profile;
     let slow = home.cx.conns.profiles().get(profile).reregisters_slowly().then(|| service.clone());
-    home.cx.env.queues.send(owner, CoreRequest::Publish { waiter, service, publication }, turn);
+    home.cx.env.queues.send(owner, CoreRequest::Register { waiter, service, publication }, turn);
     if let Some(service) = slow {
         let request =
             CoreRequest::Retain { conn: waiter.conn, service, reason: RetainReason::SlowRedo };

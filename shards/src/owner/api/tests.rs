@@ -91,7 +91,7 @@ impl Fixture {
 
     fn apply_raft_command(&mut self, command: &[u8]) -> CallResult {
         let decision = self.log.apply(1, command, &mut Vec::new());
-        self.log.publish_tables();
+        self.log.swap_tables();
         match decision {
             Decision::Done { .. } | Decision::Lock(_) => CallResult::Done,
             Decision::Rejected(rejection) => CallResult::Rejected(CallError::new(

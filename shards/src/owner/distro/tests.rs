@@ -42,7 +42,7 @@ fn publish(owner: &mut OwnerState, n: u32, slot: u32, port: i64) {
     let host = Host::new(&instance, &key, &mut IdGenerator::new(Core(0)), now(0));
     owner
         .retention
-        .upsert(
+        .store_local(
             &mut context!(owner, now(0)),
             &key,
             client_key(slot),
@@ -196,7 +196,7 @@ fn replicated_change_notifies_subscriber() {
     let (mut out, mut credit) = (Vec::new(), crate::owner::SendCredit::unbounded(1));
     remote.drain(now(1), &mut credit, &mut out);
     let notified = out.iter().any(|effect| {
-        matches!(effect, Effect::CoreReply { core_reply: CoreReply::Changed { .. }, .. })
+        matches!(effect, Effect::CoreReply { core_reply: CoreReply::ViewChanged { .. }, .. })
     });
     assert!(notified, "{out:?}");
 }
@@ -467,7 +467,7 @@ fn revision_is_raised_while_peers_may_still_list_a_linked_source() {
     owner.set_tables(tables);
     let mut edit = |owner: &mut OwnerState, at_ms, edit| {
         state.apply(1, &edit_command(None, edit), &mut Vec::new());
-        state.publish_tables();
+        state.swap_tables();
         owner.sync_replicated_state(now(at_ms));
     };
     let header = |group| examples::header(Kind::Service, ["public", "rule", group, "*"]);

@@ -101,12 +101,12 @@ impl Fixture {
 
     fn publish(&mut self, waiter: Waiter, hosts: &[Host]) {
         let publication = Box::new(Publication::Batch(hosts.into()));
-        let request = CoreRequest::Publish { waiter, service: key(), publication };
+        let request = CoreRequest::Register { waiter, service: key(), publication };
         self.owner.handle(self.now, LOCAL_CORE, request);
     }
 
     fn withdraw(&mut self, waiter: Waiter) {
-        self.owner.handle(self.now, LOCAL_CORE, CoreRequest::Withdraw { waiter, service: key() });
+        self.owner.handle(self.now, LOCAL_CORE, CoreRequest::Deregister { waiter, service: key() });
     }
 
     fn apply(&mut self, commands: &[&[u8]]) {
@@ -114,7 +114,7 @@ impl Fixture {
             self.log.apply(1, command, &mut Vec::new());
         }
         let removals = self.log.take_removed_configs();
-        let changes = self.log.publish_tables();
+        let changes = self.log.swap_tables();
         self.owner.sync_replicated_state(self.now);
         self.owner.services.event_recorder().record_config_changes(
             self.now,

@@ -43,7 +43,7 @@ impl Fixture {
 
     fn apply_command(&mut self, command: &[u8]) {
         self.log.apply(1, command, &mut Vec::new());
-        self.log.publish_tables();
+        self.log.swap_tables();
         self.owner.sync_replicated_state(self.now);
     }
 

@@ -79,7 +79,7 @@ impl ServiceExporter {
         self.unnotified.retain(|core| {
             let Some(left) = credit[usize::from(core.0)].checked_sub(1) else { return true };
             credit[usize::from(core.0)] = left;
-            out.push(Effect::CoreReply { to: Home(*core), core_reply: CoreReply::ServicesChanged });
+            out.push(Effect::CoreReply { to: Home(*core), core_reply: CoreReply::TablesChanged });
             false
         });
         !self.unnotified.is_empty()

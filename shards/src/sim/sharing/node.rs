@@ -101,7 +101,7 @@ impl SimNode {
 
     pub fn commit(&mut self, command: &[u8]) -> CommandReply {
         let reply = self.state.apply(1, command, &mut Vec::new());
-        let (changes, slots) = (self.state.publish_tables(), self.state.take_changed_slots());
+        let (changes, slots) = (self.state.swap_tables(), self.state.take_changed_slots());
         self.applied.push_back(Message::Applied { changes, removals: Vec::new(), slots });
         reply
     }

@@ -21,7 +21,7 @@ fn mirrored(hold: Option<Hold>) -> Instance {
 }
 
 /// Both servers' instance lists after the client has moved to nacre, if Nacos has no override.
-fn moved_lists() -> [Vec<Instance>; 2] {
+fn lists_after_leaving_nacos() -> [Vec<Instance>; 2] {
     let probe = Instance { weight: PROBE_WEIGHT, ..mirrored(None) };
     [vec![probe], vec![original(false, Some(Hold::LeftNacos))]]
 }
@@ -69,16 +69,23 @@ fn restarted_bridge_reenables_instance_only_if_no_override_can_have_expired() {
     let (tracker, deadline_ms) =
         (&mut HoldTracker::from_saved(saved_state()), LISTED_MS + OVERRIDE_LIFETIME_MS);
     let unresolved = |tracker: &HoldTracker| {
-        let [_, new] = moved_lists();
+        let [_, new] = lists_after_leaving_nacos();
         tracker.report_lines(&[(saved_state().remove(0).0, new)].into())[1].len()
     };
     assert_eq!(
-        (run_plan(tracker, moved_lists(), deadline_ms - 1), unresolved(tracker)),
+        (run_plan(tracker, lists_after_leaving_nacos(), deadline_ms - 1), unresolved(tracker)),
         (vec![None], 0)
     );
-    assert_eq!((run_plan(tracker, moved_lists(), deadline_ms), unresolved(tracker)), (vec![], 1));
+    assert_eq!(
+        (run_plan(tracker, lists_after_leaving_nacos(), deadline_ms), unresolved(tracker)),
+        (vec![], 1)
+    );
     run_plan(tracker, Default::default(), deadline_ms);
-    assert_eq!(run_plan(tracker, moved_lists(), deadline_ms), [], "the client has restarted");
+    assert_eq!(
+        run_plan(tracker, lists_after_leaving_nacos(), deadline_ms),
+        [],
+        "the client has restarted"
+    );
 }
 
 #[test]
@@ -87,12 +94,12 @@ fn bridge_reenables_a_self_disabled_client_that_restarts_slowly_on_nacre() {
     for unix_ms in (LISTED_MS..end_ms).step_by(1_000) {
         run_plan(tracker, Default::default(), unix_ms);
     }
-    assert_eq!(run_plan(tracker, moved_lists(), end_ms), [None]);
+    assert_eq!(run_plan(tracker, lists_after_leaving_nacos(), end_ms), [None]);
 }
 
 #[test]
 fn bridge_keeps_instance_disabled_while_nacos_replays_its_log() {
-    let ((name, ..), [probe, new]) = (saved_state().remove(0), moved_lists());
+    let ((name, ..), [probe, new]) = (saved_state().remove(0), lists_after_leaving_nacos());
     for old in [probe, vec![original(true, None)]] {
         let mut tracker = HoldTracker::from_saved(saved_state());
         assert_eq!(tracker.plan_changes(&name, [&old, &new], true, LISTED_MS), []);

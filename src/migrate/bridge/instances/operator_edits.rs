@@ -1,6 +1,6 @@
 //! The steps of a sync round that keep operators' overrides in force on both servers.
 
-use super::{EphemeralReconciler, ListPair};
+use super::{EphemeralReconciler, ListsBySide};
 use crate::bridge::mirrors::{MirrorRecord, MirrorRecords, is_mirror};
 use crate::bridge::options::SIDE_NAMES;
 use crate::bridge::overrides::Clocks;
@@ -14,7 +14,7 @@ use std::io::{self, Write};
 
 impl EphemeralReconciler<'_> {
     /// Adds nacre's overrides to its lists. Omits a service whose overrides cannot be read.
-    pub(super) fn read_overrides(&mut self, at: usize, lists: &mut ListPair) {
+    pub(super) fn read_overrides(&mut self, at: usize, lists: &mut ListsBySide) {
         let server = &self.servers[at];
         let is_read = |name: &&ServiceName| self.may_have_overrides(at, name, lists);
         let names = lists[at].keys().filter(|_| server.side.is_nacre()).filter(is_read);
@@ -41,7 +41,7 @@ impl EphemeralReconciler<'_> {
 
     /// Whether server `at` may have an override in this service that affects the sync. Its list
     /// does not reveal an override with the default values, so the other server's state counts too.
-    fn may_have_overrides(&self, at: usize, name: &ServiceName, lists: &ListPair) -> bool {
+    fn may_have_overrides(&self, at: usize, name: &ServiceName, lists: &ListsBySide) -> bool {
         let listed = lists.iter().filter_map(|it| it.get(name)).flatten();
         let clients = listed.filter(|it| it.ephemeral && !is_mirror(it));
         let previous = self.servers[at].originals.get(name).into_iter().flat_map(HashMap::values);
@@ -82,7 +82,7 @@ impl EphemeralReconciler<'_> {
 
     /// Applies the operators' edits on Nacos to nacre: sets and releases holds, and removes
     /// superseded overrides. Returns the number of changes.
-    pub(super) fn follow_nacos_edits(&mut self, lists: &ListPair, now_ms: u64) -> usize {
+    pub(super) fn follow_nacos_edits(&mut self, lists: &ListsBySide, now_ms: u64) -> usize {
         let ([old, new], unix_ms) = (&self.servers, wall_ms());
         self.holds.drop_old_observations(unix_ms);
         let are_up = old.down_since_ms.is_none() && new.down_since_ms.is_none();

@@ -49,7 +49,7 @@ impl Machine for TestMachine {
         self.values.len() as u64
     }
 
-    fn publish_applied(&mut self) {
+    fn expose_applied(&mut self) {
         self.publish_calls += 1;
     }
 

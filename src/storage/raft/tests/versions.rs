@@ -34,7 +34,7 @@ impl Machine for RecordingMachine {
         self.records += 1;
     }
 
-    fn publish_applied(&mut self) {}
+    fn expose_applied(&mut self) {}
 
     fn finish_load(&mut self) {}
 
@@ -56,7 +56,7 @@ impl Machine for LoadOnlyMachine {
 
     fn apply(&mut self, _: u64, _: &Bytes, _: &mut Vec<Record>) {}
 
-    fn publish_applied(&mut self) {}
+    fn expose_applied(&mut self) {}
 
     fn finish_load(&mut self) {}
 

@@ -67,7 +67,7 @@ impl Replicas {
     pub fn apply(&mut self, command: &[u8]) -> Outcome {
         let [first, second] = self.states.each_mut().map(|state| {
             let mut records = Vec::new();
-            (state.apply(1, command, &mut records), records, state.publish_tables())
+            (state.apply(1, command, &mut records), records, state.swap_tables())
         });
         assert_eq!(first, second, "the replicas diverge");
         if let CommandReply::Rejected(rejection) = first.0 {

@@ -66,8 +66,8 @@ fn disconnect_removes_the_clients_instances_and_subscriptions() {
     let waiter = Waiter::without_response(conn);
     let expected = [
         CoreRequest::NoSubscribers { service: service(5) },
-        CoreRequest::Withdraw { waiter, service: service(0) },
-        CoreRequest::Withdraw { waiter, service: service(2) },
+        CoreRequest::Deregister { waiter, service: service(0) },
+        CoreRequest::Deregister { waiter, service: service(2) },
     ];
     assert_eq!(requests(&effects), expected.iter().collect::<Vec<_>>());
     assert_eq!(core.home.cx.env.counters.modules, [0; Module::ALL.len()]);

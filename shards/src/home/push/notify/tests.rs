@@ -208,7 +208,7 @@ fn fan_out_split_over_several_steps_reaches_every_listener() {
     let changes = {
         let command = crate::durable::command::Command::DeleteNamespace { id: "none" };
         centre.state.apply(1, &command.encode(), &mut Vec::new());
-        centre.state.publish_tables()
+        centre.state.swap_tables()
     };
     assert!(changes.is_empty());
     let key =

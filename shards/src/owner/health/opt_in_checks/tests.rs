@@ -41,7 +41,7 @@ impl Fixture {
 
     fn publish(&mut self, client: Waiter, hosts: &[Host]) {
         let publication = Box::new(Publication::Batch(hosts.into()));
-        let request = CoreRequest::Publish { waiter: client, service: key(), publication };
+        let request = CoreRequest::Register { waiter: client, service: key(), publication };
         self.owner.handle(self.now, LOCAL_CORE, request);
     }
 
@@ -49,7 +49,7 @@ impl Fixture {
         self.owner.handle(
             self.now,
             LOCAL_CORE,
-            CoreRequest::Withdraw { waiter: client, service: key() },
+            CoreRequest::Deregister { waiter: client, service: key() },
         );
     }
 

@@ -62,7 +62,7 @@ impl Machine for RegisterMachine {
         WriteOutcome { version: version + 1, is_done: true }
     }
 
-    fn publish_applied(&mut self) {}
+    fn expose_applied(&mut self) {}
 
     fn clear(&mut self) {
         self.state.clear();
