@@ -16,7 +16,11 @@ const HEADER_BYTES: usize = 5;
 const CIPHERTEXT_BYTES_MAX: usize = RECORD_BYTES_MAX + 256;
 
 /// Maximum consecutive records without application data, which HTTP/2's rate limits cannot see.
-pub(super) const CONTROL_RECORDS_MAX: u8 = 32;
+pub(super) const CONTROL_RECORDS_MAX: u16 = 32;
+
+/// Each sent data record allows one more control record, up to this many: at its key limit, Java
+/// sends a KeyUpdate for each record that it receives before the response to the first.
+pub(super) const CONTROL_CREDIT_MAX: u16 = 4_096;
 
 /// KeyUpdate, the only post-handshake message allowed. A last byte of 1 requests a response.
 const KEY_UPDATE: [u8; 5] = [24, 0, 0, 1, 0];
@@ -30,7 +34,8 @@ pub(super) struct RecordLayer {
     decrypter: RecordCipher,
     /// The maximum number of records that one key may encrypt.
     pub(super) sent_max: u64,
-    control_records: u8,
+    /// How many more records without application data are accepted.
+    control_credit: u16,
     /// Bytes received so far of a KeyUpdate that spans several records.
     key_update_bytes: usize,
     secrets: Box<KernelConnection<ServerData>>,
@@ -45,7 +50,7 @@ impl RecordLayer {
             encrypter: RecordCipher::new(keys.tx)?,
             decrypter: RecordCipher::new(keys.rx)?,
             sent_max: suite.common.confidentiality_limit,
-            control_records: 0,
+            control_credit: CONTROL_RECORDS_MAX,
             key_update_bytes: 0,
             secrets: Box::new(secrets),
         })
@@ -88,9 +93,13 @@ impl RecordLayer {
         let decrypted = self.decrypter.decrypt(record);
         let (typ, content) = decrypted.map_err(|alert| self.send_fatal_alert(alert, out))?;
         let has_data = typ == ContentType::ApplicationData && !content.is_empty();
-        self.control_records = if has_data { 0 } else { self.control_records + 1 };
+        let credit = match has_data {
+            true => Some(self.control_credit.max(CONTROL_RECORDS_MAX)),
+            false => self.control_credit.checked_sub(1),
+        };
+        self.control_credit = credit.unwrap_or(0);
         let is_interleaved = self.key_update_bytes > 0 && typ != ContentType::Handshake;
-        if is_interleaved || self.control_records > CONTROL_RECORDS_MAX {
+        if is_interleaved || credit.is_none() {
             return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out));
         }
         match (typ, content) {
@@ -177,6 +186,9 @@ impl RecordLayer {
         if self.encrypter.sequence() >= self.sent_max {
             out.truncate(start);
             return Err(Error::EncryptError);
+        }
+        if typ == ContentType::ApplicationData {
+            self.control_credit = CONTROL_CREDIT_MAX.min(self.control_credit + 1);
         }
         self.encrypter.encrypt(typ, out, start).ok_or(Error::EncryptError)
     }

@@ -1,7 +1,7 @@
 //! Tests of TLS 1.3 sessions after the server has released its rustls connection.
 
 use super::*;
-use crate::tls::session::records::CONTROL_RECORDS_MAX;
+use crate::tls::session::records::{CONTROL_CREDIT_MAX, CONTROL_RECORDS_MAX};
 use rustls::ConnectionTrafficSecrets::{Aes128Gcm, Aes256Gcm};
 use rustls::ContentType::{self, Alert, ApplicationData, ChangeCipherSpec, Handshake};
 use rustls::crypto::cipher::OutboundPlainMessage;
@@ -147,6 +147,19 @@ fn modified_replayed_and_unencrypted_records_end_the_session() {
         assert_eq!(plain, b"one");
         server.encrypt_output(&mut plain, 0);
         assert_eq!(plain, b"");
+    }
+}
+
+#[test]
+fn each_sent_record_allows_another_control_record_up_to_a_limit() {
+    for (sent, allowed) in [(100, CONTROL_RECORDS_MAX + 100), (5_000, CONTROL_CREDIT_MAX)] {
+        for count in [allowed, allowed + 1] {
+            let (mut server, client) = established_session("");
+            (0..sent).for_each(|_| server.encrypt_output(&mut b"x".to_vec(), 0));
+            let records = vec![(ApplicationData, &b""[..]); count.into()];
+            let result = send_records((server, client), &records);
+            assert_eq!(result.is_ok(), count == allowed, "{count} after {sent}");
+        }
     }
 }
 
