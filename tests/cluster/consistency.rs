@@ -241,7 +241,8 @@ fn writes_restarts_and_snapshots_cause_no_state_mismatch() {
     is_done.store(true, Ordering::Relaxed);
     writers.into_iter().for_each(|writer| writer.join().expect("a writer"));
     for node in &nodes.nodes {
-        assert!(!node.log().contains("state mismatch"), "{}", node.log_tail());
+        let log = node.log();
+        assert!(!log.is_empty() && !log.contains("state mismatch"), "{}", node.log_tail());
     }
 }
 

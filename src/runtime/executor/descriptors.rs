@@ -197,6 +197,7 @@ impl<T: AsFd> Pollable<T> {
     {
         while !bytes.is_empty() {
             match io::Write::write(&mut self.get_ref(), bytes) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => bytes = &bytes[count..],
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.writable().await?,
                 Err(error) => return Err(error),

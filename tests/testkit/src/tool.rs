@@ -17,7 +17,7 @@ pub struct ToolOutput {
 impl ToolOutput {
     fn new(output: Output) -> Self {
         let [stdout, stderr] =
-            [output.stdout, output.stderr].map(|it| String::from_utf8_lossy(&it).into_owned());
+            [output.stdout, output.stderr].map(|it| String::from_utf8(it).expect("UTF-8 output"));
         let text = format!("{stdout}{stderr}");
         let exit = output.status.code().unwrap_or_else(|| panic!("{}: {text}", output.status));
         Self { exit, text, stdout, stderr }
