@@ -170,7 +170,7 @@ impl HomeState {
             | Message::DatagramAck { .. }
             | Message::HealthChecked { .. }
             | Message::Applied { .. }
-            | Message::Proposed { .. }
+            | Message::ProposalDone { .. }
             | Message::LockNotice { .. }
             | Message::StateRead { .. } => {
                 unreachable!("handled by `Shard`")
@@ -231,7 +231,7 @@ impl HomeState {
             CoreReply::NameChanged { service, change } => {
                 self.service_watches.on_name_changed(&mut self.cx, service, change);
             }
-            CoreReply::Proposed { waiter, purpose, outcome } => {
+            CoreReply::ProposalDone { waiter, purpose, outcome } => {
                 self.cx.conns.on_outcome(&mut self.cx.env, waiter, purpose, &outcome, turn);
             }
             CoreReply::ConfigChangeNotice { changes } => {

@@ -163,7 +163,7 @@ pub enum Message<'a> {
         slots: Arc<[u32]>,
     },
     /// On the Raft core: the result of one [`crate::message::effect::Effect::Propose`].
-    Proposed {
+    ProposalDone {
         to: Core,
         waiter: Waiter,
         purpose: Purpose,
@@ -381,7 +381,7 @@ pub enum CoreReply {
         service: ServiceKey,
         change: NameChange,
     },
-    Proposed {
+    ProposalDone {
         waiter: Waiter,
         purpose: Purpose,
         outcome: Result<Decision, CommitError>,

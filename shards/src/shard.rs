@@ -41,7 +41,7 @@ const BLOCKED_RETRY_MS: u64 = 1;
 /// How much output the shard's caller can accept in one [`Shard::drain`].
 #[derive(Debug, Clone, Copy)]
 pub struct DrainLimits<'a> {
-    /// Per core: how many changes ([`crate::message::CoreReply::ViewChanged`], `NameChanged`) fit into
+    /// Per core: how many changes ([`CoreReply::ViewChanged`], [`CoreReply::NameChanged`]) fit into
     /// its queue, besides the responses to core requests in flight. This core's entry is ignored.
     pub changes: &'a [usize],
     /// Pushes allowed in this drain: [`PUSHES_PER_TURN_MAX`], or fewer if unsent output piles up.
@@ -139,8 +139,8 @@ impl Shard {
                 );
                 self.blocked_at = None;
             }
-            Message::Proposed { to, waiter, purpose, outcome } => {
-                let core_reply = CoreReply::Proposed { waiter, purpose, outcome };
+            Message::ProposalDone { to, waiter, purpose, outcome } => {
+                let core_reply = CoreReply::ProposalDone { waiter, purpose, outcome };
                 self.notifier.queue_reply(to, core_reply);
                 self.blocked_at = None;
             }

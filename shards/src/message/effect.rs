@@ -38,7 +38,7 @@ pub enum Effect {
     /// The queue always has capacity (see `Shard::drain`).
     CoreReply { to: Home, core_reply: CoreReply },
     /// Proposes a command on the core that runs Raft. The core `from` then receives one
-    /// [`crate::message::Message::Proposed`].
+    /// [`crate::message::Message::ProposalDone`].
     Propose { from: Core, waiter: Waiter, purpose: Purpose, command: Bytes },
     /// Queries the replicated state on the core that runs Raft. The core `from` then receives one
     /// [`crate::message::Message::StateRead`].

@@ -3,7 +3,8 @@
 //! A publication is retained if its client was redirected ([`Flags::RETAINED`]) or its node has
 //! departed. Each node independently drops it when the same addresses are registered again. A
 //! retained publication never supersedes another one, and never adds an address to a serving node's
-//! list: its client may have registered elsewhere and deregistered since.
+//! list: its client may have registered elsewhere and deregistered since. So every local
+//! registration passes through this module.
 
 use crate::distro::item::{self, Origin};
 use crate::distro::limits::{HANDOVER_MS, RECONNECT_MS_PER_CLIENT, RECONNECT_WAIT_MS_MAX};

@@ -91,7 +91,7 @@ impl SimulatedLog {
                 self.record_expected_content(waiter, &command);
                 Ok(reply)
             };
-            replies.push(Input::Proposed { to: from, waiter, purpose, outcome });
+            replies.push(Input::ProposalDone { to: from, waiter, purpose, outcome });
         }
         self.commits += 1;
         let changes = self.state.swap_tables();
@@ -398,7 +398,7 @@ pub fn to_raft_core_message(input: &Input) -> Option<Message<'static>> {
             let (changes, slots) = (changes.clone(), slots.clone());
             Some(Message::Applied { changes, removals: Vec::new(), slots })
         }
-        Input::Proposed { to, waiter, purpose, outcome } => Some(Message::Proposed {
+        Input::ProposalDone { to, waiter, purpose, outcome } => Some(Message::ProposalDone {
             to: *to,
             waiter: *waiter,
             purpose: *purpose,

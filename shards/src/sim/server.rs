@@ -57,7 +57,7 @@ pub enum Input {
         changes: Arc<[ConfigChange]>,
         slots: Arc<[u32]>,
     },
-    Proposed {
+    ProposalDone {
         to: Core,
         waiter: Waiter,
         purpose: Purpose,
@@ -72,7 +72,7 @@ impl Input {
             | Input::Stopping
             | Input::ApiCall { .. }
             | Input::Applied { .. }
-            | Input::Proposed { .. } => None,
+            | Input::ProposalDone { .. } => None,
             Input::Connected { conn, .. }
             | Input::Setup { conn, .. }
             | Input::Call { conn, .. }

@@ -336,7 +336,7 @@ impl<'a> EphemeralReconciler<'a> {
         }
     }
 
-    /// ListsBySide all services' instances on both servers, omitting services that could not be read.
+    /// Lists all services' instances on both servers, omitting services that could not be read.
     fn read_lists(&mut self, now_ms: u64) -> ListsBySide {
         let queries: Vec<(usize, ServiceName)> = self
             .services
@@ -377,7 +377,7 @@ impl<'a> EphemeralReconciler<'a> {
         lists
     }
 
-    /// ListsBySide the instances of whole namespaces (Nacos 3.x API), and reports which servers are
+    /// Lists the instances of whole namespaces (Nacos 3.x API), and reports which servers are
     /// unreachable. A service that these lists omit may still exist, so it is queried separately.
     fn read_namespace_lists(
         &mut self,

@@ -73,9 +73,10 @@ impl AuditTrail {
     #[inline]
     pub fn on_message(&self, core: Core, message: &Message<'_>) {
         let (waiter, outcome) = match message {
-            Message::Proposed { to, waiter, outcome, .. } if *to == core => (waiter, outcome),
+            Message::ProposalDone { to, waiter, outcome, .. } if *to == core => (waiter, outcome),
             Message::CoreReply {
-                core_reply: CoreReply::Proposed { waiter, outcome, .. }, ..
+                core_reply: CoreReply::ProposalDone { waiter, outcome, .. },
+                ..
             } => (waiter, outcome),
             _ => return,
         };

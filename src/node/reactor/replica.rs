@@ -349,7 +349,7 @@ impl ReplicaHandle {
             if let Ok(Decision::Done { revision }) = outcome {
                 transitions::notify(&tables, webhook.as_deref(), &proposed, revision);
             }
-            outbox.push(Message::Proposed { to: from, waiter, purpose, outcome });
+            outbox.push(Message::ProposalDone { to: from, waiter, purpose, outcome });
         };
         self.admit_and_propose(command, respond);
     }

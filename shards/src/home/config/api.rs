@@ -155,7 +155,7 @@ impl HomeState {
         Ok(())
     }
 
-    /// Sends a command to the Raft core; the result arrives as a `Proposed` reply.
+    /// Sends a command to the Raft core; the result arrives as a `ProposalDone` reply.
     pub(crate) fn propose_for_api_call(
         &mut self,
         ticket: u32,

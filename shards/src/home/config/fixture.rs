@@ -84,7 +84,7 @@ impl ConfigFixture {
                 panic!("{core_request:?}")
             };
             let outcome = Ok(self.state.apply(1, command, &mut Vec::new()));
-            replies.push(CoreReply::Proposed { waiter: *waiter, purpose: *purpose, outcome });
+            replies.push(CoreReply::ProposalDone { waiter: *waiter, purpose: *purpose, outcome });
         }
         let changes = self.state.swap_tables();
         let mut all = self.core.handle(Message::CoreReply {

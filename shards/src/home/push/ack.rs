@@ -33,7 +33,7 @@ impl<M: PushModule> Subscriptions<M> {
             return Ok(());
         }
         if M::PAYLOAD_IN_PUSH {
-            self.on_ack(cx, index, u64::MAX, turn.run_time_ms);
+            self.confirm_in_window(cx, index, u64::MAX, turn.run_time_ms);
         }
         if !accepted {
             return self.on_push_failed(cx, index, TraceEvent::Rejected, turn);

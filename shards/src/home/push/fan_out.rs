@@ -299,7 +299,13 @@ impl<M: PushModule> Subscriptions<M> {
     }
 
     /// Frees a delivered push's window capacity. `late_ms` is its latency, used if it was overdue.
-    pub(crate) fn on_ack(&mut self, cx: &mut Context, index: u32, late_ms: u64, now_ms: u64) {
+    pub(crate) fn confirm_in_window(
+        &mut self,
+        cx: &mut Context,
+        index: u32,
+        late_ms: u64,
+        now_ms: u64,
+    ) {
         if self.is_paced(index) {
             let limits = cx.env.settings.push_window;
             self.window.confirm_push(index, late_ms, now_ms, &limits);
@@ -313,7 +319,7 @@ impl<M: PushModule> Subscriptions<M> {
         while index != END {
             self.on_output_written(cx, index, now_ms);
             if !M::PAYLOAD_IN_PUSH {
-                self.on_ack(cx, index, congested_ms.into(), now_ms);
+                self.confirm_in_window(cx, index, congested_ms.into(), now_ms);
             }
             if self.needs_push(index) {
                 self.queue_push_check(index);

@@ -25,8 +25,8 @@ impl Subscriptions<Configs> {
         names: &[ConfigName<'_>],
     ) -> Result<(), GrpcRejection> {
         let count_new = names.len();
-        let links = cx.conns.get(conn).and_then(|connection| connection.resources.as_ref());
-        let count = links.map_or(0, |links| links.listeners.count as usize);
+        let resources = cx.conns.get(conn).and_then(|connection| connection.resources.as_ref());
+        let count = resources.map_or(0, |resources| resources.listeners.count as usize);
         let is_exceeded = count.saturating_add(count_new) > LISTENERS_PER_CONNECTION_MAX
             || self.records.len() + count_new > LISTENERS_PER_CORE_MAX;
         if is_exceeded && count_new > 0 {
@@ -74,8 +74,8 @@ impl Subscriptions<Configs> {
     }
 
     pub(crate) fn has_listeners(&self, cx: &Context, conn: ConnKey) -> bool {
-        let links = cx.conns.get(conn).and_then(|connection| connection.resources.as_ref());
-        links.is_some_and(|links| links.listeners.count > 0)
+        let resources = cx.conns.get(conn).and_then(|connection| connection.resources.as_ref());
+        resources.is_some_and(|resources| resources.listeners.count > 0)
     }
 
     /// Records the MD5 of the content that a connection queried, so that operators see it
@@ -103,9 +103,9 @@ impl Subscriptions<Configs> {
     pub(crate) fn unlisten(&mut self, cx: &mut Context, conn: ConnKey, key: &ConfigKey) {
         if let Some(index) = self.find(conn.slot, key)
             && let Some(connection) = cx.conns.get_mut(conn)
-            && let Some(links) = &mut connection.resources
+            && let Some(resources) = &mut connection.resources
         {
-            self.remove(index, &mut links.listeners);
+            self.remove(index, &mut resources.listeners);
         }
     }
 

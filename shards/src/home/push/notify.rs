@@ -77,7 +77,7 @@ impl PushModule for Configs {
     const HAS_REVISIONS: bool = false;
 
     fn subscription_list(connection: &Connection) -> SubscriptionList {
-        connection.resources.as_ref().map(|links| links.listeners).unwrap_or_default()
+        connection.resources.as_ref().map(|it| it.listeners).unwrap_or_default()
     }
 
     fn resource(config: &ConfigKey) -> Resource<'_> {

@@ -68,8 +68,8 @@ impl UnaryRequest for ConfigBatchListenRequest<'_> {
                 differences.push((context, (!is_verified).then_some(key)));
             }
         }
-        if let Some(links) = home.cx.conns.resources_mut(waiter) {
-            links.listen_tag = tag.map(Into::into);
+        if let Some(resources) = home.cx.conns.resources_mut(waiter) {
+            resources.listen_tag = tag.map(Into::into);
         }
         let has_unverified = differences.iter().any(|(_, unverified)| unverified.is_some());
         if has_unverified

@@ -45,7 +45,7 @@ impl UnaryRequest for InstanceRequest<'_> {
                 let owner = home.owner_unless_busy(&service, turn)?;
                 home.query_cache.evict(&service);
                 let published =
-                    home.cx.conns.resources_mut(waiter).map(|links| &mut links.published);
+                    home.cx.conns.resources_mut(waiter).map(|resources| &mut resources.published);
                 let request =
                     match (published.filter(|set| set.contains(&service)), requested_address(self))
                     {

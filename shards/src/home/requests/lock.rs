@@ -49,8 +49,8 @@ impl UnaryRequest for LockOperationRequest<'_> {
             "" => (connection.id().into(), connection.client_ip_text().into()),
             owner => (owner.into(), Box::default()),
         };
-        let links = connection.resources.get_or_insert_default();
-        let first_token = links.first_lock_token.get_or_insert(NonZeroU64::MIN).get();
+        let resources = connection.resources.get_or_insert_default();
+        let first_token = resources.first_lock_token.get_or_insert(NonZeroU64::MIN).get();
         let connection = Some(LockConnection { id: connection.id_ms, address, first_token });
         let request = LockCall::Request(LockRequest { key, owner, action, connection });
         let request = CoreRequest::Lock { waiter: call.waiter, call: Box::new(request) };
@@ -114,7 +114,12 @@ impl Connections {
         turn: &mut Turn<'_>,
     ) {
         let Some(connection) = self.get_mut(conn) else { return };
-        if connection.resources.as_mut().and_then(|links| links.first_lock_token.take()).is_some() {
+        if connection
+            .resources
+            .as_mut()
+            .and_then(|resources| resources.first_lock_token.take())
+            .is_some()
+        {
             let call = Box::new(LockCall::Disconnected { connection: connection.id_ms, release });
             let request = CoreRequest::Lock { waiter: Waiter::without_response(conn), call };
             env.queues.send_mandatory(env.map.raft_core(), request, turn);

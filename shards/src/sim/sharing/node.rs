@@ -159,7 +159,7 @@ impl SimNode {
                 Effect::ApiReply { ticket, result } => _ = self.results.insert(ticket, result),
                 Effect::Propose { from: to, waiter, purpose, command } => {
                     let outcome = Ok(self.commit(&command));
-                    self.applied.push_back(Message::Proposed { to, waiter, purpose, outcome });
+                    self.applied.push_back(Message::ProposalDone { to, waiter, purpose, outcome });
                 }
                 other => panic!("unexpected effect: {other:?}"),
             }

@@ -134,7 +134,7 @@ fn commit_error_is_returned_with_its_reason() {
         [CommitError::Full, CommitError::ReadOnly, CommitError::Latched, CommitError::NoLeader]
     {
         node.call(conn, Kind::ConfigPublish, json);
-        let core_reply = crate::message::CoreReply::Proposed {
+        let core_reply = crate::message::CoreReply::ProposalDone {
             waiter,
             purpose: Purpose::Publish,
             outcome: Err(error),
