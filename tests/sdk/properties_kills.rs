@@ -85,12 +85,13 @@ fn call_until_stable(
             if outcome.as_ref().is_ok_and(|result| is_expected_op_result(op, result)) {
                 continue;
             }
+            assert!(number > 0, "{op} fails before the kill: {outcome:?}");
             last_failure = Some(Instant::now());
             let Some(ready) = ready.get() else { continue };
             failed_for = ready.elapsed();
             assert!(failed_for < RECONNECT_TIMEOUT, "{op} fails after {failed_for:?}: {outcome:?}");
         }
-        if number == 0 && last_failure.is_none() {
+        if number == 0 {
             started_tx.send(()).expect("the receiver is alive");
         }
         let stable_since =
