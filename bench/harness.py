@@ -47,7 +47,7 @@ class Setup:
     # The permissions of the clients' role. Unless 0, authentication and TLS are on.
     permissions: int = 0
     settings: tuple[str, ...] = ()
-    # The certificate has a P-256 key, or else one of RSA-2048.
+    # Whether the certificate has an RSA-2048 key instead of a P-256 key.
     is_rsa: bool = False
 
     def is_available(self) -> bool:
