@@ -109,7 +109,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # SIGTERM transfers leadership, then drains clients for nacre.stop.drain-ms (10 s).
+      # A stopping node serves for nacre.stop.delay-ms, then drains for nacre.stop.drain-ms.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true

@@ -36,6 +36,7 @@ mod memory;
 mod oidc;
 mod placeholder;
 mod plugins;
+mod proxies;
 pub mod source;
 pub mod text;
 mod tls;
@@ -116,6 +117,9 @@ pub struct Settings {
     #[cfg(feature = "kubernetes")]
     pub kubernetes: Option<nacre_kubernetes::SyncSettings>,
     pub backup: Option<nacre_api::local_admin::schedule::BackupSettings>,
+    pub proxy_protocol: proxies::ProxyProtocolSettings,
+    /// How long a cluster node keeps serving after it was told to stop.
+    pub stop_delay_ms: u32,
     /// How long a stop waits for clients to disconnect.
     pub drain_ms: u32,
     pub batch_us: u32,
@@ -166,7 +170,7 @@ pub struct HttpApiSettings {
     /// Host names, besides `localhost`, under which browsers may reach this server.
     pub hosts: Vec<String>,
     /// Proxies whose forwarded client addresses are trusted.
-    pub trusted_proxies: Vec<IpAddr>,
+    pub trusted_proxies: Vec<Network>,
     /// Maximum HTTP connections per core.
     pub connections_max: u32,
 }
@@ -412,6 +416,8 @@ impl Reader<'_> {
             #[cfg(feature = "kubernetes")]
             kubernetes: None,
             backup: backup::read(self),
+            proxy_protocol: proxies::read_proxy_protocol(self),
+            stop_delay_ms: self.integer(&keys::STOP_DELAY) as u32,
             drain_ms: self.integer(&keys::DRAIN) as u32,
             batch_us: self.integer(&keys::BATCH) as u32,
             inventory: SettingsInventory::default(),
@@ -462,7 +468,7 @@ impl Reader<'_> {
             consul_remove_after_s: self.integer(&keys::CONSUL_REMOVE_AFTER),
             pages: self.flag(&keys::CONSOLE_PAGES),
             hosts: self.read_allowed_hosts(),
-            trusted_proxies: self.read_trusted_proxies(),
+            trusted_proxies: proxies::read_networks(self, &keys::TRUSTED_PROXIES),
             connections_max: self.integer(&keys::HTTP_CONNECTIONS) as u32,
         }
     }
@@ -473,21 +479,6 @@ impl Reader<'_> {
             self.warnings.push(format!("{key}: {entry:?} is ignored; expected only a host name"));
         }
         list::words(&value).map(str::to_ascii_lowercase).collect()
-    }
-
-    fn read_trusted_proxies(&mut self) -> Vec<IpAddr> {
-        let (value, origin) = self.text(&keys::TRUSTED_PROXIES);
-        let parts = list::words(&value);
-        match parts.map(|part| part.parse().map(|ip: IpAddr| ip.to_canonical())).collect() {
-            Ok(proxies) => proxies,
-            Err(error) => {
-                let error: std::net::AddrParseError = error;
-                let reason =
-                    format!("{error}; allowed: {}", keys::TRUSTED_PROXIES.value_type.describe());
-                self.reject(&keys::TRUSTED_PROXIES, &value, origin, reason);
-                Vec::new()
-            }
-        }
     }
 
     fn read_probe_targets(&mut self) -> Vec<Network> {

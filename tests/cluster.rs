@@ -32,6 +32,7 @@ mod partitions;
 mod revocation;
 mod runbooks;
 mod slow_links;
+mod stopping;
 mod strangers;
 mod swaps;
 mod upgrade;

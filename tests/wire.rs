@@ -69,6 +69,7 @@ mod one_slow_reader;
 mod operator;
 mod persistent;
 mod prometheus;
+mod proxy_protocol;
 mod push;
 mod quotas;
 mod restart;
@@ -83,6 +84,7 @@ mod switches;
 mod telemetry;
 mod tls;
 
+mod tls_operations;
 mod typed_input;
 mod untrusted_text;
 mod walk;

@@ -127,6 +127,7 @@ impl HomeState {
             Message::Connected { conn, peer, id_ms } => {
                 self.cx.conns.on_connected(&mut self.cx.env, conn, peer, id_ms, turn)
             }
+            Message::Proxied { conn, client } => self.cx.conns.set_peer(conn, client),
             Message::Aborted { conn } => {
                 self.cx.conns.end_lock_session(&mut self.cx.env, conn, false, turn)
             }

@@ -462,9 +462,12 @@ pub const UNREACHABLE_RETENTION_MS: u64 = 180_000;
 /// within 5 s and retries registrations every 30 s, so this covers three attempts.
 pub const SLOW_REDO_MS: u64 = 120_000;
 
-/// Grace period after the Python SDK re-registers, in which a disconnect does not remove the
-/// instance. After a failure, several SDK tasks reconnect, and each replaces the connection.
-pub const SLOW_RECONNECT_MS: u64 = 5_000;
+/// Period after a client has replaced its retained instance, in which a disconnect counts as a
+/// redirect. An SDK that loses its old connection while it reconnects does so a second time.
+pub const SECOND_RECONNECT_MS: u64 = 5_000;
+
+/// Retention after such a disconnect. The client is connected again, and Java registers within 3 s.
+pub const SECOND_RECONNECT_GRACE_MS: u64 = 10_000;
 
 /// Time after which a reconnected peer counts as synchronized, even if slot digests still differ.
 pub const SYNC_MS_MAX: u64 = 10_000;

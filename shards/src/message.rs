@@ -58,6 +58,11 @@ pub enum Message<'a> {
         peer: SocketAddr,
         id_ms: u64,
     },
+    /// A trusted proxy has named the client of a connection, before any of that client's data.
+    Proxied {
+        conn: ConnKey,
+        client: SocketAddr,
+    },
     /// Precedes `Disconnected` if the client did not close the connection itself.
     Aborted {
         conn: ConnKey,
@@ -304,6 +309,8 @@ pub enum CoreRequest {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetainReason {
+    /// The client disconnected just after it had registered again, as in a second reconnect.
+    Reconnecting,
     /// The client's SDK registers again late, so the publication needs a longer grace period.
     SlowRedo,
     /// The client was redirected: its next registration supersedes the publication.

@@ -1,4 +1,8 @@
 //! Limits password guessing, by user and by address. Shared by the workers of a node.
+//!
+//! Repeating a wrong password is no further guess, and is what a client with an outdated password
+//! does. Repetitions are throttled by themselves, so that they lock out neither their user nor the
+//! other clients behind their address.
 
 use super::limits::{
     ADDRESS_FAILURE_MS, ADDRESS_FAILURES, FAILURE_SLOTS, USER_FAILURE_MS, USER_FAILURES,
@@ -43,10 +47,18 @@ impl LoginFailureTable {
     }
 }
 
+/// A keyed digest of a user name, a password, and the stored hash that it is compared with.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Guess(u64);
+
 #[derive(Debug)]
 pub struct LoginThrottle {
     users: LoginFailureTable,
     addresses: LoginFailureTable,
+    /// Failures by [`Guess`].
+    repetitions: LoginFailureTable,
+    /// Recent wrong guesses. Each is stored in two slots, so that one collision does not evict it.
+    wrong_guesses: Box<[AtomicU64]>,
     hasher: RandomState,
 }
 
@@ -55,6 +67,8 @@ impl Default for LoginThrottle {
         Self {
             users: LoginFailureTable::new(USER_FAILURES, USER_FAILURE_MS),
             addresses: LoginFailureTable::new(ADDRESS_FAILURES, ADDRESS_FAILURE_MS),
+            repetitions: LoginFailureTable::new(USER_FAILURES, USER_FAILURE_MS),
+            wrong_guesses: (0..FAILURE_SLOTS).map(|_| AtomicU64::new(0)).collect(),
             hasher: RandomState::new(),
         }
     }
@@ -74,6 +88,33 @@ impl LoginThrottle {
         let (user, from) = (self.hash(user), self.hash(throttle_key(from)));
         self.users.record_failure(user, now_ms);
         self.addresses.record_failure(from, now_ms);
+    }
+
+    pub fn guess(&self, user: &str, password: &str, stored_hash: Option<&str>) -> Guess {
+        Guess(self.hash((user, password, stored_hash)))
+    }
+
+    /// Whether `guess` has failed before.
+    pub fn is_repetition(&self, guess: Guess) -> bool {
+        self.guess_slots(guess).iter().any(|slot| slot.load(Relaxed) == guess.0)
+    }
+
+    pub fn allows_repetition(&self, guess: Guess, now_ms: u64) -> bool {
+        self.repetitions.is_below_limit(guess.0, now_ms)
+    }
+
+    /// Records a wrong password. Only its first use counts against the user and the address.
+    pub fn record_wrong_guess(&self, guess: Guess, user: &str, from: IpAddr, now_ms: u64) {
+        if !self.is_repetition(guess) {
+            self.record_failure(user, from, now_ms);
+        }
+
+        self.repetitions.record_failure(guess.0, now_ms);
+        self.guess_slots(guess).iter().for_each(|slot| slot.store(guess.0, Relaxed));
+    }
+
+    fn guess_slots(&self, Guess(digest): Guess) -> [&AtomicU64; 2] {
+        [digest, digest >> 32].map(|bits| &self.wrong_guesses[bits as usize % FAILURE_SLOTS])
     }
 
     fn hash(&self, key: impl Hash) -> u64 {

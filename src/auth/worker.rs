@@ -11,7 +11,7 @@ use super::limits::{
 };
 use super::oidc::client::{CodeGrant, OidcClient};
 use super::password::{self, Password};
-use super::throttle::LoginThrottle;
+use super::throttle::{Guess, LoginThrottle};
 use super::token::Claims;
 use nacre_runtime::channels::CoreWaker;
 use nacre_shards::auth::Denial;
@@ -201,11 +201,15 @@ fn check_password(
     recent: &mut PasswordCheckCache,
 ) -> JobResult {
     let compare = || password::matches(&attempt.password.0, attempt.hash.as_deref());
-    if !throttle.is_user_below_limit(&attempt.user, attempt.now_ms) {
+    let guess = attempt.guess(throttle);
+    let is_repetition = throttle.is_repetition(guess);
+    if !throttle.is_user_below_limit(&attempt.user, attempt.now_ms)
+        || is_repetition && !throttle.allows_repetition(guess, attempt.now_ms)
+    {
         JobResult::Throttled
     } else if !throttle.allows(&attempt.user, attempt.from, attempt.now_ms) {
         JobResult::AddressThrottled
-    } else if recent.verify(attempt, compare) {
+    } else if !is_repetition && recent.verify(attempt, compare) {
         JobResult::PasswordCorrect
     } else {
         JobResult::PasswordWrong
@@ -236,13 +240,17 @@ fn spawn_ldap_check(
 }
 
 impl PasswordAttempt {
+    fn guess(&self, throttle: &LoginThrottle) -> Guess {
+        throttle.guess(&self.user, &self.password.0, self.hash.as_deref())
+    }
+
     /// Counts a failed attempt for throttling, and returns `result`. A wrong local password counts
     /// even while the directory is unreachable; otherwise an outage would allow unlimited guessing.
     fn record_if_failed(&self, result: JobResult, throttle: &LoginThrottle) -> JobResult {
         if result == JobResult::PasswordWrong
             || result == JobResult::Unreachable && self.hash.is_some()
         {
-            throttle.record_failure(&self.user, self.from, self.now_ms);
+            throttle.record_wrong_guess(self.guess(throttle), &self.user, self.from, self.now_ms);
         }
         result
     }
@@ -425,6 +433,21 @@ mod tests {
             let matches = recent.verify(&password_attempt(password, Some(hash), now_ms), || false);
             assert_eq!(matches, is_reused, "{password} {hash} {now_ms}");
         }
+    }
+
+    #[test]
+    fn repeated_wrong_password_throttles_only_itself() {
+        let throttle = LoginThrottle::default();
+        let hashed = password::hash("right").unwrap();
+        let recent = &mut PasswordCheckCache::default();
+        let mut check = |password| {
+            let attempt = password_attempt(password, Some(&hashed), 0);
+            attempt.record_if_failed(check_password(&attempt, &throttle, recent), &throttle)
+        };
+
+        let results: Vec<_> = (0..100).map(|_| check("outdated")).collect();
+        assert_eq!((&results[0], &results[99]), (&JobResult::PasswordWrong, &JobResult::Throttled));
+        assert_eq!(check("right"), JobResult::PasswordCorrect);
     }
 
     #[test]

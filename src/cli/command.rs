@@ -479,8 +479,9 @@ Exit codes of the tools (all subcommands):
   5  remote commands: conflict with a change on the server or in the directory
   6  remote commands: the change was published, but --wait timed out
 
-SIGTERM or SIGINT (Ctrl-C) starts a graceful shutdown: clients are redirected, the node waits up to
-nacre.stop.drain-ms for them and exits with code 0. A second signal stops it immediately.
+SIGTERM or SIGINT (Ctrl-C) starts a graceful shutdown. A cluster node first keeps serving for
+nacre.stop.delay-ms. Then clients are redirected, the node waits up to nacre.stop.drain-ms for them
+and exits with code 0. A second signal stops it immediately.
 ";
 
 #[cfg(test)]

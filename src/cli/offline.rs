@@ -7,6 +7,7 @@ use crate::cli::command::{
 };
 use crate::cli::ownership::LockedDirectory;
 use crate::cli::{check_config, load, manual, prompt, remote};
+use crate::startup::saved_instances::carry_over;
 use nacre_api::local_admin::wire::{
     CommandError, EventSelection, Hash, ListRequest, MemberChange, Request, Sink, TraceTarget,
     UserChange,
@@ -133,9 +134,10 @@ Require client certificates (mTLS):
   nacos.remote.server.rpc.tls.mutualAuthEnable=true
   nacos.remote.server.rpc.tls.trustCollectionCertFile={path}/authority.pem
 
-Java clients, as system properties (-D):
+Java clients need a server address that begins with https://, and these system properties (-D):
   nacos.remote.client.rpc.tls.enable=true
   nacos.remote.client.rpc.tls.trustCollectionChainPath=file:{path}/authority.pem
+Their login needs authority.pem in the JVM's trust store; see docs/tls.md.
 "
         ),
         EXIT_OK,
@@ -245,7 +247,8 @@ fn run_cluster_command(
         }
         ClusterAction::Reset => {
             let (kms, data) = (kms()?, lock_directory(path)?);
-            return Ok((reset::reset(data.path(), kms.as_ref(), clock::wall_ms())?, EXIT_OK));
+            let reset = || reset::reset(data.path(), kms.as_ref(), clock::wall_ms());
+            return Ok((carry_over(data.path(), kms.as_ref(), reset)?, EXIT_OK));
         }
     };
     send_write_request(path, &Request::Member(change))
@@ -416,7 +419,9 @@ fn run_backup(path: &Path, directory: &Path, as_json: bool) -> ToolResult {
 fn run_restore(backup: &Path, path: &Path, options: restore::RestoreOptions<'_>) -> ToolResult {
     let (manifest, key) = restore::verify(backup, options.kms)?;
     let data = lock_directory(path)?;
-    Ok((restore::restore(backup, (&manifest, key), data.path(), options)?, EXIT_OK))
+    let kms = options.kms;
+    let restore = || restore::restore(backup, (&manifest, key), data.path(), options);
+    Ok((carry_over(data.path(), kms, restore)?, EXIT_OK))
 }
 
 /// Suppresses the messages of panics caused by corrupt files, which the file check reports itself.

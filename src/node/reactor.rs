@@ -18,6 +18,7 @@ pub mod node;
 pub mod parker;
 pub mod payload_calls;
 mod protocol_deadlines;
+mod proxied;
 pub mod read_barrier;
 pub mod replica;
 pub mod report;

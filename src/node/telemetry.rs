@@ -1,6 +1,7 @@
 //! Metrics, health endpoints and logs.
 
 pub mod counter;
+pub mod expiry;
 pub mod exposition;
 pub mod health;
 pub mod histogram;

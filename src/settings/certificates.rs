@@ -3,7 +3,7 @@
 use crate::settings::text;
 use crate::settings::text::read_bounded;
 use nacre_runtime::executor::{run_blocking, sleep};
-use nacre_transport::tls::{self, ClientAuth, Identity, ServerOptions, TlsPort};
+use nacre_transport::tls::{self, CertificateExpiry, ClientAuth, Identity, ServerOptions, TlsPort};
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use std::fmt;
@@ -78,7 +78,10 @@ impl CertificateSettings {
         Ok(CertificateFiles { local_identity, key, trusted })
     }
 
-    pub fn build_config(&self, files: &CertificateFiles) -> Result<ServerConfig, String> {
+    pub fn build_config(
+        &self,
+        files: &CertificateFiles,
+    ) -> Result<(ServerConfig, CertificateExpiry), String> {
         let options = ServerOptions {
             identity: self.load_identity(files)?,
             client_auth: self.client_auth(files)?,
@@ -86,7 +89,8 @@ impl CertificateSettings {
             ciphers: &self.ciphers,
             alpn: self.alpn,
         };
-        options.build().map_err(|error| error.to_string())
+        let expiry = options.expiry();
+        Ok((options.build().map_err(|error| error.to_string())?, expiry))
     }
 
     fn load_identity(&self, files: &CertificateFiles) -> Result<Identity, String> {

@@ -282,6 +282,8 @@ keys! {
     BATCH = "nacre.connection.batch-us", [], MICROSECONDS, "900",
         "Longest time that a core defers gRPC input while it receives mostly keepalives, \
          at least 1,500 per second. 0 disables batching.";
+    STOP_DELAY = "nacre.stop.delay-ms", [], ms(0, 600_000), "7000",
+        "How long a stopping cluster node keeps serving while it reports that it is not ready.";
     DRAIN = "nacre.stop.drain-ms", [], ms(0, 600_000), "10000",
         "Maximum time that a graceful shutdown waits for clients to disconnect.";
     METADATA_LENGTH = "nacos.naming.service.metadata.length", [], count(0, 1_048_576), "1024",
@@ -324,8 +326,13 @@ keys! {
     DISCOVERY = "nacos.prometheus.metrics.enabled", [], ValueType::Flag, "true",
         "Serve Prometheus HTTP service discovery at /prometheus.";
     TRUSTED_PROXIES = "nacre.http.trusted-proxies", [],
-        ValueType::Text("IP addresses, separated by commas"), "",
-        "Proxies whose X-Forwarded-For header is trusted. None by default.";
+        ValueType::Text("IP addresses or CIDR ranges, separated by commas"), "",
+        "HTTP proxies whose X-Forwarded-For header is trusted. None by default.";
+    PROXY_PROTOCOL_TRUSTED = "nacre.proxy-protocol.trusted-proxies", [],
+        ValueType::Text("IP addresses or CIDR ranges, separated by commas"), "",
+        "TCP proxies whose connections begin with a PROXY protocol header. None by default.";
+    PROXY_PROTOCOL_OPTIONAL = "nacre.proxy-protocol.optional", [], ValueType::Flag, "false",
+        "Also accept connections without a header from these proxies, while you enable it.";
     HTTP_HOSTS = "nacre.http.hosts", [], ValueType::Text("host names, separated by commas"), "",
         "Host names, besides localhost, that browsers may use for a loopback node without \
          authentication.";
@@ -527,6 +534,8 @@ keys! {
         "Password of the HTTPS key store.";
     HTTPS_NAME = "server.ssl.key-alias", [], ValueType::Text("a name"), "",
         "Alias of the key in the HTTPS key store. Defaults to the first key.";
+    HTTPS_PLAIN = "nacre.http.tls.compatibility", [], ValueType::Flag, "false",
+        "Also accept plain HTTP when HTTPS is enabled.";
     HTTPS_CLIENTS = "server.ssl.client-auth", [], ValueType::OneOf(&["none", "want", "need"]), "none",
         "Whether HTTPS client certificates are optional (want) or required (need, mTLS).";
     HTTPS_TRUST = "server.ssl.trust-certificate", [], ValueType::Text("a PEM file"), "",

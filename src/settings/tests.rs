@@ -502,12 +502,12 @@ fn reads_http_api_settings() {
     assert!(open.client && open.admin && open.console && open.trusted_proxies.is_empty());
     let settings = read(
         "nacos.core.api.compatibility.console.enabled=false\n\
-         nacre.http.trusted-proxies=10.0.0.1, ::ffff:10.0.0.2\n\
+         nacre.http.trusted-proxies=10.0.0.0/24, ::ffff:10.0.1.2\n\
          nacos.naming.client.expired.time=60000\nnacos.naming.expireInstance=false",
     )
     .unwrap();
     assert!(settings.http_api.client && !settings.http_api.console);
-    let proxies: Vec<IpAddr> = vec!["10.0.0.1".parse().unwrap(), "10.0.0.2".parse().unwrap()];
+    let proxies = ["10.0.0.0/24", "10.0.1.2"].map(|text| Network::parse(text).unwrap());
     assert_eq!(settings.http_api.trusted_proxies, proxies);
     assert_eq!(
         (settings.naming.client_expired_ms, settings.naming.expire_instance),

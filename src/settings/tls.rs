@@ -111,7 +111,7 @@ fn read_http(reader: &mut Reader<'_>) -> Option<CertificateSettings> {
         clients,
         versions: reader.text(&keys::HTTPS_VERSIONS).0,
         ciphers: reader.text(&keys::HTTPS_CIPHERS).0,
-        allows_plaintext: false,
+        allows_plaintext: reader.flag(&keys::HTTPS_PLAIN),
     };
     validate_certificates(reader, key, &keys::HTTPS_CLIENTS, certificates)
 }

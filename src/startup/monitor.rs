@@ -266,7 +266,7 @@ impl ClusterMonitor {
         node.local_node.view.replace(ClusterView {
             leader: leader.map(|(_, address, _)| address.clone()),
             is_quorum_lost: status.role == RaftRole::Leader && leader.is_none(),
-            is_ready: node.shared.readiness.state() == ReadinessState::Up,
+            is_ready: node.shared.readiness.reported_state() == ReadinessState::Up,
             applied: status.applied.unwrap_or(0),
             voters: status.voter_count() as u16,
             membership_index: status.membership_index.unwrap_or(0),

@@ -1,23 +1,33 @@
 //! Redirects clients to other nodes, to balance the load or because this node is degraded.
 
 use crate::startup::cluster::Node;
-use nacre_node::cluster::balance::{RedirectBackoff, plan_redirects};
+use nacre_node::cluster::balance::{
+    ROUND_SECONDS, RebalanceStep, Rebalancer, RedirectBackoff, divide_among_cores,
+};
 use nacre_node::cluster::hello::Hello;
 use nacre_node::reactor::replica::Replica;
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health::ReadinessState;
 use nacre_runtime::executor::sleep;
 use nacre_shards::key::Core;
+use nacre_shards::limits::INSPECTION_ROWS_MAX;
 use nacre_shards::message::call::Call;
 use nacre_shards::message::reset::{Redirect, RedirectScope, ServerAddr};
 use nacre_storage::raft::Group;
 use std::rc::Rc;
 use std::time::Duration;
 
-const ROUND_SECONDS: u64 = 2;
+/// The clients that rebalancing may redirect. Lock clients stay.
+const MOVABLE_CLIENTS: [Gauge; 4] = [
+    Gauge::ConnectionsNaming,
+    Gauge::ConnectionsConfig,
+    Gauge::ConnectionsAi,
+    Gauge::ConnectionsOther,
+];
 
 pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
     let mut backoff = RedirectBackoff::default();
+    let mut rebalancer = Rebalancer::default();
     loop {
         sleep(Duration::from_secs(ROUND_SECONDS)).await;
         let (status, observations) = (group.status(), node.prober.observations());
@@ -31,7 +41,7 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
             cluster.peers().chain(cluster.nodes_of_other_clusters()).any(|it| is_eligible(&it));
         let (own, readiness) = (node.local_node.clients.get(), &node.shared.readiness);
         let replacement = readiness.replacement_node();
-        match readiness.state() {
+        match readiness.reported_state() {
             ReadinessState::Starting | ReadinessState::Stopping => {}
             _ if readiness.has_stale_store() && has_alternative => {
                 redirect_clients(&node, |_| RedirectScope::Any(own as usize), None).await;
@@ -57,7 +67,8 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
                     && node.settings.rebalances_clients
                     && !node.distro.awaits_reconnects()
                 {
-                    rebalance_clients(&node, cluster.peers().filter(is_eligible)).await;
+                    rebalance_clients(&node, &mut rebalancer, cluster.peers().filter(is_eligible))
+                        .await;
                 }
             }
         }
@@ -65,17 +76,38 @@ pub async fn run_redirect_loop(node: Rc<Node>, group: Group<Replica>) {
 }
 
 /// Redirects some clients to the least loaded node if this node has many more than its peers.
-async fn rebalance_clients(node: &Node, peers: impl Iterator<Item = &Hello>) {
-    let targets = peers.filter(|hello| hello.accepts_rebalanced_clients());
-    let others: Vec<_> = targets.map(|hello| (hello.address.clone(), hello.clients)).collect();
-    let Some((count, to)) = plan_redirects(node.local_node.clients.get(), &others, ROUND_SECONDS)
-    else {
-        return;
+async fn rebalance_clients(
+    node: &Node,
+    rebalancer: &mut Rebalancer,
+    peers: impl Iterator<Item = &Hello>,
+) {
+    let targets: Vec<&Hello> = peers.filter(|hello| hello.accepts_rebalanced_clients()).collect();
+    let others: Vec<u64> = targets.iter().map(|hello| hello.clients).collect();
+    let clients = node.local_node.clients.get();
+    let count = match rebalancer.next_step(clients, &others) {
+        RebalanceStep::Wait => return,
+        RebalanceStep::Redirect(count) => count,
+        RebalanceStep::BackOff => {
+            return tracing::warn!(
+                target: "nacre::boot::keeper",
+                clients,
+                ?others,
+                "rebalancing has no effect, and is retried at growing intervals; redirected \
+                 clients return if they have only this node's address, or if a load balancer \
+                 hashes their addresses"
+            );
+        }
     };
-    let cores = u64::from(node.shared.cores);
-    let share =
-        |core: u16| RedirectScope::Any(((count + cores - 1 - u64::from(core)) / cores) as usize);
-    redirect_clients(node, share, ServerAddr::from_member(to)).await;
+
+    let metrics = &node.shared.metrics;
+    let movable = |core| MOVABLE_CLIENTS.iter().map(|it| metrics.gauge_of_core(core, *it)).sum();
+    let per_core: Vec<u64> = (0..metrics.core_count()).map(movable).collect();
+    let shares = divide_among_cores(count, &per_core, INSPECTION_ROWS_MAX as u64);
+    rebalancer.record_redirects(shares.iter().sum());
+
+    let emptiest = targets.iter().min_by_key(|hello| hello.clients);
+    let to = emptiest.and_then(|hello| ServerAddr::from_member(&hello.address));
+    redirect_clients(node, |core| RedirectScope::Any(shares[usize::from(core)] as usize), to).await;
 }
 
 /// Asks clients of each core to reconnect, to the member at `to` or to a server of their choice.

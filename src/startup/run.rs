@@ -1,7 +1,6 @@
 //! Runs a node: starts one thread for each core, waits, and stops them in order.
 
 use crate::settings::Settings;
-use crate::settings::certificates::CertificateSettings;
 use crate::startup::budget::{self, BudgetMetrics};
 use crate::startup::consistency::HaltSignal;
 use crate::startup::core;
@@ -10,6 +9,7 @@ use crate::startup::durable;
 use crate::startup::hooks::WebhookThread;
 use crate::startup::kubernetes::Kubernetes;
 use crate::startup::prepare::PreparedNode;
+use crate::startup::protocols::PortProtocols;
 use crate::startup::saved_instances::REDO_WINDOW;
 use crate::startup::serve::{CoreResources, run_core};
 use crate::startup::shared::{NodeContext, StartupBarrier};
@@ -37,8 +37,6 @@ use nacre_runtime::process::signals::Signals;
 use nacre_runtime::process::stop::{RunningCoreGuard, Stop, StopPhase, StopReason};
 use nacre_shards::config::table::Tables;
 use nacre_storage::at_rest::SmallFileCipher;
-use nacre_transport::tls;
-use nacre_transport::tls::handshakes::HandshakeStats;
 use std::io;
 use std::mem::take;
 use std::net::{SocketAddr, TcpListener};
@@ -64,7 +62,7 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     durable::check_no_interrupted_restore(&settings)?;
     let (settings, has_console) = (Arc::new(settings), !reserved.console.is_empty());
     let count = settings.cores.len();
-    let ((stop, ports), tls) = (create_channels(count)?, tls_ports(&settings)?);
+    let (stop, ports) = create_channels(count)?;
     let tables = Arc::new(new_tables(&settings));
     let time = clock_file::start(&settings.data);
     let redo = ReregistrationPeriod::new(time.epoch, REDO_WINDOW);
@@ -72,7 +70,8 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let key = data_key::open(&settings, &signals)?;
     let (webhook, mut kubernetes) =
         start_integrations(&settings, &tables, (&redo, time.epoch), &key)?;
-    let config = metrics_config(&settings, &tls, (&limits, &key));
+    let protocols = PortProtocols::new(&settings, &tables, time.epoch)?;
+    let config = protocols.add_metrics(metrics_config(&settings, (&limits, &key)));
     let config = kubernetes.add_metrics(webhook.add_metrics(config));
     let readiness = config.readiness.clone();
     let (metrics, core_links) = start_metrics(&settings, &tables, config)?;
@@ -82,10 +81,11 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
         info: Arc::new(new_node_info(&settings, readiness.clone(), Arc::clone(&metrics), &limits)),
         settings: Arc::clone(&settings),
         stop: stop.clone(),
+        node: Arc::new(new_node_state(&settings, &protocols, &readiness).with_limits(limits)),
         readiness,
         metrics,
-        node: Arc::new(new_node_state(&settings).with_tls(tls[0].clone()).with_limits(limits)),
-        http_tls: tls[1].clone(),
+        http_tls: protocols.http_tls,
+        expiries: protocols.expiries,
         epoch: time.epoch,
         redo,
         passwords: start_auth_threads(&settings, &policy, &tables, (time.epoch, key.file_cipher()))
@@ -114,20 +114,33 @@ fn run_cores(prepared: PreparedNode) -> Result<(), FatalError> {
     let spawn_error = |error: io::Error| startup_error("failed to start a core's thread", &error);
     let threads = threads.collect::<Result<Vec<_>, _>>().map_err(spawn_error)?;
     drop(started);
-    let (up, start_error) = wait_for_cores(&starts, &signals, &stop);
-    if up == count && stop.phase() == StopPhase::Running {
-        shared.set_ready();
-        banner::announce_ready(&shared, data.path(), has_console);
-        memory::release_program_pages();
-    } else {
-        stop.request_phase(StopPhase::Now);
-    }
+    let start_error = await_start(&shared, (&starts, &signals), || {
+        banner::announce_ready(&shared, data.path(), has_console)
+    });
     let signal_error = |error| startup_error("failed to read signals", &error);
-    let (reason, ended) = (stop.supervise(&signals).map_err(signal_error)?, join_cores(threads));
+    let reason = stop.supervise(&signals, || shared.announce_stop()).map_err(signal_error)?;
+    let ended = join_cores(threads);
     webhook.stop();
     socket::remove_socket_file(&settings.data);
     drop((time, key, reserved, data));
     shared.halt.fatal_error().or(start_error).map_or_else(|| exit_result(ended, reason), Err)
+}
+
+/// Makes the node ready and calls `announce` once all cores have started, or else stops it.
+fn await_start(
+    shared: &NodeContext,
+    (starts, signals): (&Receiver<Result<(), FatalError>>, &Signals),
+    announce: impl FnOnce(),
+) -> Option<FatalError> {
+    let (up, start_error) = wait_for_cores(starts, signals, &shared.stop);
+    if up == shared.settings.cores.len() && shared.stop.phase() == StopPhase::Running {
+        shared.set_ready();
+        announce();
+        memory::release_program_pages();
+    } else {
+        shared.stop.request_phase(StopPhase::Now);
+    }
+    start_error
 }
 
 fn create_channels(cores: usize) -> Result<(Stop, Vec<core::ChannelPort>), FatalError> {
@@ -193,32 +206,25 @@ fn exit_result(ended: Result<(), String>, reason: StopReason) -> Result<(), Fata
     }
 }
 
-/// The TLS state of the gRPC port and of the HTTP ports; `None` for plaintext ports.
-fn tls_ports(settings: &Settings) -> Result<[Option<Arc<tls::TlsPort>>; 2], FatalError> {
-    let port = |name, certificates: &Option<CertificateSettings>| {
-        let Some(certificates) = certificates else { return Ok(None) };
-        let config = certificates.read_files().and_then(|files| certificates.build_config(&files));
-        let config = config.map_err(|reason| FatalError::new(exit::SETTINGS, reason))?;
-        let allows_plaintext = certificates.allows_plaintext;
-        Ok(Some(Arc::new(tls::TlsPort::new(config, allows_plaintext, HandshakeStats::new(name)))))
-    };
-    Ok([port("grpc", &settings.tls.grpc)?, port("http", &settings.tls.http)?])
-}
-
 fn open_peer_listeners(settings: &Settings) -> Result<Vec<TcpListener>, FatalError> {
     ports::PEER.open_listeners(settings.cluster.as_ref().map_or(&[], |cluster| &cluster.listen))
 }
 
-fn new_node_state(settings: &Settings) -> NodeState {
+fn new_node_state(
+    settings: &Settings,
+    protocols: &PortProtocols,
+    readiness: &Readiness,
+) -> NodeState {
     let own_ip = settings.grpc.first().map_or("127.0.0.1".into(), |at| at.ip().to_string());
     let transport = &settings.transport;
     let connections_max = u64::from(transport.connections_max);
     NodeState::new(settings.cores.len() as u16, &own_ip, connections_max, transport.reflection)
+        .with_protocols(Arc::clone(&protocols.proxy), protocols.grpc_tls.clone())
+        .with_readiness(readiness.clone())
 }
 
 fn metrics_config(
     settings: &Settings,
-    tls: &[Option<Arc<tls::TlsPort>>],
     (limits, key): (&Arc<RateLimits>, &DataKey),
 ) -> metrics::MetricsConfig {
     let config = metrics::MetricsConfig {
@@ -229,7 +235,7 @@ fn metrics_config(
         ],
         members: Members::default(),
         readiness: Readiness::new(),
-        handshakes: tls.iter().flatten().map(|port| port.handshakes.clone()).collect(),
+        handshakes: Vec::new(),
         paths: http_api::all_routes().iter().chain(consul::routes()).map(|row| row.path).collect(),
         sources: Vec::new(),
         bounds: ConfiguredLimits {

@@ -4,8 +4,10 @@
 //! register again, consumers receive the instances of the previous run instead of an empty list.
 //! The file is written without fsync: if it is lost or corrupt, startup continues without it.
 
+mod carry_over;
 mod file;
 
+pub use carry_over::carry_over;
 pub use file::encrypt_plaintext_file;
 use nacre_node::reactor::shard_client::ShardClient;
 use nacre_node::telemetry::counter::Counter;

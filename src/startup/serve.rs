@@ -96,7 +96,7 @@ pub(super) async fn run_core(
     }
     spawn_lock_monitor(&reactor_state, &shared);
     let server = Server::with_connection_limit(shared.settings.http_api.connections_max as usize)
-        .with_tls(shared.http_tls.clone());
+        .with_protocols(Arc::clone(&shared.node.proxy), shared.http_tls.clone());
     if core == 0 {
         start_node_tasks(&shared, &api);
     }
@@ -295,6 +295,7 @@ fn serve_admin_socket(
         engine: settings.engine.kind.name(),
         engine_reason: settings.engine.fallback_reason.clone(),
         auth_enabled: settings.auth.clients,
+        expiries: Arc::clone(&shared.expiries),
         known_passwords: shared.policy.known_passwords.clone(),
         http_connections_max: u64::from(settings.http_api.connections_max)
             * settings.cores.len() as u64,

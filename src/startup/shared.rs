@@ -7,6 +7,7 @@ use nacre_auth::{AuthPolicy, worker};
 use nacre_node::cluster::CoreLinks;
 use nacre_node::hooks::webhook::Queue;
 use nacre_node::reactor::node::NodeState;
+use nacre_node::telemetry::expiry::Expiries;
 use nacre_node::telemetry::health::{Readiness, ReadinessState};
 use nacre_node::telemetry::metrics::Metrics;
 use nacre_runtime::channels::CoreWaker;
@@ -17,6 +18,7 @@ use nacre_shards::config::table::Tables;
 use nacre_transport::tls;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Barrier};
+use std::time::Duration;
 
 #[derive(Debug, Clone)]
 pub(super) struct NodeContext {
@@ -28,6 +30,7 @@ pub(super) struct NodeContext {
     pub node: Arc<NodeState>,
     pub epoch: Epoch,
     pub redo: ReregistrationPeriod,
+    pub expiries: Arc<Expiries>,
     pub http_tls: Option<Arc<tls::TlsPort>>,
     pub barrier: Arc<StartupBarrier>,
     pub tables: Arc<Tables>,
@@ -43,6 +46,22 @@ impl NodeContext {
     pub fn set_ready(&self) {
         self.redo.begin();
         self.readiness.set_state(ReadinessState::Up);
+    }
+
+    /// Fails the node's health checks, and returns how long it keeps serving before it stops.
+    pub fn announce_stop(&self) -> Duration {
+        self.readiness.announce_stop();
+
+        let delay_ms = self.settings.cluster.as_ref().map_or(0, |_| self.settings.stop_delay_ms);
+        if delay_ms > 0 {
+            tracing::info!(
+                target: "nacre::start",
+                delay_ms,
+                "shutting down after a delay, in which load balancers notice that the node is not \
+                 ready. A second Ctrl-C or SIGTERM stops the node immediately"
+            );
+        }
+        Duration::from_millis(delay_ms.into())
     }
 }
 

@@ -12,6 +12,7 @@ mod deferred;
 pub mod form;
 pub mod gzip;
 pub mod limits;
+mod opening;
 mod readiness;
 pub mod reply;
 pub mod server;
@@ -31,6 +32,7 @@ pub type Request = hyper::Request<hyper::body::Incoming>;
 
 #[derive(Debug, Clone)]
 pub struct ConnectionInfo {
+    /// The client's address, as the PROXY header of a trusted proxy names it if there is one.
     pub peer: std::net::SocketAddr,
     /// The server's address that the client connected to.
     pub local: std::net::SocketAddr,

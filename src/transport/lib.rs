@@ -4,7 +4,7 @@
 //! [`grpc::Connection`], which wraps an [`http2::Connection`] and passes complete messages to
 //! a [`grpc::Service`]. The connections of a core share one [`grpc::Codec`]. On the HTTP ports,
 //! each core's [`http1::server::Server`] runs hyper, with one task per connection. [`outbound`] has
-//! the clients of external services.
+//! the clients of external services. On every port, a [`proxy_protocol`] header may come first.
 //!
 //! * A connection stays on the core that accepted it.
 //! * [`http2`] and [`grpc`] do no I/O and read no clock: the caller passes in bytes and the time.
@@ -17,6 +17,8 @@
 pub mod grpc;
 pub mod http1;
 pub mod http2;
+mod log_limit;
 pub mod outbound;
+pub mod proxy_protocol;
 pub mod tls;
 pub mod upload;

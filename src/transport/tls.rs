@@ -3,6 +3,7 @@
 mod client;
 mod create;
 mod error;
+mod expiry;
 pub mod handshakes;
 mod identity;
 mod port;
@@ -13,8 +14,12 @@ mod socket;
 pub use client::{VerifyMode, insecure_config, verifying_client_config};
 pub use create::{GeneratedCert, generate};
 pub use error::ConfigError;
+pub use expiry::CertificateExpiry;
 pub use identity::{Identity, load_trust_store, parse_certificates};
 pub use port::TlsPort;
 pub use server::{ClientAuth, ServerOptions};
 pub use session::{ReceiveStatus, Session};
 pub use socket::TlsSocket;
+
+/// The first byte of a TLS connection; HTTP begins with a letter.
+pub const HANDSHAKE_BYTE: u8 = 22;

@@ -2,7 +2,9 @@
 
 use nacre_testkit::http::get_json;
 use nacre_testkit::nodes::Nodes;
+use nacre_testkit::testbed::assert_throughout;
 use nacre_testkit::wait::until;
+use std::time::Duration;
 
 const CLIENTS: usize = 60;
 
@@ -40,4 +42,37 @@ fn overloaded_node_redirects_clients_to_the_least_loaded() {
         );
     }
     assert!(redirects.len() < CLIENTS, "{} of {CLIENTS} were redirected", redirects.len());
+}
+
+fn is_redirected(client: &nacre_client::Client) -> bool {
+    client.drain_pushes().iter().any(|push| push.kind == "ConnectResetRequest")
+}
+
+#[test]
+fn rebalancing_chooses_among_the_cores_that_have_clients() {
+    let nodes = Nodes::start_with(3, &["nacre.shards=8"]);
+    let mut clients: Vec<_> = (0..22).map(|_| nodes.client(0)).collect();
+    for remaining in (15..22).rev() {
+        until("a client is redirected", || {
+            clients.retain(|client| !is_redirected(client));
+            clients.len() <= remaining
+        });
+    }
+}
+
+#[test]
+fn rebalancing_backs_off_when_clients_return_to_their_node() {
+    let nodes = Nodes::start(3);
+    let mut clients: Vec<_> = (0..CLIENTS).map(|_| nodes.client(0)).collect();
+    let mut reconnect_redirected = || {
+        let redirected = clients.iter_mut().filter(|client| is_redirected(client));
+        redirected.map(|client| *client = nodes.client(0)).count()
+    };
+
+    until("the node backs off", || {
+        reconnect_redirected();
+        nodes.nodes[0].log().contains("rebalancing has no effect")
+    });
+    reconnect_redirected();
+    assert_throughout(Duration::from_secs(8), || assert_eq!(reconnect_redirected(), 0));
 }

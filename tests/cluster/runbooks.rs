@@ -1,7 +1,8 @@
 //! Executes the commands of the runbooks in `docs/disaster-recovery.md`. Those for Helm run in
 //! `tests/packages/containers.py`.
 
-use nacre_testkit::testbed::Testbed;
+use super::availability::{register_provider, wait_listed};
+use nacre_testkit::testbed::{Testbed, wait_for};
 use nacre_testkit::tool::run_ok;
 use std::fs;
 use std::path::Path;
@@ -118,4 +119,19 @@ fn a_cluster_is_restored_from_one_backup() {
     run_runbook(&mut bed, "Restore a cluster from a backup", restored);
     assert_ne!(bed.wait_healthy(&ALL), id);
     assert_serves_and_accepts_writes(&bed);
+}
+
+#[test]
+fn restored_cluster_lists_the_instances_of_running_providers() {
+    let (mut bed, [leader, restored, _], _) = start_cluster();
+    let backup = format!("{}/latest", backup_directory(&bed, restored));
+    bed[leader].run(&["backup", &backup]).expect("a backup");
+    let _provider = register_provider(&bed, leader, "orders");
+    wait_listed(&bed, &ALL, "orders", 1);
+
+    run_runbook(&mut bed, "Restore a cluster from a backup", restored);
+    for node in ALL {
+        let first_count = wait_for("a list", || bed[node].endpoint().instance_count("orders"));
+        assert_eq!(first_count, 1, "node {node}");
+    }
 }

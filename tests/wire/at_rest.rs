@@ -307,3 +307,23 @@ fn instances_file_appends_are_encrypted_and_reloaded() {
     server.start_again();
     assert_eq!(listed_addresses(&server, SECRET), ["127.0.1.1:80", "127.0.1.2:80"]);
 }
+
+#[test]
+fn restore_encrypts_the_saved_instances_with_the_new_key() {
+    let scratch = scratch_dir("at-rest-instances");
+    let service = MockKms::start(scratch.path());
+    let mut server = Server::start_with(&["-D", &service.kms_setting()]);
+    let name = nacre_client::ServiceName::public("confidential-service");
+    let provider = nacre_testkit::grpc::client(&server);
+    provider.register(&name, &nacre_client::instance("192.0.2.1", 80, &[])).expect("register");
+    let (dir, backup) = (data_dir(&server), scratch.path().join("backup"));
+    run_tool(&dir, &["backup", backup.to_str().unwrap()]).expect_ok();
+    server.terminate();
+
+    run_tool(&dir, &["restore", "--replace", backup.to_str().unwrap()]).expect_ok();
+    assert_eq!(files_with_secrets(&dir, &[b"confidential-service"]), [] as [PathBuf; 0]);
+
+    server.start_again();
+    let list = "/nacos/v1/ns/instance/list?serviceName=confidential-service";
+    assert_eq!(nacre_testkit::http::get_json(&server, list)["hosts"][0]["ip"], "192.0.2.1");
+}

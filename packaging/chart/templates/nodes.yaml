@@ -32,8 +32,10 @@ spec:
       automountServiceAccountToken: false
       {{- end }}
       enableServiceLinks: false
-      # SIGTERM transfers leadership, then drains clients for nacre.stop.drain-ms (10 s).
-      terminationGracePeriodSeconds: 60
+      {{- $delay := int (get .Values.settings "nacre.stop.delay-ms" | default 7000) }}
+      {{- $drain := int (get .Values.settings "nacre.stop.drain-ms" | default 10000) }}
+      # A stopping node serves for nacre.stop.delay-ms, then drains for nacre.stop.drain-ms.
+      terminationGracePeriodSeconds: {{ max 60 (add 30 (div (add $delay $drain) 1000)) }}
       {{- with .Values.image.pullSecrets }}
       imagePullSecrets:
         {{- toYaml . | nindent 8 }}

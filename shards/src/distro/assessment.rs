@@ -261,11 +261,13 @@ impl AssessmentInputs<'_> {
         !self.is_connected() && !self.any_reports(ListState::Complete)
     }
 
-    /// Whether this node is in a partition's minority. Only then are instances kept indefinitely.
+    /// Whether the voters that this node cannot reach could form a quorum, to which its clients may
+    /// have moved. Only then are instances kept indefinitely.
     fn is_isolated(&self) -> bool {
+        let unreachable = self.voter_ids(|voter| !voter.is_in_contact()).len();
         self.lacks_quorum_instances()
             && !self.has_quorum()
-            && !self.is_majority(|voter| voter.is_in_contact())
+            && unreachable * 2 > self.voters.len() + 1
     }
 
     /// The best-connected voter, if it is connected to more voters than this node is.

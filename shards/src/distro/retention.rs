@@ -19,9 +19,9 @@ pub enum Reach {
     MemberUnreachable,
     /// A running member's instances are not being replicated here, or are being repaired.
     Incomplete,
-    /// This node is in contact with a quorum, but replicates instances with fewer nodes than that.
+    /// This node replicates instances with fewer nodes than a quorum, but is not isolated.
     Fragmented,
-    /// This node has no contact with a quorum, in either direction.
+    /// The voters with which this node has no contact, in either direction, could form a quorum.
     Isolated,
 }
 

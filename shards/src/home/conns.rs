@@ -152,6 +152,13 @@ impl Connections {
         (connection.profile != END).then(|| self.profiles.get(connection.profile))
     }
 
+    /// Replaces the address of a connection with the one that a proxy has reported.
+    pub(crate) fn set_peer(&mut self, conn: ConnKey, peer: std::net::SocketAddr) {
+        if let Some(connection) = self.get_mut(conn) {
+            connection.set_peer(peer);
+        }
+    }
+
     pub(crate) fn resources_mut(&mut self, waiter: Waiter) -> Option<&mut ConnectionResources> {
         self.table.get_mut(waiter.conn)?.resources.as_deref_mut()
     }

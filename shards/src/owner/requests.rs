@@ -51,8 +51,10 @@ pub fn deregister_instances(
 ) -> CoreReply {
     if let Some(id) = cx.services.find(key) {
         let cause = waiter.response_stream().map_or(Cause::Disconnect, |_| Cause::Request);
-        if cause == Cause::Disconnect && retention.take_reregistered_flag(id, waiter.conn.into()) {
-            retention.retain(cx, key, waiter.conn.into(), RetainReason::Disconnected);
+        let may_reconnect =
+            retention.take_reregistered_flag(id, waiter.conn.into(), cx.run_time_ms());
+        if cause == Cause::Disconnect && may_reconnect {
+            retention.retain(cx, key, waiter.conn.into(), RetainReason::Reconnecting);
         } else {
             cx.remove_publication(id, waiter.conn.into(), cause);
         }

@@ -14,7 +14,7 @@ use crate::distro::{PurgeScope, Reply};
 use crate::key::{ClientKey, PeerId, ServiceKey};
 use crate::limits::{
     CLEANED_PER_TICK_MAX, DISTRO_COMPARE_MS, HEARTBEATS_PER_CORE_MAX, REPLACEMENT_SCAN_MAX,
-    SLOW_RECONNECT_MS,
+    SECOND_RECONNECT_GRACE_MS, SECOND_RECONNECT_MS,
 };
 use crate::message::RetainReason;
 use crate::message::event::Cause;
@@ -35,9 +35,11 @@ pub struct Retention {
     /// Retained publications, keyed by deadline (in running time) and then by a sequence number.
     deadlines: BTreeMap<(u64, u32), MovingPublication>,
     sequence: u32,
-    /// Publications that slow SDKs have just re-registered, each with the time until which a
+    /// Publications that have just superseded a retained one, each with the time until which a
     /// disconnect is treated as part of the same reconnect.
     resumed: HashMap<(ServiceId, ClientKey), u64>,
+    /// When the expired entries of `resumed` are next removed.
+    resumed_sweep_ms: u64,
 }
 
 /// A publication whose client is expected on another node.
@@ -65,21 +67,22 @@ impl Retention {
         self.departed.extend(is_departed.then_some(peer));
     }
 
-    /// Clears and returns the flag marking a client that has just re-registered and may reconnect.
-    pub(super) fn take_reregistered_flag(&mut self, id: ServiceId, client: ClientKey) -> bool {
-        self.resumed.remove(&(id, client)).is_some()
+    /// Whether a client that has disconnected had just re-registered, and so may be reconnecting.
+    pub(super) fn take_reregistered_flag(
+        &mut self,
+        id: ServiceId,
+        client: ClientKey,
+        run_time_ms: u64,
+    ) -> bool {
+        self.resumed.remove(&(id, client)).is_some_and(|until_ms| run_time_ms < until_ms)
     }
 
     fn may_have_retained_publications(&self, service: &Service) -> bool {
         !self.departed.is_empty() || service.publishers.retained_count() > 0
     }
 
-    /// Returns client and flags of each retained publication whose instances all pass `matches`.
-    fn find_retained(
-        &self,
-        service: &Service,
-        matches: impl Fn(&Host) -> bool,
-    ) -> Vec<(ClientKey, Flags)> {
+    /// Returns the client of each retained publication whose instances all pass `matches`.
+    fn find_retained(&self, service: &Service, matches: impl Fn(&Host) -> bool) -> Vec<ClientKey> {
         let publishers = &service.publishers;
         let is_small = publishers.len() <= REPLACEMENT_SCAN_MAX;
         if !is_small && !(1..=REPLACEMENT_SCAN_MAX).contains(&publishers.retained_count()) {
@@ -90,7 +93,7 @@ impl Retention {
         });
         let matching =
             retained.filter(|(.., publication)| publication.hosts().iter().all(&matches));
-        matching.map(|(client, version, _)| (client, Flags::from_version(version))).collect()
+        matching.map(|(client, ..)| client).collect()
     }
 
     /// Returns true if clients of other nodes now publish all addresses of a remote client. This
@@ -149,14 +152,19 @@ impl Retention {
         let added =
             if reason == RetainReason::SlowRedo { Flags::SLOW_REDO } else { Flags::RETAINED };
         cx.services.set_flags(id, client, Flags::from_version(before) | added);
-        if reason == RetainReason::Disconnected {
-            let (since_ms, grace_ms) = (cx.run_time_ms(), cx.env.rules.redirect_grace_ms);
-            let cause = retention::Cause::Redirect { grace_ms };
-            self.schedule_expiry(
-                since_ms + grace_ms,
-                MovingPublication { id, client, since_ms, cause },
-            );
-        }
+
+        let redirect_grace_ms = cx.env.rules.redirect_grace_ms;
+        let grace_ms = match reason {
+            RetainReason::Disconnected => redirect_grace_ms,
+            RetainReason::Reconnecting => redirect_grace_ms.min(SECOND_RECONNECT_GRACE_MS),
+            RetainReason::SlowRedo | RetainReason::Redirected => return,
+        };
+        let since_ms = cx.run_time_ms();
+        let cause = retention::Cause::Redirect { grace_ms };
+        self.schedule_expiry(
+            since_ms + grace_ms,
+            MovingPublication { id, client, since_ms, cause },
+        );
     }
 
     /// Replaces an HTTP client's publication by a local-only copy if its heartbeats may go to other
@@ -230,7 +238,12 @@ impl Retention {
     /// Removes retained publications whose clients have not registered on another node in time.
     pub(super) fn expire_retained(&mut self, cx: &mut Context<'_>) {
         let run_time_ms = cx.run_time_ms();
-        self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
+        if run_time_ms >= self.resumed_sweep_ms {
+            self.resumed_sweep_ms = run_time_ms + SECOND_RECONNECT_MS;
+            self.resumed.retain(|_, until_ms| run_time_ms < *until_ms);
+            self.resumed.shrink_to_fit();
+        }
+
         let moving = self.deadlines.len() as u64 * u64::from(cx.env.map.cores);
         let reconnect_until_ms = match cx.env.reachability.awaits_clients {
             true => RECONNECT_WAIT_MS_MAX,
@@ -272,9 +285,11 @@ impl Retention {
 
     /// Drops the retained publications that a local client's registration supersedes.
     fn supersede_and_replicate(&mut self, cx: &mut Context<'_>, id: ServiceId, client: ClientKey) {
-        let Some(superseded) = self.drop_superseded_publications(cx, id, client) else { return };
-        if superseded.contains(Flags::SLOW_REDO) {
-            self.resumed.insert((id, client), cx.run_time_ms() + SLOW_RECONNECT_MS);
+        if !self.drop_superseded_publications(cx, id, client) {
+            return;
+        }
+        if !client.uses_heartbeats() {
+            self.resumed.insert((id, client), cx.run_time_ms() + SECOND_RECONNECT_MS);
         }
         let Some((distro, service)) = cx.services.distro_and_service(id) else {
             return;
@@ -291,25 +306,28 @@ impl Retention {
         }
     }
 
-    /// Drops the retained publications whose addresses a client publishes now. Returns their flags;
-    /// `None` if there were none.
+    /// Drops the retained publications whose addresses a client publishes now. Returns whether
+    /// there were any.
     pub(super) fn drop_superseded_publications(
         &mut self,
         cx: &mut Context<'_>,
         id: ServiceId,
         client: ClientKey,
-    ) -> Option<Flags> {
-        let service = cx
-            .services
-            .get_ref(id)
-            .filter(|service_record| self.may_have_retained_publications(service_record))?;
-        let (version, new) = service.publishers.get_with_version(client)?;
+    ) -> bool {
+        let service = cx.services.get_ref(id);
+        let Some(service) = service.filter(|it| self.may_have_retained_publications(it)) else {
+            return false;
+        };
+        let Some((version, new)) = service.publishers.get_with_version(client) else {
+            return false;
+        };
         if self.is_retained(client, version) {
-            return None;
+            return false;
         }
+
         let superseded = self.find_retained(service, |host| publishes_address(new, host));
-        superseded.iter().for_each(|(client, _)| cx.remove_publication(id, *client, Cause::Node));
-        superseded.into_iter().map(|(_, flags)| flags).reduce(|all, flags| all | flags)
+        superseded.iter().for_each(|client| cx.remove_publication(id, *client, Cause::Node));
+        !superseded.is_empty()
     }
 
     /// Drops the retained publications of an address that a local client deregistered without
@@ -339,7 +357,7 @@ impl Retention {
         let Some(id) = cx.services.find(key) else { return false };
         let Some(service) = cx.services.get_ref(id) else { return false };
         let released = self.find_retained(service, |host| host.has_addr(ip, port));
-        released.iter().for_each(|(client, _)| cx.remove_publication(id, *client, Cause::Node));
+        released.iter().for_each(|client| cx.remove_publication(id, *client, Cause::Node));
         !released.is_empty()
     }
 

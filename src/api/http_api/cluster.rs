@@ -86,7 +86,7 @@ fn cluster_leave_disabled_message(input: &Input<'_>) -> &'static str {
 }
 
 fn node_state(api: &Api) -> &'static str {
-    match api.info.readiness.state() {
+    match api.info.readiness.reported_state() {
         ReadinessState::Up => "UP",
         ReadinessState::Starting => "STARTING",
         ReadinessState::Stopping | ReadinessState::Impaired => "DOWN",

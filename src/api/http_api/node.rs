@@ -14,7 +14,7 @@ use nacre_node::telemetry::process::{self, ProcessStats};
 use nacre_transport::http1::{StatusCode, reply};
 
 pub(super) fn health_reply(info: &NodeInfo, probe: HealthProbe, format: ResponseFormat) -> Reply {
-    health::health_response(probe, format, info.readiness.state())
+    health::health_response(probe, format, info.readiness.reported_state())
 }
 
 /// Spring Boot Actuator's discovery page. Links omit scheme and host, which a proxy may change.
@@ -92,7 +92,7 @@ pub(super) fn naming_health_reply(info: &NodeInfo) -> Reply {
 /// Reports the naming module's status, and also its metrics if `onlyStatus` is false.
 pub(super) async fn get_naming_metrics(api: &Api, input: &Input<'_>) -> Outcome {
     let info = &api.info;
-    let status = match info.readiness.state() {
+    let status = match info.readiness.reported_state() {
         ReadinessState::Up => "UP",
         ReadinessState::Starting => "STARTING",
         ReadinessState::Stopping | ReadinessState::Impaired => "DOWN",

@@ -11,7 +11,7 @@ use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::Metrics;
 use nacre_reconcile::ClusterId;
 use nacre_shards::config::rules::ConfigSettings;
-use std::net::IpAddr;
+use nacre_shards::health::policy::Network;
 use std::sync::{Arc, OnceLock};
 
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +36,7 @@ pub struct NodeInfo {
     pub ports: Ports,
     pub switches: LegacyApiSwitches,
     /// Proxies whose `X-Forwarded-For` is trusted.
-    pub trusted_proxies: Vec<IpAddr>,
+    pub trusted_proxies: Vec<Network>,
     /// Allows creating the first administrator from another machine.
     pub bootstrap_token: BootstrapToken,
     pub readiness: Readiness,

@@ -4,6 +4,7 @@ use super::route::Route;
 use super::{CallError, memory};
 use http::request::Parts;
 use nacre_runtime::heap;
+use nacre_shards::health::policy::Network;
 use nacre_transport::http1::form::{self, Form};
 use nacre_transport::http1::header;
 use std::net::IpAddr;
@@ -93,14 +94,20 @@ fn collect_cheap_parameters<'a>(
 
 /// Returns the client's address. Forwarding headers are accepted only from trusted proxies: the
 /// client is the last `X-Forwarded-For` entry that is not a trusted proxy.
-pub(super) fn client_ip(peer: IpAddr, head: &Parts, trusted: &[IpAddr]) -> IpAddr {
-    if !trusted.contains(&peer) {
+pub(super) fn client_ip(peer: IpAddr, head: &Parts, trusted: &[Network]) -> IpAddr {
+    let is_trusted = |ip: IpAddr| trusted.iter().any(|network| network.contains(ip));
+    if !is_trusted(peer) {
         return peer;
     }
-    let parse = |text: &[u8]| str::from_utf8(text).ok()?.trim().parse::<IpAddr>().ok();
+
+    let parse = |text: &[u8]| {
+        str::from_utf8(text).ok()?.trim().parse::<IpAddr>().ok().map(|ip| ip.to_canonical())
+    };
     // Read from the end, because the client can forge the first entries.
     let values = head.headers.get_all(X_FORWARDED_FOR).iter().rev();
     let entries = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
-    let untrusted = entries.map_while(parse).find(|address| !trusted.contains(address));
-    untrusted.or_else(|| parse(head.headers.get(X_REAL_IP)?.as_bytes())).unwrap_or(peer)
+    // If all entries are trusted, the client is within the proxies' network.
+    let client =
+        entries.map_while(parse).reduce(|hop, next| if is_trusted(hop) { next } else { hop });
+    client.or_else(|| parse(head.headers.get(X_REAL_IP)?.as_bytes())).unwrap_or(peer)
 }

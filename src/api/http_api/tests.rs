@@ -198,7 +198,7 @@ fn routes_match_by_http_method() {
 #[test]
 fn forwarded_addresses_require_a_trusted_proxy() {
     let ip = |text: &str| text.parse::<IpAddr>().unwrap();
-    let trusted = [ip("10.0.0.1"), ip("10.0.0.2")];
+    let trusted = [nacre_shards::health::policy::Network::parse("10.0.0.0/24").unwrap()];
     type ForwardedAddressCase =
         (&'static str, &'static [(&'static str, &'static str)], &'static str);
     let table: &[ForwardedAddressCase] = &[
@@ -208,6 +208,7 @@ fn forwarded_addresses_require_a_trusted_proxy() {
         // An address that the client has prepended is not trusted.
         ("10.0.0.1", &[("x-forwarded-for", "6.6.6.6, 1.1.1.1, 10.0.0.2")], "1.1.1.1"),
         ("10.0.0.1", &[("x-forwarded-for", "6.6.6.6"), ("x-forwarded-for", "1.1.1.1")], "1.1.1.1"),
+        ("10.0.0.1", &[("x-forwarded-for", "10.0.0.7"), ("x-real-ip", "6.6.6.6")], "10.0.0.7"),
         ("10.0.0.1", &[("x-real-ip", "1.1.1.1")], "1.1.1.1"),
         ("10.0.0.1", &[("x-forwarded-for", "6.6.6.6, nonsense, 1.1.1.1")], "1.1.1.1"),
         ("10.0.0.1", &[("x-forwarded-for", "6.6.6.6, nonsense")], "10.0.0.1"),

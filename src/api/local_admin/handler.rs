@@ -10,6 +10,7 @@ use nacre_node::reactor::locks::LockService;
 use nacre_node::reactor::node::NodeState;
 use nacre_node::reactor::replica::{Replica, ReplicaHandle};
 use nacre_node::reactor::shard_client::ShardClient;
+use nacre_node::telemetry::expiry::Expiries;
 use nacre_node::telemetry::health::Readiness;
 use nacre_node::telemetry::members::Members;
 use nacre_node::telemetry::metrics::{self, Metrics};
@@ -32,6 +33,7 @@ pub struct StatusSettings {
     /// Why io_uring is not used, if the engine setting is "auto".
     pub engine_reason: Option<String>,
     pub auth_enabled: bool,
+    pub expiries: Arc<Expiries>,
     pub known_passwords: Arc<KnownPasswords>,
     pub http_connections_max: u64,
     pub reserve_bytes: u64,

@@ -2,7 +2,7 @@
 
 use super::display::{self, plural};
 use super::handler::AdminHandler;
-use super::labels;
+use super::{expiry, labels};
 use nacre_node::telemetry::counter::Gauge;
 use nacre_node::telemetry::health;
 use nacre_node::telemetry::members::{Member, MemberStatus};
@@ -41,7 +41,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
     let sum = |pick: fn(&ShardMetrics) -> usize| responsive().map(pick).sum::<usize>();
     let process = ProcessStats::read();
     let group = context.replica.raft_group().map(|group| group.status());
-    let state = match context.readiness.state() {
+    let state = match context.readiness.reported_state() {
         health::ReadinessState::Starting => "starting",
         health::ReadinessState::Up => "up",
         health::ReadinessState::Stopping => "stopping",
@@ -75,6 +75,7 @@ pub async fn collect_status(handler: &AdminHandler) -> Value {
         "engine_why": settings.engine_reason,
         "auth": if settings.auth_enabled { "on" } else { "off" },
         "known_passwords": known_passwords,
+        "expiry": expiry::collect(&settings.expiries),
         "memory_bytes": process.resident_bytes,
         "clients": context.node.connections(),
         "http_connections": context.metrics.gauge(Gauge::HttpConnections),
@@ -252,13 +253,16 @@ pub fn format_text(status: &Value) -> String {
     if let Some(database) = status["database"].as_str() {
         lines.push(vec!["database".to_owned(), display::escape_line(database)]);
     }
+    lines.extend(expiry::table_row(&status["expiry"]));
     lines.extend(member_lines(status));
     for core in status["cores"].as_array().into_iter().flatten() {
         lines.push(vec![format!("core {}", core["core"]), core_line(core)]);
     }
     text.push_str(&display::align_columns(&lines));
     text.push_str(&alert_lines(status));
+    text.push_str(voter_warning(status));
     text.push_str(&password_warnings(status));
+    text.push_str(&expiry::warnings(&status["expiry"]));
     let near: Vec<&Value> = status["limits"]
         .as_array()
         .into_iter()
@@ -278,6 +282,14 @@ pub fn format_text(status: &Value) -> String {
         );
     }
     text
+}
+
+fn voter_warning(status: &Value) -> &'static str {
+    let members = status["members"].as_array().into_iter().flatten();
+    match members.filter(|member| member["voter"] == true).count() {
+        2 => "WARNING the cluster has two voters, so writes stop if either fails; add a third\n",
+        _ => "",
+    }
 }
 
 fn password_warnings(status: &Value) -> String {
@@ -352,7 +364,7 @@ pub fn format_members(status: &Value) -> String {
     if lines.is_empty() && alerts.is_empty() {
         return "this node is standalone\n".to_owned();
     }
-    display::align_columns(&lines) + &alerts
+    display::align_columns(&lines) + &alerts + voter_warning(status)
 }
 
 fn member_lines(status: &Value) -> Vec<Vec<String>> {

@@ -1,6 +1,8 @@
 //! Balances clients across nodes: after a rolling restart, the node that started last has none.
 //! Each node decides only for its own clients.
 
+use std::collections::VecDeque;
+
 /// Percentage of its clients that a node redirects per second.
 const PERCENT_PER_SECOND: u64 = 1;
 
@@ -13,17 +15,122 @@ const TOLERATED_PERCENT: u64 = 10;
 /// A node redirects only if its client count exceeds the average by more than this number.
 const TOLERATED_CLIENTS: u64 = 10;
 
-/// Returns how many clients to redirect and to which node, `seconds` after the previous round.
-pub fn plan_redirects(local: u64, others: &[(String, u64)], seconds: u64) -> Option<(u64, &str)> {
-    let (emptiest, _) = others.iter().min_by_key(|(_, clients)| clients)?;
-    let total = local + others.iter().map(|(_, clients)| clients).sum::<u64>();
-    let average = total / (others.len() as u64 + 1);
-    let tolerated = TOLERATED_CLIENTS.max(average * TOLERATED_PERCENT / 100);
-    if local <= average + tolerated {
-        return None;
+/// The time between two calls of [`Rebalancer::next_step`].
+pub const ROUND_SECONDS: u64 = 2;
+
+/// Rounds for which an imbalance must last, and after which the effect of redirects is checked.
+const WINDOW_ROUNDS: usize = 5;
+
+/// Redirects have an effect if the excess falls by at least this percentage of their number.
+const EFFECTIVE_PERCENT: u64 = 25;
+
+/// The first and the longest pause after redirects without effect: 1 and 32 minutes.
+const BACKOFF_ROUNDS_MIN: u32 = 30;
+const BACKOFF_ROUNDS_MAX: u32 = 32 * BACKOFF_ROUNDS_MIN;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RebalanceStep {
+    Wait,
+    /// Redirect up to this many clients, and pass the number to [`Rebalancer::record_redirects`].
+    Redirect(u64),
+    /// Redirects have stopped having an effect. Returned once until they have one again.
+    BackOff,
+}
+
+/// Decides when a node has too many clients, and whether redirecting them helps.
+#[derive(Debug, Default)]
+pub struct Rebalancer {
+    /// This node's client counts in the latest rounds, as long as it had too many in each.
+    overloaded_counts: VecDeque<u64>,
+    attempt: Option<Attempt>,
+    /// The length of the last pause; 0 if the last attempt had an effect.
+    backoff_rounds: u32,
+    paused_rounds: u32,
+}
+
+/// The redirects of one window.
+#[derive(Debug)]
+struct Attempt {
+    excess_before: u64,
+    redirected: u64,
+    rounds: usize,
+}
+
+impl Rebalancer {
+    /// Decides one round, from the client counts of this node and of those that can take clients.
+    pub fn next_step(&mut self, local: u64, others: &[u64]) -> RebalanceStep {
+        let (excess, is_overloaded) = compare_with_average(local, others);
+        self.overloaded_counts.truncate(WINDOW_ROUNDS - 1);
+        match is_overloaded {
+            true => self.overloaded_counts.push_front(local),
+            false => self.overloaded_counts.clear(),
+        }
+
+        if self.conclude_attempt(excess) {
+            return RebalanceStep::BackOff;
+        }
+        if self.paused_rounds > 0 {
+            self.paused_rounds -= 1;
+            return RebalanceStep::Wait;
+        }
+
+        // The peers' counts are older than this node's, and so lower while all nodes fill up.
+        let lowest = self.overloaded_counts.iter().copied().min().unwrap_or(0);
+        let (lasting_excess, is_lasting) = compare_with_average(lowest, others);
+        if !is_lasting || self.overloaded_counts.len() < WINDOW_ROUNDS {
+            return RebalanceStep::Wait;
+        }
+
+        self.attempt.get_or_insert(Attempt { excess_before: excess, redirected: 0, rounds: 0 });
+        let limit = (local * PERCENT_PER_SECOND * ROUND_SECONDS).div_ceil(100);
+        RebalanceStep::Redirect(limit.min(PER_SECOND_MAX * ROUND_SECONDS).min(lasting_excess))
     }
-    let limit = (local * PERCENT_PER_SECOND * seconds).div_ceil(100).min(PER_SECOND_MAX * seconds);
-    Some((limit.min(local - average), emptiest))
+
+    pub fn record_redirects(&mut self, count: u64) {
+        if let Some(attempt) = &mut self.attempt {
+            attempt.redirected += count;
+        }
+    }
+
+    /// At the end of a window, pauses if its redirects had no effect. True for the first pause.
+    fn conclude_attempt(&mut self, excess: u64) -> bool {
+        self.attempt.iter_mut().for_each(|attempt| attempt.rounds += 1);
+        let Some(attempt) = self.attempt.take_if(|it| it.rounds == WINDOW_ROUNDS) else {
+            return false;
+        };
+
+        let moved = attempt.excess_before.saturating_sub(excess);
+        if moved * 100 >= attempt.redirected * EFFECTIVE_PERCENT {
+            self.backoff_rounds = 0;
+            return false;
+        }
+
+        let is_first = self.backoff_rounds == 0;
+        self.backoff_rounds =
+            (self.backoff_rounds * 2).clamp(BACKOFF_ROUNDS_MIN, BACKOFF_ROUNDS_MAX);
+        self.paused_rounds = self.backoff_rounds;
+        is_first
+    }
+}
+
+/// Returns by how many clients `local` exceeds the average, and whether that is too many.
+fn compare_with_average(local: u64, others: &[u64]) -> (u64, bool) {
+    let average = (local + others.iter().sum::<u64>()) / (others.len() as u64 + 1);
+    let excess = local.saturating_sub(average);
+    (excess, excess > TOLERATED_CLIENTS.max(average * TOLERATED_PERCENT / 100))
+}
+
+/// Divides `count` redirects among cores with `clients`, taking from the fullest core first. A core
+/// gets at most `per_core_max`.
+pub fn divide_among_cores(count: u64, clients: &[u64], per_core_max: u64) -> Vec<u64> {
+    let mut shares = vec![0; clients.len()];
+    for _ in 0..count {
+        let cores =
+            (0..clients.len()).filter(|&core| shares[core] < clients[core].min(per_core_max));
+        let Some(fullest) = cores.max_by_key(|&core| clients[core] - shares[core]) else { break };
+        shares[fullest] += 1;
+    }
+    shares
 }
 
 /// Rounds that an impaired node waits before redirecting clients, so that an election can finish.
@@ -78,43 +185,86 @@ mod tests {
         assert_eq!(rounds(|round| u64::from(round == 100)), [100]);
     }
 
-    #[test]
-    fn overloaded_node_redirects_to_least_loaded_node() {
-        for (own, others, expected) in [
-            (1_000, [1_000, 0], Some((10, "b"))),
-            (1_000, [0, 1_000], Some((10, "a"))),
-            (1_000, [950, 900], None),
-            (3, [0, 0], None),
-            (15, [0, 0], None),
-            (16, [0, 0], Some((1, "a"))),
-            (100_000, [88_000, 90_000], None),
-            (110_000, [80_000, 90_000], Some((500, "a"))),
-            (0, [500, 0], None),
-        ] {
-            let others = [("a".to_owned(), others[0]), ("b".to_owned(), others[1])];
-            assert_eq!(plan_redirects(own, &others, 1), expected, "{own} beside {others:?}");
+    /// Runs a node with constant client counts, and returns its steps other than waiting.
+    fn steps(local: u64, others: &[u64], rounds: u32) -> Vec<(u32, RebalanceStep)> {
+        let mut rebalancer = Rebalancer::default();
+        let mut steps = Vec::new();
+        for round in 1..=rounds {
+            let step = rebalancer.next_step(local, others);
+            if let RebalanceStep::Redirect(count) = step {
+                rebalancer.record_redirects(count);
+            }
+            steps.extend((step != RebalanceStep::Wait).then_some((round, step)));
         }
-        assert_eq!(plan_redirects(100, &[], 1), None);
+        steps
     }
 
     #[test]
-    fn client_counts_converge_without_oscillation() {
+    fn node_redirects_after_a_lasting_imbalance() {
+        for (own, others, expected) in [
+            (1_000, &[1_000, 0][..], Some(20)),
+            (1_000, &[950, 900], None),
+            (15, &[0, 0], None),
+            (16, &[0, 0], Some(1)),
+            (100_000, &[88_000, 90_000], None),
+            (110_000, &[80_000, 90_000], Some(1_000)),
+            (0, &[500, 0], None),
+            (100, &[], None),
+        ] {
+            let expected =
+                Vec::from_iter(expected.map(|count| (5, RebalanceStep::Redirect(count))));
+            assert_eq!(steps(own, others, 5), expected, "{own} beside {others:?}");
+        }
+    }
+
+    #[test]
+    fn pause_doubles_while_clients_return_and_is_reported_once() {
+        let steps = steps(100, &[0, 0], 5_000);
+        let reports = steps.iter().filter(|(_, step)| *step == RebalanceStep::BackOff);
+        assert_eq!(Vec::from_iter(reports), [&(10, RebalanceStep::BackOff)]);
+
+        let gaps = steps.windows(2).map(|pair| pair[1].0 - pair[0].0 - 1).filter(|gap| *gap > 0);
+        assert_eq!(Vec::from_iter(gaps.take(7)), [30, 60, 120, 240, 480, 960, 960]);
+    }
+
+    #[test]
+    fn nodes_that_fill_up_evenly_redirect_nothing() {
+        for (per_round, delay_rounds) in [(50, 1), (5_000, 1), (5_000, 3)] {
+            let mut rebalancer = Rebalancer::default();
+            for round in 0..100_u64 {
+                let reported = per_round * round.saturating_sub(delay_rounds);
+                let step = rebalancer.next_step(per_round * round, &[reported; 2]);
+                assert_eq!(step, RebalanceStep::Wait, "round {round}");
+            }
+        }
+    }
+
+    /// A round-robin load balancer returns a third of the redirected clients to their node.
+    #[test]
+    fn client_counts_converge_behind_a_load_balancer() {
         let mut nodes = [900_u64, 600, 0];
-        let mut moved = 0;
-        for _ in 0..600 {
-            for node in 0..3 {
-                let others: Vec<(String, u64)> = (0..3)
-                    .filter(|other| *other != node)
-                    .map(|other| (other.to_string(), nodes[other]))
-                    .collect();
-                if let Some((count, to)) = plan_redirects(nodes[node], &others, 1) {
-                    let to: usize = to.parse().unwrap();
-                    (nodes[node], nodes[to]) = (nodes[node] - count, nodes[to] + count);
-                    moved += count;
-                }
+        let mut rebalancers = [(); 3].map(|()| Rebalancer::default());
+        let mut redirected = 0;
+        for _ in 0..300 {
+            for (node, rebalancer) in rebalancers.iter_mut().enumerate() {
+                let others = [nodes[(node + 1) % 3], nodes[(node + 2) % 3]];
+                let step = rebalancer.next_step(nodes[node], &others);
+                let RebalanceStep::Redirect(count) = step else { continue };
+
+                rebalancer.record_redirects(count);
+                nodes[node] -= count;
+                (redirected..redirected + count).for_each(|next| nodes[next as usize % 3] += 1);
+                redirected += count;
             }
         }
         assert!(nodes.iter().all(|clients| *clients <= 550), "{nodes:?}");
-        assert!(moved <= 600, "{moved} moved, some more than once");
+        assert!(redirected <= 1_500, "{redirected} redirects");
+    }
+
+    #[test]
+    fn redirects_go_to_the_cores_that_have_clients() {
+        assert_eq!(divide_among_cores(1, &[0, 0, 3, 1], 256), [0, 0, 1, 0]);
+        assert_eq!(divide_among_cores(6, &[9, 0, 5, 1], 256), [5, 0, 1, 0]);
+        assert_eq!(divide_among_cores(9, &[2, 0, 7], 4), [2, 0, 4]);
     }
 }

@@ -47,7 +47,8 @@ pub fn method_for_path(path: &[u8], reflection: bool) -> Option<Method> {
     }
 }
 
-/// Handles one message of a call. `serves` is true if the node has started and is not stopping.
+/// Handles one message of a call. `serves` is true if the node has started and is not stopping,
+/// and `has_quorum` if it still serves clients and has a quorum.
 pub fn respond(
     method: Method,
     message: &[u8],
@@ -94,7 +95,7 @@ fn encode_status(status: ServingStatus) -> Vec<u8> {
 fn health(schema: &Schema, message: &[u8], serves: bool, has_quorum: bool) -> StandardResponse {
     match HealthCheckRequest::decode(message) {
         Ok(request) if request.service == QUORUM_SERVICE => {
-            StandardResponse::Reply(encode_health(serves && has_quorum))
+            StandardResponse::Reply(encode_health(has_quorum))
         }
         Ok(request) if is_known_service(schema, &request.service) => {
             StandardResponse::Reply(encode_health(serves))

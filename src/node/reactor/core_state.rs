@@ -8,6 +8,7 @@ use super::link::{GrpcConnection, GrpcConnections, conn_key};
 use super::moderation::WakeModerator;
 use super::node::NodeState;
 use super::protocol_deadlines::DeadlineQueue;
+use super::proxied::PendingHeaders;
 use super::replica::{Proposal, StateReadRequest};
 use super::secured::{self, HandshakeQueues};
 use super::shard_client::ShardClient;
@@ -99,6 +100,7 @@ pub struct CoreState {
     pub(super) postponed: PostponedActions,
     pub(super) head_buffer: Vec<u8>,
     pub(super) handshakes: HandshakeQueues,
+    pub(super) proxy_headers: PendingHeaders,
     last_id_ms: u64,
 }
 
@@ -138,6 +140,7 @@ impl CoreState {
             postponed: PostponedActions::default(),
             head_buffer: Vec::with_capacity(256),
             handshakes: HandshakeQueues::default(),
+            proxy_headers: PendingHeaders::default(),
             last_id_ms: 0,
         }
     }
@@ -295,6 +298,7 @@ impl CoreState {
             deferred: &self.deferred,
             postponed: &mut self.postponed,
             reflection: self.node.reflection,
+            readiness: &self.node.readiness,
             limits: &self.node.limits,
             task_calls: &self.task_calls,
             audit: self.shard_client.audit(),
@@ -329,13 +333,28 @@ impl CoreState {
         }
     }
 
+    /// Handles input that follows the PROXY header, if there is one.
+    pub(super) fn receive_from_client(
+        &mut self,
+        sends: &mut SendQueues,
+        socket: Socket,
+        bytes: &[u8],
+    ) {
+        match self.node.tls {
+            None => self.receive(sends, socket, bytes),
+            Some(_) => self.receive_on_tls_port(sends, socket, bytes),
+        }
+    }
+
     pub(super) fn receive(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
         let now_ms = self.now.tick_ms;
         let progress = self.drive_connection(sends, socket, |grpc, codec, out, incoming| {
             grpc.receive(bytes, now_ms, codec, out, incoming)
         });
-        if progress.is_some_and(|progress| progress.incomplete) {
-            sends.quick_ack(socket);
+        match progress {
+            Some(progress) if progress.incomplete => sends.quick_ack(socket),
+            Some(_) => {}
+            None => drop(self.report_untrusted_header(socket, bytes)),
         }
         if self.conns.get(socket.slot, socket.generation).is_some_and(|link| link.congested) {
             let backlog = Some(sends.backlog(socket));
@@ -418,6 +437,7 @@ impl Handler for CoreState {
             sends.send_with(socket, |out| link.grpc.send_preface(codec, out));
         }
         self.conns.insert(link);
+        self.expect_proxy_header(socket, peer);
         self.schedule_deadline(socket);
         let id_ms = self.next_connection_id_ms();
         let conn = conn_key(self.home, socket);
@@ -425,9 +445,9 @@ impl Handler for CoreState {
     }
 
     fn on_data(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) {
-        match self.node.tls {
-            None => self.receive(sends, socket, bytes),
-            Some(_) => self.receive_on_tls_port(sends, socket, bytes),
+        match self.proxy_headers.is_empty() {
+            true => self.receive_from_client(sends, socket, bytes),
+            false => self.receive_with_proxy_header(sends, socket, bytes),
         }
     }
 
@@ -454,6 +474,7 @@ impl Handler for CoreState {
     fn on_closed(&mut self, sends: &mut SendQueues, socket: Socket, reason: CloseCause) {
         let Some(mut link) = self.conns.remove(socket) else { return };
         link.grpc.release(&mut self.codec);
+        self.proxy_headers.remove(&socket.slot);
         self.task_calls.drop_connection(conn_key(self.home, socket));
         self.node.remove_connection();
         if link.deadline_ms.is_some() {
@@ -467,6 +488,8 @@ impl Handler for CoreState {
             CloseCause::ReceiveFailed(_) | CloseCause::SendFailed(_) => {
                 self.metrics.inc(Counter::ClosedFailed);
             }
+            // Only a failed encryption closes a socket without marking its connection.
+            CloseCause::Requested if !link.closing => self.metrics.inc(Counter::ClosedEncryption),
             // The close was already counted with its reason when it was requested.
             CloseCause::Requested => {}
         }

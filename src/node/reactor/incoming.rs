@@ -10,6 +10,7 @@ use crate::grpc_api::{audit, route, standard, stream, unary};
 use crate::rate_limit::watched::MessageDirection;
 use crate::rate_limit::{Point, RateLimits};
 use crate::telemetry::counter::Counter;
+use crate::telemetry::health::Readiness;
 use crate::telemetry::histogram::Series;
 use crate::telemetry::metrics;
 use nacre_auth::Authenticator;
@@ -66,6 +67,7 @@ pub struct IncomingHandler<'a> {
     pub deferred: &'a DeferredCalls,
     pub postponed: &'a mut PostponedActions,
     pub reflection: bool,
+    pub readiness: &'a Readiness,
     pub limits: &'a RateLimits,
     pub task_calls: &'a TaskCalls,
     pub audit: &'a AuditTrail,
@@ -115,8 +117,9 @@ impl Service for IncomingHandler<'_> {
             }
             _ => {
                 self.dispatch(Message::SetupNotRequired { conn: self.conn });
-                let (serves, mode) = (self.shard.is_serving(), self.shard.function_mode());
-                let has_quorum = !self.shard.is_in_minority();
+                let serves = self.shard.is_serving() && !self.readiness.is_stop_announced();
+                let has_quorum = self.shard.is_serving() && !self.shard.is_in_minority();
+                let mode = self.shard.function_mode();
                 let response = standard::respond(method, message, serves, has_quorum, mode);
                 self.postponed.responses.push((stream, response));
             }

@@ -1,6 +1,8 @@
 //! State shared by the cores of one node: settings and the connection count.
 
 use crate::rate_limit::RateLimits;
+use crate::telemetry::health::Readiness;
+use nacre_transport::proxy_protocol::ProxyProtocol;
 use nacre_transport::tls;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,6 +17,8 @@ pub struct NodeState {
     pub connections_max: u64,
     pub reflection: bool,
     pub tls: Option<Arc<tls::TlsPort>>,
+    pub proxy: Arc<ProxyProtocol>,
+    pub readiness: Readiness,
     pub limits: Arc<RateLimits>,
     connections: AtomicU64,
 }
@@ -28,13 +32,20 @@ impl NodeState {
             connections_max,
             reflection,
             tls: None,
+            proxy: Arc::default(),
+            readiness: Readiness::new(),
             limits: Arc::default(),
             connections,
         }
     }
 
-    pub fn with_tls(self, tls: Option<Arc<tls::TlsPort>>) -> Self {
-        Self { tls, ..self }
+    /// Sets what may precede HTTP/2 on a connection.
+    pub fn with_protocols(self, proxy: Arc<ProxyProtocol>, tls: Option<Arc<tls::TlsPort>>) -> Self {
+        Self { proxy, tls, ..self }
+    }
+
+    pub fn with_readiness(self, readiness: Readiness) -> Self {
+        Self { readiness, ..self }
     }
 
     pub fn with_limits(self, limits: Arc<RateLimits>) -> Self {

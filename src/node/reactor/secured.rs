@@ -6,12 +6,9 @@ use super::link::conn_key;
 use crate::telemetry::counter::Counter;
 use nacre_runtime::engine::limits::{ACCEPTS_IN_FLIGHT, RECEIVE_BUFFER_BYTES};
 use nacre_runtime::engine::{ClosePolicy, SendQueues, Socket};
-use nacre_transport::tls::{ReceiveStatus, Session};
+use nacre_transport::tls::{HANDSHAKE_BYTE, ReceiveStatus, Session};
 use std::collections::VecDeque;
 use std::fmt::Display;
-
-/// The first byte of a TLS connection; HTTP/2 begins with a letter.
-const TLS_HANDSHAKE_BYTE: u8 = 22;
 
 #[derive(Debug, Default)]
 pub struct HandshakeQueues {
@@ -56,14 +53,19 @@ pub(super) fn send_maybe_encrypted(
     tls: &mut Option<Box<Session>>,
     write: impl FnOnce(&mut Vec<u8>),
 ) -> Option<usize> {
-    match tls {
-        None => sends.send_with(socket, write),
-        Some(session) => sends.send_with(socket, |out| {
-            let start = out.len();
-            write(out);
-            session.encrypt_output(out, start);
-        }),
+    let Some(session) = tls else { return sends.send_with(socket, write) };
+    let mut encrypted = Ok(());
+    let backlog = sends.send_with(socket, |out| {
+        let start = out.len();
+        write(out);
+        encrypted = session.encrypt_output(out, start);
+    });
+
+    if let Err(error) = encrypted {
+        tracing::debug!(target: "nacre::tls::handshakes", %error, "failed to encrypt; closing the connection");
+        sends.close(socket, ClosePolicy::Immediately);
     }
+    backlog
 }
 
 /// Closes a connection, with `close_notify` if it uses TLS.
@@ -86,7 +88,8 @@ impl CoreState {
         socket: Socket,
         bytes: &[u8],
     ) {
-        let Some(link) = self.conns.get(socket.slot, socket.generation) else { return };
+        let link = self.conns.get(socket.slot, socket.generation);
+        let Some(link) = link.filter(|link| !link.closing) else { return };
         if std::mem::take(&mut link.is_detecting_tls) && !self.detect_tls(sends, socket, bytes) {
             return;
         }
@@ -112,7 +115,7 @@ impl CoreState {
     /// Detects TLS from the first byte. Returns false if the client is rejected.
     fn detect_tls(&mut self, sends: &mut SendQueues, socket: Socket, bytes: &[u8]) -> bool {
         let Some(port) = &self.node.tls else { return true };
-        if bytes.first() == Some(&TLS_HANDSHAKE_BYTE) {
+        if bytes.first() == Some(&HANDSHAKE_BYTE) {
             match Session::new(port.config()) {
                 Ok(session) => {
                     if let Some(link) = self.conns.get(socket.slot, socket.generation) {
@@ -127,6 +130,13 @@ impl CoreState {
             return true;
         }
         let is_allowed = port.allow_plaintext;
+        if self.report_untrusted_header(socket, bytes) {
+            self.close_on_error(sends, socket, nacre_transport::grpc::Reason::Protocol);
+            return false;
+        }
+        if is_allowed {
+            port.handshakes.record_plaintext();
+        }
         self.send_preface(sends, socket);
         if !is_allowed {
             if let Some(link) = self.conns.get(socket.slot, socket.generation) {

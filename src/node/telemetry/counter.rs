@@ -88,6 +88,7 @@ entries! {
         ClosedBacklog ["reason" = "backlog_full"],
         ClosedFailed ["reason" = "kernel_failed"],
         ClosedProtocol ["reason" = "protocol"],
+        ClosedEncryption ["reason" = "encryption_failed"],
         ClosedEjected ["reason" = "ejected"],
         ClosedNeverSetUp ["reason" = "never_set_up"],
         ClosedStarting ["reason" = "starting"],

@@ -319,7 +319,13 @@ impl Scrape {
                 write_counter(&mut metric, &[("port", port.port), ("outcome", outcome)], count)?;
             }
         }
-        Ok(())
+
+        let name = "nacre_tls_plaintext_connections";
+        let help = "Connections that a TLS port accepted without TLS";
+        let mut metric = out.encode_descriptor(name, help, None, MetricType::Counter)?;
+        ports.iter().try_for_each(|port| {
+            write_counter(&mut metric, &[("port", port.port)], port.plaintext_count())
+        })
     }
 
     fn write_component_metrics(&self, out: &mut DescriptorEncoder) -> fmt::Result {

@@ -25,6 +25,7 @@ struct ReadinessFlags {
     /// A node with complete instance lists, to which clients are sent while this one is impaired.
     replacement: ArcSwapOption<ServerAddr>,
     is_isolated: AtomicBool,
+    is_stop_announced: AtomicBool,
     stream_redirects: AtomicU64,
 }
 
@@ -128,6 +129,22 @@ impl Readiness {
         }
     }
 
+    /// Makes health checks fail while the node keeps serving, so that load balancers stop sending
+    /// it new connections before it closes its ports.
+    pub fn announce_stop(&self) {
+        self.0.is_stop_announced.store(true, Ordering::Release);
+    }
+
+    pub fn is_stop_announced(&self) -> bool {
+        self.0.is_stop_announced.load(Ordering::Acquire)
+    }
+
+    /// The state that health checks, operators and other nodes see.
+    pub fn reported_state(&self) -> ReadinessState {
+        if self.is_stop_announced() { ReadinessState::Stopping } else { self.state() }
+    }
+
+    /// The state that determines how requests are served.
     pub fn state(&self) -> ReadinessState {
         match self.0.state.load(Ordering::Acquire) {
             0 => ReadinessState::Starting,

@@ -289,6 +289,10 @@ impl Metrics {
         self.sum_over_cores(|core| core.gauges[gauge as usize].get())
     }
 
+    pub fn gauge_of_core(&self, core: usize, gauge: Gauge) -> u64 {
+        self.cores[core].gauges[gauge as usize].get()
+    }
+
     pub fn connection_count(&self) -> u64 {
         CONNECTION_GAUGES.iter().map(|gauge| self.gauge(*gauge)).sum()
     }

@@ -6,6 +6,7 @@
 use std::io;
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
+use std::time::Duration;
 
 /// The signals that stop the server (SIGTERM and SIGINT), as a readable file descriptor.
 #[derive(Debug)]
@@ -49,6 +50,15 @@ impl Signals {
 
     /// Blocks until a signal arrives or `other` becomes readable.
     pub fn wait(&self, other: BorrowedFd<'_>) -> io::Result<WaitEvent> {
+        self.poll(other, -1)
+    }
+
+    /// Like [`Self::wait`], but returns [`WaitEvent::Other`] after at most `timeout`.
+    pub fn wait_at_most(&self, other: BorrowedFd<'_>, timeout: Duration) -> io::Result<WaitEvent> {
+        self.poll(other, i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX))
+    }
+
+    fn poll(&self, other: BorrowedFd<'_>, timeout_ms: i32) -> io::Result<WaitEvent> {
         let entry = |fd: BorrowedFd<'_>| libc::pollfd {
             fd: fd.as_raw_fd(),
             events: libc::POLLIN,
@@ -57,7 +67,7 @@ impl Signals {
         let mut entries = [entry(self.fd.as_fd()), entry(other)];
         loop {
             // SAFETY: `entries` holds two valid pollfds, whose descriptors outlive the call.
-            let ready = unsafe { libc::poll(entries.as_mut_ptr(), 2, -1) };
+            let ready = unsafe { libc::poll(entries.as_mut_ptr(), 2, timeout_ms) };
             if ready < 0 {
                 let error = io::Error::last_os_error();
                 if error.kind() == io::ErrorKind::Interrupted {
@@ -68,7 +78,7 @@ impl Signals {
             if entries[0].revents != 0 {
                 return self.read_signal().map(WaitEvent::Signal);
             }
-            if entries[1].revents != 0 {
+            if ready == 0 || entries[1].revents != 0 {
                 return Ok(WaitEvent::Other);
             }
         }

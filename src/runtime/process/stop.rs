@@ -7,6 +7,7 @@ use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicUsize, Ordering};
+use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[repr(u8)]
@@ -94,9 +95,14 @@ impl Stop {
     }
 
     /// The main thread's loop: waits for signals until all cores have exited. The first signal
-    /// requests a graceful stop, the second an immediate one. If a core exits by itself, the others
-    /// are stopped too, because the node would serve only some of its services.
-    pub fn supervise(&self, signals: &Signals) -> io::Result<StopReason> {
+    /// calls `announce`, and requests a graceful stop after the delay that it returns. The second
+    /// requests an immediate one. If a core exits by itself, the others are stopped too, because
+    /// the node would serve only some of its services.
+    pub fn supervise(
+        &self,
+        signals: &Signals,
+        announce: impl Fn() -> Duration,
+    ) -> io::Result<StopReason> {
         let mut reason = StopReason::Requested;
         if self.shared.running.load(Ordering::Acquire) == 0 && self.phase() == StopPhase::Running {
             reason = StopReason::CoreLost;
@@ -104,7 +110,12 @@ impl Stop {
         while self.shared.running.load(Ordering::Acquire) > 0 {
             match signals.wait(self.core_exit_fd())? {
                 WaitEvent::Signal(_) if self.phase() == StopPhase::Running => {
-                    self.request_phase(StopPhase::Drain)
+                    self.request_phase(
+                        match signals.wait_at_most(self.core_exit_fd(), announce())? {
+                            WaitEvent::Signal(_) => StopPhase::Now,
+                            WaitEvent::Other => StopPhase::Drain,
+                        },
+                    );
                 }
                 WaitEvent::Signal(_) => self.request_phase(StopPhase::Now),
                 WaitEvent::Other => {
@@ -205,7 +216,7 @@ mod tests {
             .collect();
         // SAFETY: the signal is blocked in this thread and waits for `supervise` to read it.
         assert_eq!(unsafe { libc::raise(libc::SIGTERM) }, 0);
-        assert_eq!(stop.supervise(&signals).unwrap(), StopReason::Requested);
+        assert_eq!(stop.supervise(&signals, || Duration::ZERO).unwrap(), StopReason::Requested);
         assert_eq!(stop.phase(), StopPhase::Drain);
         for core in cores {
             core.join().unwrap();
@@ -218,7 +229,7 @@ mod tests {
         let stop = Stop::new(1).unwrap();
         drop(stop.running_guard());
         // The core ended before `supervise` was called, so there is nothing to wait for.
-        assert_eq!(stop.supervise(&signals).unwrap(), StopReason::CoreLost);
+        assert_eq!(stop.supervise(&signals, || Duration::ZERO).unwrap(), StopReason::CoreLost);
         let stop = Stop::new(2).unwrap();
         let second = stop.clone();
         drop(stop.running_guard());
@@ -227,7 +238,7 @@ mod tests {
             second.wait_for_request(1).await.unwrap();
         })
         .unwrap();
-        assert_eq!(stop.supervise(&signals).unwrap(), StopReason::CoreLost);
+        assert_eq!(stop.supervise(&signals, || Duration::ZERO).unwrap(), StopReason::CoreLost);
         other.join().unwrap();
     }
 }

@@ -2,11 +2,13 @@
 
 use crate::http1::deferred::KeepAliveMode;
 use crate::http1::limits::UNCHECKED_CONNECTIONS;
+use crate::http1::opening::OpeningProtocols;
 use crate::http1::readiness::INTEREST;
 use crate::http1::reply::{self, DeferredReply, Reply};
 use crate::http1::stream::{Socket, Stream};
 use crate::http1::watch::{ConnectionPermit, ConnectionState, ConnectionTable, Liveness};
 use crate::http1::{ConnectionInfo, Request, bad_head, limits};
+use crate::proxy_protocol::ProxyProtocol;
 use crate::tls;
 use futures_lite::future;
 use hyper::server::conn::http1;
@@ -69,16 +71,21 @@ fn increment(counter: &Cell<u64>) {
 #[derive(Debug, Clone)]
 pub struct Server {
     table: Rc<ConnectionTable>,
-    tls: Option<Arc<tls::TlsPort>>,
+    opening: Rc<OpeningProtocols>,
 }
 
 impl Server {
     pub fn with_connection_limit(connections_max: usize) -> Server {
-        Server { table: Rc::new(ConnectionTable::new(connections_max)), tls: None }
+        Server { table: Rc::new(ConnectionTable::new(connections_max)), opening: Rc::default() }
     }
 
-    pub fn with_tls(self, tls: Option<Arc<tls::TlsPort>>) -> Server {
-        Server { tls, ..self }
+    /// Sets what may precede the first request of a connection.
+    pub fn with_protocols(
+        self,
+        proxy: Arc<ProxyProtocol>,
+        tls: Option<Arc<tls::TlsPort>>,
+    ) -> Server {
+        Server { opening: Rc::new(OpeningProtocols { tls, proxy }), ..self }
     }
 
     pub fn counters(&self) -> &Counters {
@@ -144,7 +151,6 @@ impl Server {
         increment(&self.counters().accepted);
         // A client that has already disconnected has no address any more.
         let (Ok(peer), Ok(local)) = (stream.peer_addr(), stream.local_addr()) else { return };
-        let info = ConnectionInfo { peer, local, deadline: permit.state().deadline_extension() };
         let Ok(registration) =
             executor::watch_descriptor(&stream, INTEREST, Rc::clone(permit.state()) as _)
         else {
@@ -153,16 +159,14 @@ impl Server {
         };
         // An error is ignored: without TCP_NODELAY, responses are only slower.
         let _ = stream.set_nodelay(true);
-        let stream = match &self.tls {
-            None => Socket::Plain(stream),
-            Some(port) => match tls::TlsSocket::new(stream, Arc::clone(port)) {
-                Ok(socket) => Socket::Tls(Box::new(socket)),
-                Err(_) => return,
-            },
-        };
-        let table = Rc::clone(&self.table);
+        let Self { table, opening } = self.clone();
         executor::spawn(async move {
-            if run_connection(stream, info, &permit, &table, handle).await.is_err() {
+            let state = permit.state();
+            let Some((stream, peer)) = opening.open(stream, peer, state).await else { return };
+
+            let info = ConnectionInfo { peer, local, deadline: state.deadline_extension() };
+            if run_connection(stream, info, &permit, &table, &opening.proxy, handle).await.is_err()
+            {
                 increment(&table.counters.protocol_errors);
             }
             drop(registration);
@@ -218,6 +222,7 @@ async fn run_connection<H, F>(
     info: ConnectionInfo,
     permit: &ConnectionPermit,
     table: &Rc<ConnectionTable>,
+    proxy: &ProxyProtocol,
     handle: H,
 ) -> Result<(), hyper::Error>
 where
@@ -226,10 +231,14 @@ where
 {
     let state = permit.state();
     let handle = |request| handle(info.clone(), request);
+    let explain_error = || {
+        proxy.report_untrusted_header(info.peer.ip(), &state.last_received_bytes());
+    };
     let (mut stream, mut completed) = (Stream::new(stream, Rc::clone(state)), None);
     // The future is boxed, so that hyper's state is freed while the connection is suspended.
     while let Some(mut suspended) =
-        Box::pin(serve_requests(stream, completed, &table.counters, &handle)).await?
+        Box::pin(serve_requests(stream, completed, &table.counters, &handle, &explain_error))
+            .await?
     {
         let wait = poll_fn(|cx| match state.poll_liveness(cx.waker()) {
             Liveness::Expired => Poll::Ready(None),
@@ -258,6 +267,7 @@ async fn serve_requests<F: Future<Output = Reply>>(
     completed: Option<Box<Reply>>,
     counters: &Counters,
     handle: &impl Fn(Request) -> F,
+    explain_error: &impl Fn(),
 ) -> Result<Option<SuspendedConnection>, hyper::Error> {
     let state = &Rc::clone(stream.state());
     let is_resumed = completed.is_some();
@@ -312,6 +322,7 @@ async fn serve_requests<F: Future<Output = Reply>>(
             Ok(Some(SuspendedConnection { stream, reply, keep_alive }))
         }
         Err(error) => {
+            explain_error();
             if let Some(rejection) = bad_head::send_error(served.into_parts(), &error) {
                 rejection.await;
             }

@@ -1,13 +1,9 @@
 //! TLS handshake counters of one port, shared by all cores, and rate-limited logging of failures.
 
-use nacre_runtime::executor::now;
+use crate::log_limit::LogLimit;
 use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
-
-/// Rate limit for logging failed handshakes, so that a scanner cannot fill the disk.
-const WARN_EVERY_MS: u64 = 10_000;
 
 const X509_V1_MESSAGE: &str = "X.509 version 1 client certificates are not supported; reissue the \
                          certificate with an extension, such as extendedKeyUsage=clientAuth";
@@ -19,24 +15,26 @@ pub struct HandshakeStats {
     counts: Arc<HandshakeCounts>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct HandshakeCounts {
     succeeded: AtomicU64,
     failed: AtomicU64,
-    since: Instant,
-    /// Logging is suppressed until this many milliseconds after `since`.
-    muted_until_ms: AtomicU64,
+    plaintext: AtomicU64,
+    log_limit: LogLimit,
 }
 
 impl HandshakeStats {
     pub fn new(port: &'static str) -> Self {
-        let counts = HandshakeCounts {
-            succeeded: AtomicU64::new(0),
-            failed: AtomicU64::new(0),
-            since: now(),
-            muted_until_ms: AtomicU64::new(0),
-        };
-        Self { port, counts: Arc::new(counts) }
+        Self { port, counts: Arc::default() }
+    }
+
+    /// The number of connections that were accepted without TLS.
+    pub fn plaintext_count(&self) -> u64 {
+        self.counts.plaintext.load(Ordering::Relaxed)
+    }
+
+    pub fn record_plaintext(&self) {
+        self.counts.plaintext.fetch_add(1, Ordering::Relaxed);
     }
 
     pub fn counts(&self) -> [u64; 2] {
@@ -49,11 +47,8 @@ impl HandshakeStats {
 
     /// Counts a failed handshake, and logs the reason unless another was logged recently.
     pub fn record_failure(&self, peer: impl Display, reason: impl Display) {
-        let HandshakeCounts { failed, since, muted_until_ms, .. } = &*self.counts;
-        let count = failed.fetch_add(1, Ordering::Relaxed) + 1;
-        let now_ms = now().duration_since(*since).as_millis() as u64;
-        if now_ms >= muted_until_ms.load(Ordering::Relaxed) {
-            muted_until_ms.store(now_ms + WARN_EVERY_MS, Ordering::Relaxed);
+        let count = self.counts.failed.fetch_add(1, Ordering::Relaxed) + 1;
+        if self.counts.log_limit.allows() {
             let port = self.port;
             // rustls reports this error of webpki only by its name.
             let reason = match reason.to_string() {

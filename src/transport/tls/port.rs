@@ -1,3 +1,4 @@
+use crate::tls::CertificateExpiry;
 use crate::tls::handshakes::HandshakeStats;
 use arc_swap::ArcSwap;
 use rustls::ServerConfig;
@@ -7,13 +8,23 @@ use std::sync::Arc;
 #[derive(Debug)]
 pub struct TlsPort {
     config: ArcSwap<ServerConfig>,
+    expiry: ArcSwap<CertificateExpiry>,
     pub allow_plaintext: bool,
     pub handshakes: HandshakeStats,
 }
 
 impl TlsPort {
-    pub fn new(config: ServerConfig, allow_plaintext: bool, handshakes: HandshakeStats) -> Self {
-        Self { config: ArcSwap::from_pointee(config), allow_plaintext, handshakes }
+    pub fn new(
+        (config, expiry): (ServerConfig, CertificateExpiry),
+        allow_plaintext: bool,
+        handshakes: HandshakeStats,
+    ) -> Self {
+        let config = ArcSwap::from_pointee(config);
+        Self { config, expiry: ArcSwap::from_pointee(expiry), allow_plaintext, handshakes }
+    }
+
+    pub fn expiry(&self) -> CertificateExpiry {
+        **self.expiry.load()
     }
 
     pub fn config(&self) -> Arc<ServerConfig> {
@@ -21,7 +32,8 @@ impl TlsPort {
     }
 
     /// Replaces the configuration for new connections. Open ones are not affected.
-    pub fn set_config(&self, config: ServerConfig) {
+    pub fn set_config(&self, (config, expiry): (ServerConfig, CertificateExpiry)) {
         self.config.store(Arc::new(config));
+        self.expiry.store(Arc::new(expiry));
     }
 }

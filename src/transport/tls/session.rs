@@ -113,17 +113,16 @@ impl Session {
         Ok(received)
     }
 
-    /// Encrypts `out[start..]` in place, or discards those bytes if the handshake is incomplete.
-    pub fn encrypt_output(&mut self, out: &mut Vec<u8>, start: usize) {
+    /// Encrypts `out[start..]` in place, or discards those bytes if the session is not open.
+    ///
+    /// # Errors
+    /// The bytes are lost, so the caller must close the connection. No plaintext remains in `out`.
+    pub fn encrypt_output(&mut self, out: &mut Vec<u8>, start: usize) -> Result<(), Error> {
         if out.len() == start {
-            return;
+            return Ok(());
         }
-        match &mut self.layer {
-            TlsLayer::Records(records) => {
-                if records.encrypt_output(out, start).is_err() {
-                    self.layer = TlsLayer::Closed;
-                }
-            }
+        let encrypted = match &mut self.layer {
+            TlsLayer::Records(records) => records.encrypt_output(out, start),
             TlsLayer::Rustls(tls) if self.stage == HandshakeStage::Open => {
                 let plain = out.split_off(start);
                 let records = plain.len() / RECORD_BYTES_MAX + 1;
@@ -133,19 +132,26 @@ impl Session {
                         traffic.encrypt(&plain, to)
                     });
                 // Leave rustls only after a write, which flushes any key update that it has queued.
-                let is_drained = is_sent && self.buffered.is_empty() && !tls.is_handshaking();
-                if is_drained && tls.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
-                    self.switch_to_own_record_layer();
+                let is_drained = self.buffered.is_empty() && !tls.is_handshaking();
+                match is_drained && tls.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
+                    _ if !is_sent => Err(Error::EncryptError),
+                    true => self.switch_to_own_record_layer(),
+                    false => Ok(()),
                 }
             }
-            TlsLayer::Rustls(_) | TlsLayer::Closed => out.truncate(start),
-        }
+            TlsLayer::Rustls(_) | TlsLayer::Closed => {
+                out.truncate(start);
+                Ok(())
+            }
+        };
+        encrypted.inspect_err(|_| self.layer = TlsLayer::Closed)
     }
 
-    fn switch_to_own_record_layer(&mut self) {
+    fn switch_to_own_record_layer(&mut self) -> Result<(), Error> {
         if let TlsLayer::Rustls(tls) = std::mem::replace(&mut self.layer, TlsLayer::Closed) {
-            self.layer = RecordLayer::new(*tls).map_or(TlsLayer::Closed, TlsLayer::Records);
+            self.layer = TlsLayer::Records(RecordLayer::new(*tls)?);
         }
+        Ok(())
     }
 
     /// Closes the session. Later calls have no effect.

@@ -305,6 +305,7 @@ fn spawn_process(
         // Disable the console's own port, which would collide between servers on one host.
         .args(["-D", "nacos.deployment.type=server"])
         .args(arguments)
+        .env(STOP_DELAY_VARIABLE, "0")
         .envs(environment.iter().map(|(name, value)| (name, value)))
         .stdin(Stdio::null())
         .stdout(log.try_clone().expect("share the log"))
@@ -312,6 +313,9 @@ fn spawn_process(
         .spawn()
         .expect("start the server binary")
 }
+
+/// Tests without a load balancer need no delay. A `-D` argument overrides this variable.
+pub(crate) const STOP_DELAY_VARIABLE: &str = "NACRE_STOP_DELAY_MS";
 
 /// An HTTP port whose gRPC and peer ports are free as well. Each call returns a new one. No other
 /// test process gets it, so a killed server can restart on its ports.

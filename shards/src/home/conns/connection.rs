@@ -101,16 +101,12 @@ impl Connection {
     }
 
     pub fn new(key: ConnKey, peer: SocketAddr, id_ms: u64, now_ms: u64) -> Self {
-        let peer_ip = match peer.ip() {
-            IpAddr::V4(ip) => ip.to_ipv6_mapped(),
-            IpAddr::V6(ip) => ip,
-        };
         Self {
             id_ms,
             accepted_ms: now_ms as u32,
             last_active_ms: now_ms,
             requests_sent: 0,
-            peer_ip,
+            peer_ip: to_ipv6(peer.ip()),
             resources: None,
             client_ip: None,
             expected_by: 0,
@@ -130,6 +126,11 @@ impl Connection {
             is_rejected: false,
             quirks: Quirks::default(),
         }
+    }
+
+    pub fn set_peer(&mut self, peer: SocketAddr) {
+        self.peer_ip = to_ipv6(peer.ip());
+        self.peer_port = peer.port();
     }
 
     /// The peer's address. A mapped IPv4 address is returned as IPv4.
@@ -167,6 +168,13 @@ impl Connection {
     pub fn next_request_number(&mut self) -> u64 {
         self.requests_sent += 1;
         self.requests_sent
+    }
+}
+
+fn to_ipv6(ip: IpAddr) -> Ipv6Addr {
+    match ip {
+        IpAddr::V4(ip) => ip.to_ipv6_mapped(),
+        IpAddr::V6(ip) => ip,
     }
 }
 

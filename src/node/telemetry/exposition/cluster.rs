@@ -12,7 +12,7 @@ pub(super) fn write_cluster_health(scrape: &Scrape, out: &mut DescriptorEncoder)
     gauge(
         "nacre_ready",
         "Whether this node is ready",
-        (config.readiness.state() == ReadinessState::Up).into(),
+        (config.readiness.reported_state() == ReadinessState::Up).into(),
     )?;
     let Some(health) = config.members.health() else { return Ok(()) };
     let help = "Whether this node has a leader that a quorum responds to";

@@ -13,6 +13,7 @@ use rustls::server::UnbufferedServerConnection;
 use rustls::{AlertDescription, ContentType, Error};
 
 const HEADER_BYTES: usize = 5;
+const LEGACY_VERSION: [u8; 2] = [3, 3];
 const CIPHERTEXT_BYTES_MAX: usize = RECORD_BYTES_MAX + 256;
 
 /// Maximum consecutive records without application data, which HTTP/2's rate limits cannot see.
@@ -65,10 +66,14 @@ impl RecordLayer {
         status: &mut ReceiveStatus,
     ) -> Result<usize, Error> {
         let mut consumed = 0;
-        while let [kind, _, _, high, low, rest @ ..] = &mut input[consumed..] {
+        while let [kind, major, minor, high, low, rest @ ..] = &mut input[consumed..] {
             let length = usize::from(u16::from_be_bytes([*high, *low]));
             if ContentType::from(*kind) != ContentType::ApplicationData {
                 return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out));
+            }
+            // The header is authenticated, but the cipher assumes this version and never reads it.
+            if [*major, *minor] != LEGACY_VERSION {
+                return Err(self.send_fatal_alert(AlertDescription::BadRecordMac, out));
             }
             if length > CIPHERTEXT_BYTES_MAX {
                 return Err(self.send_fatal_alert(AlertDescription::RecordOverflow, out));
@@ -105,12 +110,14 @@ impl RecordLayer {
         match (typ, content) {
             (ContentType::ApplicationData, data) => plain.extend_from_slice(data),
             (ContentType::Handshake, part @ [_, ..]) => self.on_key_update(part, out)?,
-            (ContentType::Alert, &[_, alert]) => match AlertDescription::from(alert) {
-                AlertDescription::CloseNotify => return Ok(true),
-                // Java sends this alert before `close_notify`.
-                AlertDescription::UserCanceled => {}
-                alert => return Err(Error::AlertReceived(alert)),
-            },
+            (ContentType::Alert, &[WARNING | FATAL, alert]) => {
+                match AlertDescription::from(alert) {
+                    AlertDescription::CloseNotify => return Ok(true),
+                    // Java sends this alert before `close_notify`.
+                    AlertDescription::UserCanceled if content[0] == WARNING => {}
+                    alert => return Err(Error::AlertReceived(alert)),
+                }
+            }
             _ => return Err(self.send_fatal_alert(AlertDescription::UnexpectedMessage, out)),
         }
         Ok(false)

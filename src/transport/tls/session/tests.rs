@@ -1,3 +1,4 @@
+mod differential;
 mod established;
 
 use super::*;
@@ -111,7 +112,7 @@ fn transfers_data_both_ways_for_any_chunk_size() {
             assert!(server.is_open() && server.buffered.capacity() == 0, "idle without a buffer");
             let mut out = b"before".to_vec();
             out.extend_from_slice(&[8; 40_000]);
-            server.encrypt_output(&mut out, 6);
+            server.encrypt_output(&mut out, 6).unwrap();
             server.close(&mut out);
             assert!(out.starts_with(b"before"));
             assert_eq!(client_read(&mut client, &out[6..]).expect("fine records"), [8; 40_000]);
@@ -180,7 +181,7 @@ fn tls_session_never_sends_plaintext_and_alerts_on_invalid_records() {
     let [_, server_cert, _] = generate_certs();
     let mut server = server_session(&server_cert, ClientAuth::Disabled, "");
     let mut out = b"secret".to_vec();
-    server.encrypt_output(&mut out, 0);
+    server.encrypt_output(&mut out, 0).unwrap();
     assert_eq!(out, b"");
     assert!(server.buffer_input(&[22; 1_000]) && !server.buffer_input(&[0; BUFFERED_BYTES_MAX]));
     let result = server.receive(&[], &mut Vec::new(), &mut out);
@@ -217,7 +218,7 @@ fn corrupt_input_is_rejected_without_panic() {
             let chunk = random.random_range(1..=sent.len());
             for part in sent.chunks(chunk) {
                 rejected += u32::from(server.receive(part, &mut read, &mut out).is_err());
-                server.encrypt_output(&mut vec![1, 2, 3], 0);
+                server.encrypt_output(&mut vec![1, 2, 3], 0).unwrap();
             }
             let _ = client_read(&mut client, &out);
         }

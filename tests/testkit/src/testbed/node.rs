@@ -5,7 +5,7 @@ use super::disk::{Disk, remove_directory};
 use super::endpoint::{Endpoint, HTTP_PORT};
 use super::network::{Network, advertised_ip};
 use super::wait_for;
-use crate::server::binary;
+use crate::server::{STOP_DELAY_VARIABLE, binary};
 use crate::tool;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -106,6 +106,7 @@ impl Node {
         command.arg("--data").arg(&self.data);
         command.args(defaults.iter().chain(&self.settings).flat_map(|setting| ["-D", setting]));
         command.stdin(Stdio::null()).stdout(log.try_clone().expect("share the log")).stderr(log);
+        command.env(STOP_DELAY_VARIABLE, "0");
         self.disk.preload_into(&mut command);
         self.clock.preload_into(&mut command);
         let process = command.spawn().expect("start a node");

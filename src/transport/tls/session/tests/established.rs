@@ -6,7 +6,7 @@ use rustls::ConnectionTrafficSecrets::{Aes128Gcm, Aes256Gcm};
 use rustls::ContentType::{self, Alert, ApplicationData, ChangeCipherSpec, Handshake};
 use rustls::crypto::cipher::OutboundPlainMessage;
 
-const SUITES: [&str; 3] =
+pub(super) const SUITES: [&str; 3] =
     ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
 
 type TestRecord<'a> = (ContentType, &'a [u8]);
@@ -24,7 +24,7 @@ fn handshake(ciphers: &str) -> (Session, ClientConnection) {
     (server, client)
 }
 
-fn established_session(ciphers: &str) -> (Session, ClientConnection) {
+pub(super) fn established_session(ciphers: &str) -> (Session, ClientConnection) {
     let (mut server, mut client) = handshake(ciphers);
     send_to_client(&mut server, &mut client, b"preface");
     assert!(matches!(server.layer, TlsLayer::Records(_)));
@@ -32,9 +32,13 @@ fn established_session(ciphers: &str) -> (Session, ClientConnection) {
 }
 
 /// Checks that the client can decrypt `data`. Returns the encrypted size.
-fn send_to_client(server: &mut Session, client: &mut ClientConnection, data: &[u8]) -> usize {
+pub(super) fn send_to_client(
+    server: &mut Session,
+    client: &mut ClientConnection,
+    data: &[u8],
+) -> usize {
     let mut out = data.to_vec();
-    server.encrypt_output(&mut out, 0);
+    server.encrypt_output(&mut out, 0).unwrap();
     assert_eq!(client_read(client, &out).unwrap(), data);
     out.len()
 }
@@ -127,6 +131,18 @@ fn tls_key_is_updated_before_its_record_limit() {
 }
 
 #[test]
+fn failed_encryption_is_reported_and_leaves_no_plaintext() {
+    let (mut server, mut client) = established_session("");
+    send_to_client(&mut server, &mut client, b"x");
+    let TlsLayer::Records(records) = &mut server.layer else { unreachable!() };
+    records.sent_max = 1;
+
+    let mut out = b"secret".to_vec();
+    assert_eq!(server.encrypt_output(&mut out, 0), Err(Error::EncryptError));
+    assert!(out.is_empty() && !server.is_open());
+}
+
+#[test]
 fn modified_replayed_and_unencrypted_records_end_the_session() {
     type RecordMutation = fn(Vec<u8>, Vec<u8>) -> Vec<u8>;
     let cases: [(RecordMutation, &str); 5] = [
@@ -145,7 +161,7 @@ fn modified_replayed_and_unencrypted_records_end_the_session() {
         assert!(client_read(&mut client, &out).unwrap_err().contains(alert), "{alert}");
         assert!(server.receive(&second, &mut plain, &mut out).is_err());
         assert_eq!(plain, b"one");
-        server.encrypt_output(&mut plain, 0);
+        server.encrypt_output(&mut plain, 0).unwrap();
         assert_eq!(plain, b"");
     }
 }
@@ -155,7 +171,7 @@ fn each_sent_record_allows_another_control_record_up_to_a_limit() {
     for (sent, allowed) in [(100, CONTROL_RECORDS_MAX + 100), (5_000, CONTROL_CREDIT_MAX)] {
         for count in [allowed, allowed + 1] {
             let (mut server, client) = established_session("");
-            (0..sent).for_each(|_| server.encrypt_output(&mut b"x".to_vec(), 0));
+            (0..sent).for_each(|_| server.encrypt_output(&mut b"x".to_vec(), 0).unwrap());
             let records = vec![(ApplicationData, &b""[..]); count.into()];
             let result = send_records((server, client), &records);
             assert_eq!(result.is_ok(), count == allowed, "{count} after {sent}");
