@@ -1,125 +1,259 @@
-//! Clients behind nginx and Envoy, with the configurations in `tuning/proxies`.
+//! Three nodes behind real HAProxy, nginx and Envoy, with the configurations in `tuning/proxies`.
+
+mod proxy;
 
 use crate::sdk::driver::{Instance, SdkDriver, instance_set};
-use nacre_testkit::prepared::{can_run_sdk_driver, has_tool, run, tool_command};
-use nacre_testkit::process::Process;
-use nacre_testkit::server::{Directory, Server, free_port};
-use serde_json::json;
-use std::fs;
-use std::net::TcpStream;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use nacre_testkit::certificates::Certificates;
+use nacre_testkit::http::{self, Client};
+use nacre_testkit::nodes::Nodes;
+use nacre_testkit::prepared::{can_run_sdk_driver, has_tool, tool_command};
+use nacre_testkit::server::Server;
+use nacre_testkit::testbed::assert_throughout;
+use nacre_testkit::tool::{data_dir, run_ok, run_tool_with};
+use nacre_testkit::wait::{StopOnDrop, until};
+use proxy::{PROXY_SOURCE, Proxy};
+use serde_json::{Value, json};
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-const SDK: &str = "go-2.3.2";
+const JAVA: &str = "java-2.5.1";
+const GO: &str = "go-2.3.2";
 
-const START_TIMEOUT: Duration = nacre_testkit::wait::WAIT;
+const PROVIDERS: u8 = 30;
+const PASSWORD: &str = "first-secret";
 
-struct Proxy {
-    _child: Process,
-    /// The HTTP port for SDKs; their gRPC port is 1000 higher.
-    port: u16,
-    typed_port: u16,
-    _home: Directory,
+/// The default and maximum of `maxContent`.
+const LARGEST_CONFIG_BYTES: usize = 10 << 20;
+
+fn trust_proxy() -> String {
+    format!("nacre.proxy-protocol.trusted-proxies={PROXY_SOURCE}")
 }
 
-impl Proxy {
-    /// Copies `file` from `tuning/proxies`, inserts the test's addresses as `format_address` writes
-    /// them, and starts the proxy. `command` receives the copy's path and directory.
-    fn start(
-        file: &str,
-        format_address: impl Fn(&str, u16) -> String,
-        server: &Server,
-        command: impl FnOnce(&str, &str) -> Command,
-    ) -> Self {
-        let (port, typed_port) = (free_port(), free_port());
-        let (node, listen) =
-            (|port| format_address("10.0.0.5", port), |port| format_address("0.0.0.0", port));
-        let root = env!("CARGO_MANIFEST_DIR");
-        let text = fs::read_to_string(format!("{root}/tuning/proxies/{file}"));
-        let mut text = text.expect("the configuration");
-        for (from, to) in [
-            (node(8848), node(server.http_port())),
-            (node(9848), node(server.grpc_address().port())),
-            (listen(8848), listen(port)),
-            (listen(9848), listen(port + 1000)),
-            (listen(9080), listen(typed_port)),
-        ] {
-            assert!(text.contains(&from), "{file} has {from}");
-            text = text.replace(&from, &to);
-        }
-        let text = text.replace("10.0.0.5", "127.0.0.1").replace("0.0.0.0", "127.0.0.1");
-        let home = Directory::new("proxy");
-        let file = home.path().join(file);
-        fs::write(&file, text).expect("write the configuration");
-        let mut command = command(&file.to_string_lossy(), &home.path().to_string_lossy());
-        let child = command.stdout(Stdio::null()).spawn().expect("run the proxy");
-        let proxy = Self { _child: Process(child), port, typed_port, _home: home };
-        let started_at = Instant::now();
-        let is_open = |port: &u16| TcpStream::connect(("127.0.0.1", *port)).is_ok();
-        while ![port, port + 1000, typed_port].iter().all(is_open) {
-            assert!(started_at.elapsed() < START_TIMEOUT, "the proxy does not listen");
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        proxy
-    }
+/// Publishes the largest config through the typed API at `port`, and reads it back.
+fn check_largest_config(port: u16, home: &Path) {
+    let address = format!("127.0.0.1:{port}");
+    let call = |method: &str, request: Value| {
+        let file = home.join("request.json");
+        fs::write(&file, request.to_string()).expect("write the request");
+        let mut grpcurl = tool_command("grpcurl");
+        grpcurl.args(["-plaintext", "-max-time", "60", "-max-msg-sz", "20000000", "-d", "@"]);
+        grpcurl.args([&address, &format!("nacre.config.v1.ConfigService/{method}")]);
+        run_ok(grpcurl.stdin(File::open(file).expect("open the request")))
+    };
 
-    fn connect_sdk(&self) -> SdkDriver {
-        let mut driver = SdkDriver::start(SDK);
-        driver.call_ok("connect", json!({"server": format!("127.0.0.1:{}", self.port)}));
+    let content = "x".repeat(LARGEST_CONFIG_BYTES);
+    let name = json!({"data_id": "largest"});
+    call("PublishConfig", json!({"key": name, "content": content}));
+    until("the config is read", || call("GetConfig", json!({"key": name})).contains(&content));
+}
+
+fn sdks_work_without_tls(file: &str) {
+    let nodes = Nodes::start_with(3, &[&trust_proxy()]);
+    let proxy = Proxy::start(file, &nodes, None);
+    let [mut provider, mut consumer] = [(); 2].map(|()| {
+        let mut driver = SdkDriver::start(GO);
+        driver.call_ok("connect", json!({"server": format!("127.0.0.1:{}", proxy.port)}));
         driver
-    }
+    });
 
-    fn call_typed_api(&self, method: &str, request: &str) {
-        let (address, method) = (
-            format!("127.0.0.1:{}", self.typed_port),
-            format!("nacre.naming.v1.NamingService/{method}"),
-        );
-        let (is_ok, output) = run("grpcurl", &["-plaintext", "-d", request, &address, &method]);
-        assert!(is_ok, "{method}: {output}");
-    }
-}
-
-/// Checks that SDKs see registrations and disconnects, and a typed API client keeps its lease.
-fn check_clients(proxy: &Proxy) {
-    let (mut provider, mut consumer) = (proxy.connect_sdk(), proxy.connect_sdk());
+    let instance = Instance::new(1, "first");
     consumer.subscribe("orders");
-    let first = Instance::new(1, "first");
-    provider.register("orders", &first);
-    consumer.wait_push("orders", &instance_set(&[&first]));
+    provider.register("orders", &instance);
+    consumer.wait_push("orders", &instance_set(&[&instance]));
     drop(provider);
     consumer.wait_push("orders", &instance_set(&[]));
-    let second = r#"{"service": {"name": "orders"}, "instance": {"ip": "10.0.0.2", "port": 80}}"#;
-    proxy.call_typed_api("RegisterInstance", second);
-    proxy.call_typed_api("RenewLease", second);
-    proxy.call_typed_api("DeregisterInstance", second);
+
+    check_largest_config(proxy.port + 1_000, nodes.nodes[0].home());
+    let target = "/nacos/v1/cs/configs?dataId=over-http&group=g";
+    let content = "x".repeat(LARGEST_CONFIG_BYTES);
+    http::request(proxy.port, "POST", target).form(&[("content", &content)]).send_ok();
 }
 
 #[test]
-fn clients_work_behind_envoy() {
-    if !(can_run_sdk_driver(SDK) && has_tool("grpcurl") && has_tool("envoy")) {
-        return;
+fn sdks_and_the_largest_config_pass_each_tcp_proxy() {
+    let tools = ["grpcurl", "haproxy", "nginx", "envoy"];
+    if can_run_sdk_driver(GO) && tools.into_iter().all(has_tool) {
+        ["haproxy.cfg", "nginx.conf", "envoy.yaml"].into_iter().for_each(sdks_work_without_tls);
     }
-    let server = Server::start();
-    let address = |host: &str, port| format!("address: {host}, port_value: {port}");
-    check_clients(&Proxy::start("envoy.yaml", address, &server, |file, _| {
-        let mut envoy = tool_command("envoy");
-        envoy.args(["--config-path", file, "--concurrency", "1", "--use-dynamic-base-id"]);
-        envoy.args(["--log-level", "error"]);
-        envoy
-    }));
 }
 
 #[test]
-fn clients_work_behind_nginx() {
-    if !(can_run_sdk_driver(SDK) && has_tool("grpcurl") && has_tool("nginx")) {
-        return;
+fn largest_config_passes_each_http2_proxy() {
+    if ["grpcurl", "nginx", "envoy"].into_iter().all(has_tool) {
+        let nodes = Nodes::start(3);
+        for file in ["nginx-grpc.conf", "envoy-grpc.yaml"] {
+            check_largest_config(Proxy::start(file, &nodes, None).port, nodes.nodes[0].home());
+        }
     }
-    let server = Server::start();
-    let address = |host: &str, port| format!("{host}:{port}");
-    check_clients(&Proxy::start("nginx.conf", address, &server, |file, home| {
-        let mut nginx = Command::new("nginx");
-        let more = format!("daemon off; master_process off; pid {home}/pid; error_log {home}/log;");
-        nginx.args(["-c", file, "-g", &more]);
-        nginx
-    }));
+}
+
+/// A cluster with authentication and TLS, as `docs/tls.md` and `docs/load-balancers.md` set it up.
+struct SecureCluster {
+    nodes: Nodes,
+    certificates: Certificates,
+    token: String,
+}
+
+impl SecureCluster {
+    fn start() -> Self {
+        let certificates = Certificates::generate();
+        let arguments = [certificates.grpc_arguments(), certificates.http_arguments()].concat();
+        let mut settings: Vec<String> = arguments.into_iter().filter(|it| it != "-D").collect();
+        settings.push(trust_proxy());
+        settings.push("nacos.core.auth.enabled=true".to_owned());
+        // The testkit disables the delay, so its default is repeated here.
+        settings.push("nacre.stop.delay-ms=7000".to_owned());
+
+        let nodes = Nodes::spawn_with(3, settings);
+        let mut cluster = Self { nodes, certificates, token: String::new() };
+        (0..3).for_each(|node| cluster.wait_healthy(node));
+
+        let first = &cluster.nodes.nodes[0];
+        run_tool_with(&data_dir(first), &["user", "admin"], &format!("{PASSWORD}\n")).expect_ok();
+        let login = cluster.https(first).request("POST", "/nacos/v1/auth/login");
+        let grant = login.form(&[("username", "nacos"), ("password", PASSWORD)]).send_ok().json();
+        cluster.token = grant["accessToken"].as_str().expect("a token").to_owned();
+        cluster
+    }
+
+    fn https(&self, node: &Server) -> Client {
+        Client::with_tls(node, Path::new(&self.certificates.path("authority")))
+    }
+
+    fn wait_healthy(&self, node: usize) {
+        until("the node is healthy", || self.nodes.nodes[node].run_command(&["status"]).exit == 0);
+    }
+
+    /// Starts a Java process with the properties that `docs/tls.md` lists.
+    fn start_java(&self, sdk: &str) -> SdkDriver {
+        let page = include_str!("../../docs/tls.md");
+        let section = page.split("\n## ").find(|it| it.starts_with("Java clients"));
+        let lines = section.expect("the section").lines().map(str::trim);
+        let options = Vec::from_iter(lines.filter(|line| line.starts_with("-D"))).join(" ");
+        let ca_file = self.certificates.path("authority");
+        let store = format!("{ca_file}.truststore");
+        let mut keytool = Command::new("keytool");
+        keytool.args(["-importcert", "-noprompt", "-file", &ca_file, "-keystore", &store]);
+        run_ok(keytool.args(["-storepass", "changeit"]));
+
+        let options = options.replace("/etc/nacre/tls/authority.pem", &ca_file);
+        let options = options.replace("/etc/nacre/tls/truststore", &store);
+        SdkDriver::start_with(sdk, &[("JAVA_TOOL_OPTIONS".to_owned(), options)])
+    }
+
+    fn connection_ids(&self) -> Vec<String> {
+        let target = "/nacos/v3/console/nacre/clients?pageSize=100";
+        let request = self.https(&self.nodes.nodes[0]).request("GET", target);
+        let page = request.header("accessToken", &self.token).send_ok().data();
+        let rows = page["rows"].as_array().unwrap_or_else(|| panic!("{page}")).iter();
+        let mut ids =
+            Vec::from_iter(rows.filter_map(|row| row["clientId"].as_str()).map(Into::into));
+        ids.sort();
+        ids
+    }
+}
+
+fn connect_java(driver: &mut SdkDriver, port: u16) {
+    let server = format!("https://localhost:{port}");
+    driver.call_ok("connect", json!({"server": server, "username": "nacos", "password": PASSWORD}));
+}
+
+/// Polls a node until `should_stop`. Returns each instance count other than [`PROVIDERS`].
+fn watch_for_losses(node: &Client, token: &str, should_stop: &AtomicBool) -> Vec<usize> {
+    let target = "/nacos/v1/ns/instance/list?serviceName=orders&groupName=JUDGED";
+    let mut counts = Vec::new();
+    while !should_stop.load(Ordering::Relaxed) {
+        let response = node.request("GET", target).header("accessToken", token).try_send();
+        if let Some(list) = response.ok().filter(|response| response.status == 200) {
+            counts.push(list.json()["hosts"].as_array().expect("instances").len());
+        }
+        std::thread::sleep(Duration::from_millis(200));
+    }
+
+    assert!(!counts.is_empty(), "the node never responded");
+    counts.retain(|count| *count != usize::from(PROVIDERS));
+    counts
+}
+
+fn rolling_restarts_lose_no_instance(file: &str, sdk: &str, restarts: usize) {
+    let mut cluster = SecureCluster::start();
+    let proxy = Proxy::start(file, &cluster.nodes, Some(&cluster.certificates.path("authority")));
+    let mut java = cluster.start_java(sdk);
+    let instances = Vec::from_iter((1..=PROVIDERS).map(|number| Instance::new(number, "live")));
+    for instance in &instances {
+        connect_java(&mut java, proxy.port);
+        until("a registration", || java.try_register("orders", instance).is_ok());
+    }
+    let all = instances.iter().cloned().collect();
+    connect_java(&mut java, proxy.port);
+    java.subscribe("orders");
+    java.wait_push("orders", &all);
+
+    let should_stop = AtomicBool::new(false);
+    let watched = Vec::from_iter(cluster.nodes.nodes.iter().map(|node| cluster.https(node)));
+    let token = cluster.token.clone();
+    let losses: Vec<usize> = std::thread::scope(|scope| {
+        let stop = StopOnDrop(&should_stop);
+        let (token, should_stop) = (&token, &should_stop);
+        let watch = |node| scope.spawn(move || watch_for_losses(node, token, should_stop));
+        let watchers = Vec::from_iter(watched.iter().map(watch));
+
+        for node in (0..3).cycle().take(restarts) {
+            assert!(cluster.nodes.nodes[node].terminate().success());
+            cluster.nodes.nodes[node].respawn();
+            cluster.wait_healthy(node);
+        }
+        assert_stable_with_own_addresses(&cluster);
+
+        drop(stop);
+        watchers.into_iter().flat_map(|watcher| watcher.join().expect("a watcher")).collect()
+    });
+
+    assert_eq!(losses, [] as [usize; 0]);
+    assert!(java.take_pushes("orders").iter().all(|pushed| *pushed == all));
+    for node in &cluster.nodes.nodes {
+        assert!(!node.log().contains("TLS handshake failed"), "{}", node.log_tail());
+        assert!(!node.log().contains("rejected a connection"), "{}", node.log_tail());
+    }
+}
+
+/// 31 clients are balanced if no node has more than 20. Then no connection may change any more.
+fn assert_stable_with_own_addresses(cluster: &SecureCluster) {
+    until("the clients have returned and are balanced", || {
+        let count =
+            |node: &Server| node.run_command(&["status", "--json"]).json()["clients"].as_u64();
+        let counts = Vec::from_iter(cluster.nodes.nodes.iter().filter_map(count));
+        counts.iter().all(|count| *count <= 20)
+            && counts.iter().sum::<u64>() == u64::from(PROVIDERS) + 1
+            && cluster.connection_ids().len() == usize::from(PROVIDERS) + 1
+    });
+
+    let ids = cluster.connection_ids();
+    assert!(ids.iter().all(|id| id.contains("_127.0.0.1_")), "{ids:?}");
+    assert_throughout(Duration::from_secs(20), || assert_eq!(cluster.connection_ids(), ids));
+}
+
+#[test]
+fn rolling_restarts_behind_haproxy_lose_no_instance() {
+    if can_run_sdk_driver(JAVA) && has_tool("haproxy") {
+        rolling_restarts_lose_no_instance("haproxy.cfg", JAVA, 10);
+    }
+}
+
+#[test]
+fn rolling_restarts_behind_nginx_lose_no_instance() {
+    if can_run_sdk_driver(JAVA) && has_tool("nginx") {
+        rolling_restarts_lose_no_instance("nginx.conf", JAVA, 10);
+    }
+}
+
+#[test]
+fn rolling_restarts_behind_envoy_lose_no_instance() {
+    let sdk = "java-3.2.1";
+    if can_run_sdk_driver(sdk) && has_tool("envoy") {
+        rolling_restarts_lose_no_instance("envoy.yaml", sdk, 3);
+    }
 }

@@ -187,7 +187,8 @@ fn a_cluster_exports_all_series_used_by_dashboard_and_alerts() {
     let deadline = Instant::now() + WAIT;
     let mut empty = dashboard_queries();
     assert!(empty.len() > 50, "{}", empty.len());
-    empty.extend(alerts::series_selectors());
+    // This cluster has no certificates or tokens; `wire::tls_operations` checks their series.
+    empty.extend(alerts::series_selectors().into_iter().filter(|it| !it.contains("_expiry_")));
     // The nodes share the backup directory, but each retains its own backups.
     empty.push(r#"count(nacre_backup_retained{job="nacre"} == 1) == 3"#.to_owned());
     while !empty.is_empty() {

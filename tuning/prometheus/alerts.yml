@@ -163,3 +163,18 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "A user of {{ $labels.instance }} has a well-known password."
+      - alert: NacreCertificateExpiring
+        expr: nacre_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} is valid for less than 14 days."
+      - alert: NacreCertificateExpiryImminent
+        expr: nacre_tls_certificate_expiry_timestamp_seconds - time() < 2 * 86400
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} certificate of the {{ $labels.port }} port of {{ $labels.instance }} is valid for less than 2 days."
+      - alert: NacreApiTokenExpiring
+        expr: min by (job) (nacre_api_token_next_expiry_timestamp_seconds) - time() < 7 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "An API token of {{ $labels.job }} expires within 7 days."

@@ -347,3 +347,39 @@ tests:
           - exp_labels: {severity: critical, job: nacre, instance: a}
             exp_annotations: {summary: "A user of a has a well-known password."}
       - {alertname: NacreKnownPassword, eval_time: 15m, exp_alerts: []}
+  - name: "NacreCertificateExpiring: fires when the time left falls below the threshold"
+    interval: 1m
+    input_series:
+      - series: 'nacre_tls_certificate_expiry_timestamp_seconds{job="nacre",instance="a",port="grpc",role="server"}'
+        values: 1209900x10
+    alert_rule_test:
+      - {alertname: NacreCertificateExpiring, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreCertificateExpiring
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre, instance: a, port: grpc, role: server}
+            exp_annotations: {summary: "The server certificate of the grpc port of a is valid for less than 14 days."}
+  - name: "NacreCertificateExpiryImminent: fires when the time left falls below the threshold"
+    interval: 1m
+    input_series:
+      - series: 'nacre_tls_certificate_expiry_timestamp_seconds{job="nacre",instance="a",port="grpc",role="server"}'
+        values: 173100x10
+    alert_rule_test:
+      - {alertname: NacreCertificateExpiryImminent, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreCertificateExpiryImminent
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: nacre, instance: a, port: grpc, role: server}
+            exp_annotations: {summary: "The server certificate of the grpc port of a is valid for less than 2 days."}
+  - name: "NacreApiTokenExpiring: fires when the time left falls below the threshold"
+    interval: 1m
+    input_series:
+      - series: 'nacre_api_token_next_expiry_timestamp_seconds{job="nacre",instance="a"}'
+        values: 605100x10
+    alert_rule_test:
+      - {alertname: NacreApiTokenExpiring, eval_time: 2m, exp_alerts: []}
+      - alertname: NacreApiTokenExpiring
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: nacre}
+            exp_annotations: {summary: "An API token of nacre expires within 7 days."}
