@@ -14,7 +14,8 @@ fn stopping_node_fails_its_health_checks_and_serves_until_a_second_signal() {
     let (mut bed, _) = Testbed::start_cluster(&[LONG_DELAY]);
     let provider = register_provider(&bed, 0, "orders");
     let grpc_health = || {
-        let response = connect(&bed, 0).call_bytes("/grpc.health.v1.Health/Check", Vec::new());
+        let empty_message = vec![0; 5];
+        let response = connect(&bed, 0).call_bytes("/grpc.health.v1.Health/Check", empty_message);
         format!("{response:?}")
     };
     let serving = grpc_health();

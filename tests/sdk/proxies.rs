@@ -44,7 +44,8 @@ fn check_largest_config(port: u16, home: &Path) {
         run_ok(grpcurl.stdin(File::open(file).expect("open the request")))
     };
 
-    let content = "x".repeat(LARGEST_CONFIG_BYTES);
+    // The same limit applies to the whole gRPC message, which also has the name.
+    let content = "x".repeat(LARGEST_CONFIG_BYTES - 32);
     let name = json!({"data_id": "largest"});
     call("PublishConfig", json!({"key": name, "content": content}));
     until("the config is read", || call("GetConfig", json!({"key": name})).contains(&content));

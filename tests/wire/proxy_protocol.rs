@@ -5,7 +5,7 @@ use crate::wire::support::{WAIT, metric, until, until_metric};
 use nacre_client::{Client, Profile};
 use nacre_testkit::http::raw::RawConnection;
 use nacre_testkit::http::request;
-use nacre_testkit::server::{Server, setting_args};
+use nacre_testkit::server::{Server, free_port, setting_args};
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::thread;
@@ -114,7 +114,8 @@ fn header_from_an_unlisted_address_is_rejected_and_explained() {
 
 #[test]
 fn listed_address_must_send_a_header() {
-    let server = start(&[TRUST_LOOPBACK]);
+    let server = Server::spawn_on(free_port(), &setting_args(&[TRUST_LOOPBACK]));
+    until("the node serves", || server.log().contains("nacre serves"));
     let get = b"GET /nacos/actuator/health HTTP/1.1\r\nhost: localhost\r\n\r\n";
     assert_eq!(send_until_closed(server.http_port(), get), b"");
     send_until_closed(server.grpc_address().port(), b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
